@@ -1,6 +1,29 @@
 package redisfilter
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
 
 // Hurry has Run look after the filter more often.
 func (f *Filter) Hurry(every time.Duration) { f.every = every }
+
+// ViewTime is how long a consumer may go on without knowing of a new filter.
+const ViewTime = viewTime
+
+// Turn looks after the filter once.
+func (f *Filter) Turn(ctx context.Context) error { return f.turn(ctx) }
+
+// Unknown adds keys and counts the new ones. Unlike Seen, it waits for a slow Redis.
+func (f *Filter) Unknown(ctx context.Context, keys []store.Key) (n int, err error) {
+	s, err := f.look(ctx)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		var seen bool
+		if seen, err = f.seen(ctx, s, keys[i]); !seen {
+			n++
+		}
+	}
+	return n, err
+}

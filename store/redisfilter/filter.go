@@ -99,26 +99,33 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 }
 
 // Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most.
-// While Redis does not answer, and before [Filter.Run] has made the first filter, it returns true.
+// While Redis does not answer, and before [Filter.Run] has made the first filter, it returns true
+// and may not add the key.
 func (f *Filter) Seen(k store.Key) bool {
 	v := f.view.Load()
 	if v == nil || time.Now().After(v.until) {
 		return true
 	}
-	number := filter.NumberOf(rule.Hash(k.Bounded()))
 	ctx, cancel := context.WithTimeout(context.Background(), seenTime)
 	defer cancel()
+	seen, err := f.seen(ctx, v.state, k)
+	return seen || err != nil
+}
+
+// seen adds k to the filters of s.
+func (f *Filter) seen(ctx context.Context, s state, k store.Key) (bool, error) {
+	number := filter.NumberOf(rule.Hash(k.Bounded()))
 	var old *redis.IntSliceCmd
 	_, err := f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
-		if v.Next != nil {
-			f.add(ctx, p, v.Next, number)
+		if s.Next != nil {
+			f.add(ctx, p, s.Next, number)
 		}
-		if v.Now != nil {
-			old = f.add(ctx, p, v.Now, number)
+		if s.Now != nil {
+			old = f.add(ctx, p, s.Now, number)
 		}
 		return nil
 	})
-	return err != nil || old == nil || !slices.Contains(old.Val(), 0)
+	return old == nil || !slices.Contains(old.Val(), 0), err
 }
 
 // add sets the bits of a key, and gets those that were there.

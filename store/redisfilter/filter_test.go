@@ -29,6 +29,7 @@ type table struct {
 	store.Store
 	mu   sync.Mutex
 	done []store.Digest
+	scan func() // optional: called when a scan begins
 }
 
 func newTable(t *testing.T) *table {
@@ -51,6 +52,9 @@ func (x *table) complete(from, to int) {
 
 // Digests has the number of the next row for a place.
 func (x *table) Digests(_ context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
+	if x.scan != nil && q.After == "" {
+		x.scan()
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, _ := strconv.Atoi(q.After) // "" is the first
@@ -58,13 +62,18 @@ func (x *table) Digests(_ context.Context, q store.DigestQuery) ([]store.Digest,
 	return x.done[at:end], strconv.Itoa(end), nil
 }
 
-// member returns a filter that runs as that of one consumer, for 1,000 keys.
+// member returns the filter of one consumer, for 1,000 keys.
 func member(t *testing.T, client redis.UniversalClient, name string, x redisfilter.Index) *redisfilter.Filter {
 	t.Helper()
 	f, err := redisfilter.New(client, name, x, 1000, redisfilter.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return f
+}
+
+// run runs f until the test ends.
+func run(t *testing.T, f *redisfilter.Filter) {
 	f.Hurry(100 * time.Millisecond)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -74,7 +83,6 @@ func member(t *testing.T, client redis.UniversalClient, name string, x redisfilt
 			t.Error("Run ended with an error")
 		}
 	})
-	return f
 }
 
 func name() string { return "test-" + store.NewToken().String() }
@@ -89,11 +97,22 @@ func ready(t *testing.T, f *redisfilter.Filter) {
 	}
 }
 
-func unknown(f *redisfilter.Filter, from, to int) (n int) {
+func turn(t *testing.T, f *redisfilter.Filter) {
+	t.Helper()
+	if err := f.Turn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func unknown(t *testing.T, f *redisfilter.Filter, from, to int) int {
+	t.Helper()
+	var keys []store.Key
 	for i := from; i < to; i++ {
-		if !f.Seen(key(i)) {
-			n++
-		}
+		keys = append(keys, key(i))
+	}
+	n, err := f.Unknown(t.Context(), keys)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return n
 }
@@ -110,36 +129,32 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 			x, name := newTable(t), name()
 			x.complete(0, 500)
 			one, other := member(t, client, name, x), member(t, client, name, x)
-			ready(t, one)
-			ready(t, other)
-			if n := unknown(one, 0, 500); n != 0 {
+			turn(t, one)
+			if n := unknown(t, one, 0, 500); n != 0 {
 				t.Errorf("got %d keys of the index that are called new, want none", n)
 			}
-			if n := unknown(one, 1000, 1200); n < 190 {
+			if n := unknown(t, one, 1000, 1200); n < 190 {
 				t.Errorf("got %d of 200 new keys that are called new, want nearly all", n)
 			}
-			if n := unknown(other, 1000, 1200); n != 0 {
+			if n := unknown(t, other, 1000, 1200); n != 0 {
 				t.Errorf("got %d keys that another consumer has added and are called new, want none", n)
 			}
-			// Ten times as many as planned: the filter is replaced while they are added. A key is in the
-			// index half a second later, when its transaction commits.
-			const late = 1000
-			missed := 0
-			for from := 2000; from < 12000+late; from += 100 {
-				if from < 12000 {
-					unknown(one, from, from+100)
+			unknown(t, one, 2000, 5000) // more than three times as many as planned
+			x.complete(2000, 5000)
+			var scans []time.Time // the first counts the records, the second fills the new filter
+			x.scan = func() {
+				if scans = append(scans, time.Now()); len(scans) == 2 {
+					unknown(t, other, 5000, 5200) // their transactions commit after the scan
 				}
-				if from >= 2000+late {
-					x.complete(from-late, from-late+100)
-					missed += unknown(other, from-late, from-late+100)
-				}
-				time.Sleep(50 * time.Millisecond)
 			}
-			if missed != 0 {
-				t.Errorf("got %d keys that are called new while the filter grows, want none", missed)
+			turn(t, one)
+			if len(scans) != 2 || scans[1].Sub(scans[0]) < redisfilter.ViewTime {
+				t.Errorf("got scans at %v, want the second when all consumers know of the new filter", scans)
 			}
-			time.Sleep(4 * time.Second)
-			if n := unknown(other, 20000, 21000); n < 980 {
+			if n := unknown(t, one, 2000, 5200); n != 0 {
+				t.Errorf("got %d keys that the new filter has lost, want none", n)
+			}
+			if n := unknown(t, other, 20000, 21000); n < 980 {
 				t.Errorf("got %d of 1000 new keys that are called new, want nearly all", n)
 			}
 		})
@@ -155,7 +170,7 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	x := newTable(t)
 	x.complete(0, 300)
 	f := member(t, client, "lost", x)
-	ready(t, f)
+	turn(t, f)
 	lost := []func() error{
 		func() error { return client.FlushAll(t.Context()).Err() },
 		func() error { // one of 64 strings is evicted
@@ -167,12 +182,13 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 		if err := lose(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(5 * time.Second)
-		ready(t, f)
-		if n := unknown(f, 0, 300); n != 0 {
+		turn(t, f)
+		if n := unknown(t, f, 0, 300); n != 0 {
 			t.Errorf("loss %d: got %d keys of the index that are called new, want none", i, n)
 		}
 	}
+	run(t, f)
+	ready(t, f)
 	server.Pause()
 	defer server.Resume()
 	began := time.Now()

@@ -52,9 +52,11 @@ func (f *Filter) Run(ctx context.Context) error {
 	}()
 	for ; ctx.Err() == nil; pages.Rest(ctx, lookTime) {
 		began := time.Now()
-		if s, err := f.look(ctx); err == nil {
+		call, cancel := context.WithTimeout(ctx, viewTime)
+		if s, err := f.look(call); err == nil {
 			f.view.Store(&view{s, began.Add(viewTime)})
 		}
+		cancel()
 	}
 	return nil
 }
@@ -62,7 +64,7 @@ func (f *Filter) Run(ctx context.Context) error {
 func (f *Filter) state() string { return "dedup-filter:{" + f.name + "}" }
 
 func (f *Filter) look(ctx context.Context) (s state, err error) {
-	ctx, cancel := context.WithTimeout(ctx, viewTime)
+	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	text, err := f.client.Get(ctx, f.state()).Bytes()
 	if errors.Is(err, redis.Nil) {
