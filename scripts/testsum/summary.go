@@ -18,12 +18,17 @@ type event struct {
 	Elapsed     float64 // seconds
 }
 
+// notApplicable is how the suite for stores skips a case about an ability that a store lacks. There are
+// hundreds of them in every run.
+const notApplicable = "not tested: the store or its harness has no "
+
 // summary counts tests and keeps the output of those that are not over.
 type summary struct {
 	out                     io.Writer
 	passed, failed, skipped int
 	ran, failedIn           map[string]int // tests of each package
 	output                  map[[2]string]*strings.Builder
+	failures                []string // the beginning of what was printed for each
 }
 
 func newSummary(out io.Writer) *summary {
@@ -75,7 +80,9 @@ func (s *summary) finish(e event) {
 		s.print("FAIL", e.Package+" "+e.Test, text)
 	case "skip":
 		s.skipped++
-		s.print("skip", e.Package+" "+e.Test, text)
+		if !strings.Contains(text, notApplicable) {
+			s.print("skip", e.Package+" "+e.Test, text)
+		}
 	}
 }
 
@@ -107,13 +114,17 @@ func (s *summary) unfinished(pkg string) string {
 }
 
 func (s *summary) print(verdict, what, text string) {
-	fmt.Fprintf(s.out, "%-4s  %s\n", verdict, what)
+	lines := []string{fmt.Sprintf("%-4s  %s\n", verdict, what)}
 	for line := range strings.Lines(text) {
 		trimmed := strings.TrimSpace(line)
 		if trimmed == "" || strings.HasPrefix(trimmed, "=== ") || strings.HasPrefix(trimmed, "--- ") {
 			continue
 		}
-		fmt.Fprintf(s.out, "      %s\n", strings.TrimRight(line, "\n"))
+		lines = append(lines, "      "+strings.TrimRight(line, "\n")+"\n")
+	}
+	fmt.Fprint(s.out, strings.Join(lines, ""))
+	if verdict == "FAIL" {
+		s.failures = append(s.failures, strings.Join(lines[:min(len(lines), 4)], ""))
 	}
 }
 
@@ -128,7 +139,8 @@ func (s *summary) printFigures(e event, text string) {
 
 func (s *summary) good() bool { return s.failed == 0 && s.passed > 0 }
 
-// close returns the closing line.
+// close repeats the failures, because a long log is often cut, and returns the closing line.
 func (s *summary) close() string {
+	fmt.Fprint(s.out, strings.Join(s.failures, ""))
 	return fmt.Sprintf("%d passed, %d failed, %d skipped", s.passed, s.failed, s.skipped)
 }

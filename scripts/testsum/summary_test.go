@@ -95,3 +95,14 @@ func TestALineOutsideTheFormatIsPassedOn(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestFailuresAreRepeatedAtTheEnd(t *testing.T) {
+	t.Parallel()
+	s, _ := run(t, `import "testing"
+		func TestA(t *testing.T) { t.Error("got 1") }`)
+	var end strings.Builder
+	s.out = &end
+	if s.close(); !strings.Contains(end.String(), "TestA") || !strings.Contains(end.String(), "got 1") {
+		t.Errorf("got %q, want the test and its first lines", &end)
+	}
+}
