@@ -57,29 +57,22 @@ var digestCases = []Case{{
 	Why:   "a process would not learn what others have done",
 	needs: digester,
 	run: func(x *trial) {
-		first := x.consumed(x.key("first"))
-		q := store.DigestQuery{Limit: 1, Left: 3*long - time.Since(first.from) - x.slack()}
-		for digest := (store.Digest{}); x.err == nil && digest != rule.Hash(first.Key.Bounded()); {
-			page := x.digestPage(&q)
-			if len(page) == 0 {
-				x.failf("digests: the key is missing")
-				return
-			}
-			digest = page[0]
-		}
-		x.wait(x.slack())
-		second := x.consumed(x.key("second"))
-		q.Left, q.Limit = 0, 100
-		got, next := x.digests(q)
-		x.hasDigest(got, first.Key, 0)
-		x.hasDigest(got, second.Key, 1)
-		if x.h.FakeTime {
-			q.After = next
+		// With the longest keep, no record of another case lies far behind these.
+		done := func(id string) store.Key {
 			x.wait(x.slack())
-			third := x.consumed(x.key("third"))
-			got, _ = x.digests(q)
-			x.hasDigest(got, second.Key, 0)
-			x.hasDigest(got, third.Key, 1)
+			k, a := x.key(id), store.NewToken()
+			x.claimed(x.request(k, a))
+			x.complete(k, a, store.MaxDuration, store.Completed)
+			return k
+		}
+		q := store.DigestQuery{Limit: 100, Left: store.MaxDuration - long}
+		before := x.key("absent")
+		for _, id := range []string{"first", "second", "third"} {
+			k := done(id)
+			got, next := x.digests(q)
+			x.hasDigest(got, before, 0)
+			x.hasDigest(got, k, 1)
+			before, q.After = k, next
 		}
 	},
 }, {
