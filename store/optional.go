@@ -6,8 +6,8 @@ import (
 )
 
 // As finds an ability of s, such as a [Getter], [Scanner], [Sweeper], [Pulser], [Knower],
-// [Digester] or [Checker]. If s itself has it not, As looks into the store that s wraps: its
-// method Unwrap() Store returns that.
+// [Digester], [Noter], [Gauger] or [Checker]. If s itself lacks it, As looks into the store that s
+// wraps: its method Unwrap() Store returns that.
 //
 // Use a type assertion instead for what must not go past a wrapper: [Transactor],
 // [Forgetter] and [Instant]. A wrapper has these only if it declares them itself.

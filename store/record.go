@@ -35,7 +35,7 @@ func (s Status) String() string { return name(statusNames[:], uint8(s), "Status"
 // store's clock.
 type Record struct {
 	Key    Key    // a part over MaxPart may be known by its digest only, see Hashed
-	Hashed bool   // a part of Key is "~" and a digest: calls cannot find this record by Key
+	Hashed bool   // a part of Key is "~" and a digest: calls find this record by Locator only
 	Status Status // decides which of the fields below are set; unknown ones are zero
 
 	Token   Token         // of the latest claim, release, complete or park
@@ -43,10 +43,33 @@ type Record struct {
 	Runs    int           // how many of the attempts were released after a run
 	Lease   time.Duration // of a claim: how long it holds without renewal
 	Horizon time.Duration // of a claim: how long it is remembered after its lease
+	Keep    time.Duration // of a done or parked key: how long it is remembered in all
 	Fence   int64         // the latest number from Fence, 0 if none
 
 	LeaseLeft time.Duration // of a claim: until its lease ends; negative after its end or release
 	ExpiresIn time.Duration // until the record counts as absent
+}
+
+// Age returns how long ago the record got its status; for a running claim, how long ago it was renewed.
+// It is 0 if the store cannot tell.
+func (r Record) Age() time.Duration {
+	switch r.Status {
+	case StatusConsuming:
+		return max(r.Lease-r.LeaseLeft, 0)
+	case StatusLapsed:
+		return max(-r.LeaseLeft, 0)
+	}
+	return max(r.Keep-r.ExpiresIn, 0)
+}
+
+// Locator returns the key as [ParseKey] would read it from the log. Unlike Key, it finds the record even if
+// that is Hashed.
+func (r Record) Locator() Key {
+	k := r.Key
+	for i, part := range [...]string{k.Application, k.Topic, k.Tag, k.ID} {
+		k.digests[i] = r.Hashed && isDigest(part)
+	}
+	return k
 }
 
 // Getter is a Store whose records can be read.

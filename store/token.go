@@ -7,9 +7,9 @@ import (
 	"fmt"
 )
 
-// Token names the owner of one delivery attempt: eight random bytes, then eight that
-// name the message, or zeros. Draw a new one for every attempt. Use it again only to
-// repeat a call, and never after a release. The zero Token is refused everywhere.
+// Token names the owner of one delivery attempt: eight bytes that no other attempt has,
+// then eight that name the message, or zeros. Draw a new one for every attempt. Use it
+// again only to repeat a call, and never after a release. The zero Token is refused everywhere.
 type Token [16]byte
 
 // random is where the part that names the message begins.
@@ -21,6 +21,24 @@ func NewToken() Token {
 	rand.Read(t[:random]) // never fails since Go 1.24: it aborts the program instead
 	return t
 }
+
+// nodeBytes is how much of a token [Token.Plus] keeps.
+const nodeBytes = 3
+
+// Plus returns the nth token after t. The first 2⁴⁰ of them differ, and all have the Node of t. This is
+// much cheaper than NewToken.
+func (t Token) Plus(n uint64) Token {
+	node := [nodeBytes]byte(t[:])
+	binary.BigEndian.PutUint64(t[:], binary.BigEndian.Uint64(t[:])+n)
+	copy(t[:], node[:])
+	return t
+}
+
+// Node returns the six hex digits that all tokens of one guard share. Tools find its process by them.
+func (t Token) Node() string { return hex.EncodeToString(t[:nodeBytes]) }
+
+// Message returns the number that was given to [Token.For].
+func (t Token) Message() uint64 { return binary.BigEndian.Uint64(t[random:]) }
 
 // For returns t with the name of its message: a number that all deliveries of one
 // message share and no other message has, such as a hash of its ID. 0 names none.

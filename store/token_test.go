@@ -64,3 +64,15 @@ func FuzzParseToken(f *testing.F) {
 		}
 	})
 }
+
+func TestTokensOfOneNodeDifferAndNameIt(t *testing.T) {
+	t.Parallel()
+	first, seen := store.Token{1, 2, 3, 0xff, 0xff, 0xff, 0xff, 0xfe}.For(7), map[store.Token]bool{}
+	for _, n := range []uint64{0, 1, 2, 3, 1 << 32, 1<<40 - 1} {
+		next := first.Plus(n)
+		if seen[next] || next.Node() != "010203" || next.Message() != 7 {
+			t.Errorf("Plus(%d): got %v, want a new token of node 010203 for message 7", n, next)
+		}
+		seen[next] = true
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // KeeperStats are the numbers of a [Keeper]. Keys, Fill and Rate are up to KeeperOptions.Every old.
@@ -22,6 +24,18 @@ func (k *Keeper) Stats() KeeperStats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.stats
+}
+
+// Gauges returns the numbers of Stats for metrics and tools.
+func (k *Keeper) Gauges() []store.Gauge { return k.Stats().Gauges() }
+
+// Gauges returns s for metrics and tools.
+func (s KeeperStats) Gauges() []store.Gauge {
+	return []store.Gauge{
+		{Name: "filter_keys", Help: "Keys in the filter.", Value: float64(s.Keys)},
+		{Name: "filter_fill_ratio", Help: "Keys in the filter, as a share of those it was made for.", Value: s.Fill},
+		{Name: "filter_rebuild_ratio", Help: "How much of a larger filter is built.", Value: s.Rebuild},
+	}
 }
 
 // measure reads the whole filter.

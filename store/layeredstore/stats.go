@@ -1,5 +1,7 @@
 package layeredstore
 
+import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+
 // Stats count keys since the Store was made.
 type Stats struct {
 	Asked       uint64 // recent was asked whether they are done
@@ -15,4 +17,20 @@ func (s *Store) Stats() Stats {
 		Asked: s.recent.asked.Load(), Known: s.recent.known.Load(), Failures: s.recent.failures.Load(),
 		Read: s.readFirst.Load(), FalseAlarms: s.falseAlarms.Load(),
 	}
+}
+
+// Gauges returns the numbers of Stats for metrics and tools, with the gauges of the filter and the index.
+func (s *Store) Gauges() []store.Gauge {
+	n := s.Stats()
+	all := []store.Gauge{
+		{Name: "recent_asked_total", Help: "Keys that the layer in front was asked about.", Value: float64(n.Asked)},
+		{Name: "recent_known_total", Help: "Duplicates that never reached the database.", Value: float64(n.Known)},
+		{Name: "recent_failures_total", Help: "Keys that the layer in front did not answer.", Value: float64(n.Failures)},
+	}
+	for _, part := range []any{s.filter, s.index} {
+		if g, ok := part.(store.Gauger); ok {
+			all = append(all, g.Gauges()...)
+		}
+	}
+	return all
 }

@@ -35,13 +35,15 @@ type Store struct {
 
 	mu      sync.Mutex // guards records; sixteen shards were no faster on two processors
 	records records
-	pulses  map[node]pulse   // guarded by mu
-	doubts  map[string]int64 // by application, guarded by mu
+	pulses  map[node]pulse             // guarded by mu
+	boards  map[string]map[string]note // guarded by mu
+	doubts  map[string]int64           // by application, guarded by mu
 }
 
 var (
 	_ store.Store     = (*Store)(nil)
 	_ store.Pulser    = (*Store)(nil)
+	_ store.Noter     = (*Store)(nil)
 	_ store.Getter    = (*Store)(nil)
 	_ store.Knower    = (*Store)(nil)
 	_ store.Forgetter = (*Store)(nil)
@@ -63,6 +65,7 @@ func New(o Options) (*Store, error) {
 	return &Store{
 		max: o.MaxRecords, start: time.Now(), run: store.NewToken().String(),
 		records: records{byKey: make(map[store.Key]*record)}, pulses: make(map[node]pulse), doubts: make(map[string]int64),
+		boards: make(map[string]map[string]note),
 	}, nil
 }
 

@@ -110,7 +110,7 @@ type texts struct {
 	upsert, read, renew, park, fence []string
 	known, digests                   []string
 	scan, forget, stale, sweep       []string
-	pulse, beat                      []string
+	pulse, beat, post, notes         []string
 	release                          [2][]string // by whether the callback ran
 }
 
@@ -195,6 +195,8 @@ func (l *layout) texts(table string) texts {
 		stale:   l.render("stale", table, "{status}", "{limit}"),
 		sweep:   l.render("sweep", table, "{keys}"),
 		pulse:   l.render("pulse", table, "{row}"),
+		post:    l.render("post", table, "{rows}"),
+		notes:   l.render("notes", table, "{boards}"),
 		beat:    l.render("beat", table, "{keys}"),
 	}
 	release := l.render("release", table, "{owned}")

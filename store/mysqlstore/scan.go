@@ -103,15 +103,15 @@ func (s *Store) entries(ctx context.Context, where string) ([]entry, error) {
 
 func (s *Store) entry(rows *sql.Rows) (entry, error) {
 	names := make([]string, len(s.layout.names))
-	targets := make([]any, 0, 15)
+	targets := make([]any, 0, 17)
 	for i := range names {
 		targets = append(targets, &names[i])
 	}
 	var state string
 	var owner []byte
-	var attempts, runs, lease, horizon, fence, expires, leaseLeft, left int64
+	var attempts, runs, lease, horizon, keep, fence, expires, leaseLeft, left int64
 	var absent bool
-	targets = append(targets, &state, &owner, &attempts, &runs, &lease, &horizon, &fence, &expires, &leaseLeft,
+	targets = append(targets, &state, &owner, &attempts, &runs, &lease, &horizon, &keep, &fence, &expires, &leaseLeft,
 		&left, &absent)
 	if err := rows.Scan(targets...); err != nil {
 		return entry{}, err
@@ -128,6 +128,8 @@ func (s *Store) entry(rows *sql.Rows) (entry, error) {
 	case store.StatusConsuming, store.StatusLapsed:
 		e.record.Lease, e.record.Horizon = duration(lease), duration(horizon)
 		e.record.LeaseLeft, e.record.ExpiresIn = duration(leaseLeft), duration(leaseLeft+horizon)
+	case store.StatusDone, store.StatusParked:
+		e.record.Keep = duration(keep)
 	case store.StatusCorrupt:
 		e.record = store.Record{Key: e.record.Key, Hashed: e.record.Hashed, Status: store.StatusCorrupt}
 	}

@@ -49,3 +49,13 @@ func (r *Reconciler) tell(ctx context.Context, before, s Stats) {
 			slog.Any("error", s.Err), slog.String("class", class.String()))
 	}
 }
+
+// Gauges returns the numbers of Stats for metrics and tools.
+func (r *Reconciler) Gauges() []store.Gauge {
+	s := r.Stats()
+	return []store.Gauge{
+		{Name: "reconcile_mended_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
+		{Name: "reconcile_failures_total", Help: "Failures of the reconciler.", Value: float64(s.Failed)},
+		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest claim left unfinished.", Value: s.Oldest.Seconds()},
+	}
+}

@@ -112,6 +112,15 @@ func (f *Filter) Seen(k store.Key) bool {
 	return seen || err != nil
 }
 
+// Gauges tells metrics and tools how full the filter was at the latest look, about a minute ago.
+func (f *Filter) Gauges() []store.Gauge {
+	var s filter.KeeperStats
+	if v := f.view.Load(); v != nil && v.Now != nil {
+		s.Keys, s.Fill = uint64(v.Keys), v.Keys/float64(v.Now.Keys)
+	}
+	return s.Gauges()
+}
+
 // seen adds k to the filters of s.
 func (f *Filter) seen(ctx context.Context, s state, k store.Key) (bool, error) {
 	number := filter.NumberOf(rule.Hash(k.Bounded()))

@@ -30,6 +30,7 @@ const (
 type state struct {
 	Now  *generation `json:"now,omitempty"`
 	Next *generation `json:"next,omitempty"`
+	Keys float64     `json:"keys,omitempty"` // in Now, by estimate
 }
 
 // Run keeps the filter in use until ctx ends; then it returns nil. One process of all looks after it
@@ -107,12 +108,13 @@ func (f *Filter) care(ctx context.Context, renew func() error) error {
 		return err
 	}
 	if s.Now != nil {
-		switch keys, whole, err := f.measure(ctx, s.Now); {
+		var whole bool
+		switch s.Keys, whole, err = f.measure(ctx, s.Now); {
 		case err != nil:
 			return err
 		case !whole:
 			s.Now = nil // Redis has lost a part
-		case s.Next == nil && keys < alarm*float64(s.Now.Keys):
+		case s.Next == nil && s.Keys < alarm*float64(s.Now.Keys):
 			return f.publish(ctx, s)
 		}
 	}

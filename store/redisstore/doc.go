@@ -83,6 +83,7 @@
 // [Store.Pulse] uses the names Options.Prefix{…}application:node for an hour and
 // Options.Prefix{…}application:doubt for 31 days. Between the braces is the word
 // pulse or, in a cluster, a number; there is no colon, unlike in a record's name.
+// Each board of notes is a hash with the name Options.Prefix, notes: and a digest.
 //
 // A claim has lapsed when the record expires within its horizon.
 //
@@ -115,7 +116,8 @@
 //
 // A cluster client also needs +cluster|slots, and +command, which go-redis
 // otherwise asks for again and again. Forget also needs +del, Scan +scan or, of a cluster,
-// +cluster|getkeysinslot.
+// +cluster|getkeysinslot. Notes, which hold the counts and errors that dedupctl shows, need
+// +hset +hgetall +pexpire.
 //
 // # Beside the Java original
 //
@@ -148,7 +150,7 @@
 // not show where the tag ends and the ID begins. Scan returns a Permanent error that
 // wraps [errors.ErrUnsupported], so package reconcile does not work with them.
 //
-// The names of pulses begin with dedup-pulse: instead of the prefix. While a cluster
+// The names of pulses and notes begin with dedup-pulse: instead of the prefix. While a cluster
 // moves a slot, calls on its records may fail; repeat them.
 //
 // Between Go consumers the contract of package store holds, except for names, where

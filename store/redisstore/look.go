@@ -71,7 +71,7 @@ func sight(answer []int64, err error) (store.Record, error) {
 		binary.BigEndian.PutUint32(r.Token[4*i:], uint32(n))
 	}
 	if r.Status != store.StatusConsuming && r.Status != store.StatusLapsed {
-		r.Lease, r.Horizon = 0, 0
+		r.Keep, r.Lease, r.Horizon = r.Lease, 0, 0
 	}
 	return r, nil
 }

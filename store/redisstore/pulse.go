@@ -24,7 +24,7 @@ func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) 
 		return nil, fmt.Errorf("redisstore: pulse: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, noBeat("pulse", notSent{err})
+		return nil, failedOnce("pulse", notSent{err})
 	}
 	parts, err := s.parts(ctx)
 	beats, errs := make([]*store.Beat, len(parts)), make([]error, len(parts))
@@ -71,7 +71,7 @@ func (s *Store) parts(ctx context.Context) ([]part, error) {
 		tag := slotNumbers()[at]
 		node, err := cluster.MasterForKey(ctx, tag)
 		if err != nil {
-			return parts, noBeat("pulse", err)
+			return parts, failedOnce("pulse", err)
 		}
 		if server := node.Options().Addr; !seen[server] {
 			seen[server] = true
@@ -96,7 +96,7 @@ func (s *Store) beat(ctx context.Context, at part, p store.Pulse) (*store.Beat, 
 	}
 	b, err := q.beat(at)
 	if err != nil {
-		return nil, noBeat("pulse of "+at.server, err)
+		return nil, failedOnce("pulse of "+at.server, err)
 	}
 	return b, nil
 }
@@ -162,23 +162,24 @@ func (q question) beat(at part) (*store.Beat, error) {
 	return b, nil
 }
 
-// noBeat is the failure of a pulse, which is never repeated.
-func noBeat(op string, err error) error {
+// failedOnce is the failure of a call that this package does not repeat.
+func failedOnce(op string, err error) error {
 	class, _ := classify(err)
 	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: redacted(err)}
 }
 
-// compatPulsePrefix begins the names of pulses beside the Java original, which
-// all its own names differ from.
-const compatPulsePrefix = "dedup-pulse:"
+// sidePrefix begins the names of pulses and notes. Beside the Java original it differs from
+// all names of that.
+func (s *Store) sidePrefix() string {
+	if s.compat {
+		return "dedup-pulse:"
+	}
+	return s.options.Prefix
+}
 
 // pulseName begins the names of an application's pulses. Those of records have
 // colons between their braces.
 func (s *Store) pulseName(tag, application string) string {
-	prefix := s.options.Prefix
-	if s.compat {
-		prefix = compatPulsePrefix
-	}
 	escaped := strings.TrimRight(store.Key{Application: application}.String(), ":")
-	return prefix + "{" + tag + "}" + escaped + ":"
+	return s.sidePrefix() + "{" + tag + "}" + escaped + ":"
 }

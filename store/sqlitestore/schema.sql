@@ -17,5 +17,15 @@ CREATE TABLE IF NOT EXISTS "dedup_record" (
   expire_time INTEGER NOT NULL              -- when the row counts as absent, whatever it says
 );
 CREATE INDEX IF NOT EXISTS "dedup_record_expiry" ON "dedup_record" (status, expire_time);
+-- Texts for operators.
+CREATE TABLE IF NOT EXISTS "dedup_record_notes" (
+  board       BLOB    NOT NULL,
+  name        TEXT    NOT NULL,
+  text        BLOB    NOT NULL,
+  post_time   INTEGER NOT NULL,
+  expire_time INTEGER NOT NULL,
+  PRIMARY KEY (board, name)
+);
+CREATE INDEX IF NOT EXISTS "dedup_record_notes_expiry" ON "dedup_record_notes" (expire_time);
 CREATE TABLE IF NOT EXISTS "dedup_record_schema" (version INTEGER NOT NULL);
 INSERT INTO "dedup_record_schema" SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM "dedup_record_schema");

@@ -7,6 +7,7 @@ type need uint16
 
 const (
 	pulser need = 1 << iota
+	noter
 	getter
 	knower
 	digester
@@ -24,6 +25,7 @@ const (
 // missing names what n asks for and neither the store nor the hooks have.
 func (n need) missing(s store.Store, h Hooks) string {
 	_, pulses := s.(store.Pulser)
+	_, notes := s.(store.Noter)
 	_, gets := s.(store.Getter)
 	_, knows := s.(store.Knower)
 	_, digests := s.(store.Digester)
@@ -37,6 +39,7 @@ func (n need) missing(s store.Store, h Hooks) string {
 		name string
 	}{
 		{pulser, pulses, "store.Pulser"},
+		{noter, notes, "store.Noter"},
 		{getter, gets, "store.Getter"},
 		{knower, knows, "store.Knower"},
 		{digester, digests, "store.Digester"},

@@ -34,6 +34,8 @@ type reference struct {
 	transact  func(*reference, *record, store.TxRequest, booking) (store.Verdict, error)
 	scan      func(*reference, store.Query) (store.Page, error)
 	sweep     func(*reference, int) int
+	post      func([]posted, store.Note) []posted
+	notes     []posted
 
 	mu      sync.Mutex // guards what follows
 	records map[string]*record
@@ -50,7 +52,7 @@ func newReference() *reference {
 		park: park, renew: renew, fence: fence,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
 		knowAll: each[store.Question], know: know, digests: digests,
-		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep,
+		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
 		records: make(map[string]*record), pulses: make(map[string]int64), doubts: make(map[string]time.Time),
 	}
 }

@@ -61,7 +61,7 @@ func (x *trial) consumed(k store.Key) sight {
 	a := store.NewToken()
 	x.claimed(x.request(k, a))
 	return x.made(store.Record{
-		Key: k, Status: store.StatusDone, Token: a, Attempt: 1, ExpiresIn: 3 * long,
+		Key: k, Status: store.StatusDone, Token: a, Attempt: 1, Keep: 3 * long, ExpiresIn: 3 * long,
 	}, func() { x.complete(k, a, 3*long, store.Completed) })
 }
 
@@ -69,7 +69,7 @@ func (x *trial) consumed(k store.Key) sight {
 func (x *trial) poison(k store.Key) sight {
 	a := store.NewToken()
 	return x.made(store.Record{
-		Key: k, Status: store.StatusParked, Token: a, Attempt: 1, ExpiresIn: long,
+		Key: k, Status: store.StatusParked, Token: a, Attempt: 1, Keep: long, ExpiresIn: long,
 	}, func() { x.parked(k, a, long) })
 }
 
@@ -112,6 +112,7 @@ func (x *trial) like(step string, got store.Record, want sight, sent time.Time) 
 		{"Runs", got.Runs, want.Runs, !claim},
 		{"Lease", got.Lease, want.Lease, want.Status == store.StatusLapsed},
 		{"Horizon", got.Horizon, want.Horizon, false},
+		{"Keep", got.Keep, want.Keep, true},
 		{"Fence", got.Fence, want.Fence, !claim},
 	} {
 		if field.got != field.want && !(field.optional && reflect.ValueOf(field.got).IsZero()) {

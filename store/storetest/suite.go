@@ -66,7 +66,7 @@ type Case struct {
 func Cases() []Case {
 	return slices.Concat(claimCases, raceCases, completeCases, releaseCases, runCases, parkCases, renewCases, fenceCases,
 		batchCases, answerCases, pulseCases, recordCases, expiryCases, keyCases, failureCases, historyCases,
-		getCases, knowCases, digestCases, forgetCases, transactCases, scanCases, queryCases, sweepCases)
+		getCases, knowCases, digestCases, forgetCases, transactCases, scanCases, queryCases, sweepCases, noteCases)
 }
 
 // Run tests the store, with one subtest per case. It returns when all have ended.

@@ -59,3 +59,12 @@ func (l *Loop) tell(ctx context.Context, was, now Stats) {
 			slog.Any("error", now.Err), slog.String("class", class.String()))
 	}
 }
+
+// Gauges returns the numbers of Stats for metrics and tools.
+func (l *Loop) Gauges() []store.Gauge {
+	s := l.Stats()
+	return []store.Gauge{
+		{Name: "sweep_removed_total", Help: "Expired records that were removed.", Value: float64(s.Removed)},
+		{Name: "sweep_failures", Help: "Failed steps of the sweeper since its last success.", Value: float64(s.Failures)},
+	}
+}

@@ -35,6 +35,8 @@ func (r *Record) Shown(now int64) store.Record {
 		v.Lease = time.Duration(seen.Lease) * time.Millisecond
 		v.Horizon = time.Duration(seen.Horizon) * time.Millisecond
 		v.LeaseLeft = time.Duration(seen.leaseEnds()-now) * time.Millisecond
+	} else {
+		v.Keep = time.Duration(seen.Keep) * time.Millisecond
 	}
 	return v
 }

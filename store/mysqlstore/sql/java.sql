@@ -20,6 +20,7 @@ CREATE TABLE IF NOT EXISTS {table} (
   decision         BIGINT         NOT NULL DEFAULT 0,
   change_time      BIGINT         NOT NULL DEFAULT 0,
   mark             VARBINARY(16)  NOT NULL DEFAULT '',
+  note             VARBINARY(16000) NOT NULL DEFAULT '',
   UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key),
   KEY status_expire_time (status, expire_time)
 ) ENGINE=InnoDB DEFAULT CHARSET=utf8

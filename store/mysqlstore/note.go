@@ -1,0 +1,108 @@
+package mysqlstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var (
+	_ store.Noter = (*Store)(nil)
+	_ store.Noter = (*Sharded)(nil)
+)
+
+// notesAtOnce keeps a statement below the 4 MB that MySQL 5.6 accepts.
+const notesAtOnce = 64
+
+// boardBytes is how much of key_hash the notes of one board share, so that they are neighbours.
+const boardBytes = 16
+
+// noteRow names the row of a note: its application is the board.
+func (s *Store) noteRow(board, name string) *call {
+	sum, c := sha256.Sum256([]byte(board)), &call{}
+	c.parts, c.id = s.stored(store.Key{Application: fmt.Sprintf("notes %x", sum[:boardBytes]), ID: name})
+	copy(c.id[:], sum[:boardBytes])
+	return c
+}
+
+// Post saves the notes as rows of the table of records, 64 in one statement. It does not retry.
+func (s *Store) Post(ctx context.Context, notes []store.Note) error {
+	if err := store.ValidateNotes(notes); err != nil {
+		return fmt.Errorf("mysqlstore: post: %w", err)
+	}
+	for part := range slices.Chunk(notes, notesAtOnce) {
+		rows := make([]string, len(part))
+		for i, n := range part {
+			rows[i] = fmt.Sprintf("(%s,'NOTE',%s,0,0,0,0,%s,%s,%s+%d)", s.appendNames(nil, s.noteRow(n.Board, n.Name)),
+				zeroToken, appendHex(nil, n.Text), keptNow, now, n.Keep.Milliseconds())
+		}
+		slices.Sort(rows) // two statements that lock rows in different orders can deadlock
+		cut := s.texts.post
+		if _, err := s.db.ExecContext(ctx, cut[0]+strings.Join(rows, ",")+cut[1]); err != nil {
+			return s.failed("post", err)
+		}
+	}
+	return nil
+}
+
+// Notes reads the boards with one statement.
+func (s *Store) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+	conditions, byApplication := []string{"0"}, map[string]string{}
+	for _, board := range boards {
+		c := s.noteRow(board, "")
+		byApplication[c.parts.Application] = board
+		conditions = append(conditions, s.onBoard(c))
+	}
+	notes, err := s.notes(ctx, strings.Join(conditions, " OR "), byApplication)
+	if err != nil {
+		return nil, s.failed("notes", err)
+	}
+	return notes, nil
+}
+
+// onBoard is a condition that finds the notes on the board of c by the table's unique key.
+func (s *Store) onBoard(c *call) string {
+	if s.compat() {
+		return fmt.Sprintf("application_name = X'%x'", c.parts.Application)
+	}
+	rest := strings.Repeat("ff", len(c.id)-boardBytes)
+	return fmt.Sprintf("key_hash BETWEEN X'%x' AND X'%[1]x%s'", c.id[:boardBytes], rest)
+}
+
+func (s *Store) notes(ctx context.Context, where string, boards map[string]string) (notes []store.Note, _ error) {
+	rows, err := s.db.QueryContext(ctx, s.texts.notes[0]+where+s.texts.notes[1])
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close() // Err has what matters
+	for rows.Next() {
+		var n store.Note
+		var application, unused string
+		var age int64
+		targets := []any{&unused, &application, &unused, &unused, &n.Name, &n.Text, &age}
+		if s.compat() {
+			targets = targets[1:] // it has no key_hash
+		}
+		if err := rows.Scan(targets...); err != nil {
+			return nil, err
+		}
+		n.Board, n.Age = boards[application], duration(age)
+		notes = append(notes, n)
+	}
+	return notes, rows.Err()
+}
+
+// Post saves the notes in the first shard.
+func (s *Sharded) Post(ctx context.Context, notes []store.Note) error {
+	return located(0, s.shards[0].Post(ctx, notes))
+}
+
+// Notes reads the boards in the first shard.
+func (s *Sharded) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+	notes, err := s.shards[0].Notes(ctx, boards)
+	return notes, located(0, err)
+}

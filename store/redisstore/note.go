@@ -1,0 +1,62 @@
+package redisstore
+
+import (
+	"context"
+	"crypto/sha256"
+	_ "embed" // for the scripts
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var _ store.Noter = (*Store)(nil)
+
+//go:embed lua/post.lua
+var postLua string
+
+//go:embed lua/notes.lua
+var notesLua string
+
+// Post saves the notes in one round trip. The Redis user needs the right to HSET.
+func (s *Store) Post(ctx context.Context, notes []store.Note) error {
+	if err := store.ValidateNotes(notes); err != nil {
+		return fmt.Errorf("redisstore: post: %w", err)
+	}
+	pipe := s.client.Pipeline()
+	for _, n := range notes {
+		pipe.Eval(ctx, postLua, []string{s.boardName(n.Board)}, n.Name, n.Text, n.Keep.Milliseconds())
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		return failedOnce("post", err)
+	}
+	return nil
+}
+
+// Notes reads the boards in one round trip. The Redis user needs the right to HGETALL.
+func (s *Store) Notes(ctx context.Context, boards []string) (notes []store.Note, _ error) {
+	pipe, answers := s.client.Pipeline(), make([]*redis.Cmd, len(boards))
+	for i, board := range boards {
+		answers[i] = pipe.Eval(ctx, notesLua, []string{s.boardName(board)})
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		return nil, failedOnce("notes", err)
+	}
+	for i, answer := range answers {
+		fields, err := answer.StringSlice()
+		if err != nil {
+			return nil, failedOnce("notes", err)
+		}
+		for ; len(fields) >= 3; fields = fields[3:] {
+			age, _ := number(fields[1]) // the script writes nothing else
+			notes = append(notes, store.Note{Board: boards[i], Name: fields[0], Text: fields[2], Age: ms(age)})
+		}
+	}
+	return notes, nil
+}
+
+func (s *Store) boardName(board string) string {
+	sum := sha256.Sum256([]byte(board))
+	return fmt.Sprintf("%snotes:%x", s.sidePrefix(), sum[:16])
+}

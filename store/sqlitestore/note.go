@@ -1,0 +1,65 @@
+package sqlitestore
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var _ store.Noter = (*Store)(nil)
+
+func (s *Store) notesTable() string { return `"` + s.options.Table + `_notes"` }
+
+// Post saves the notes in one transaction, and removes those that have expired.
+func (s *Store) Post(ctx context.Context, notes []store.Note) error {
+	if err := invalid("post", store.ValidateNotes(notes)); err != nil {
+		return err
+	}
+	notes = slices.Clone(notes) // they may still be saved when the caller has gone
+	return s.line.do(ctx, &call{op: "post", alone: func(w *writer, now int64) (changed bool, err error) {
+		ctx := context.WithoutCancel(ctx)
+		_, err = w.conn.ExecContext(ctx, `DELETE FROM `+s.notesTable()+` WHERE expire_time <= ?`, now)
+		for i := 0; i < len(notes) && err == nil; i++ {
+			n := &notes[i]
+			_, err = w.conn.ExecContext(ctx, `REPLACE INTO `+s.notesTable()+` VALUES (?, ?, ?, ?, ?)`,
+				[]byte(n.Board), n.Name, []byte(n.Text), now, now+n.Keep.Milliseconds())
+		}
+		return true, err
+	}})
+}
+
+// Notes reads the boards with one statement. It does not wait for writers.
+func (s *Store) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+	notes, err := s.notes(ctx, boards)
+	if err != nil {
+		return nil, failed("notes", classify(err), err)
+	}
+	return notes, nil
+}
+
+func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Note, _ error) {
+	now := time.Now().UnixMilli()
+	args := []any{now}
+	for _, board := range boards {
+		args = append(args, []byte(board))
+	}
+	rows, err := s.db.QueryContext(ctx, `SELECT board, name, text, post_time FROM `+s.notesTable()+
+		` WHERE +expire_time > ? AND board IN (NULL`+strings.Repeat(", ?", len(boards))+`)`, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var n store.Note
+		var posted int64
+		if err := rows.Scan(&n.Board, &n.Name, &n.Text, &posted); err != nil {
+			return nil, err
+		}
+		n.Age = time.Duration(max(now-posted, 0)) * time.Millisecond
+		notes = append(notes, n)
+	}
+	return notes, rows.Err()
+}
