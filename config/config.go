@@ -57,7 +57,7 @@ type RocketMQ struct {
 // Store is where records are kept.
 type Store struct {
 	Type    string  `yaml:"type"`    // redis, mysql, sqlite, layered or memory
-	Watch   bool    `yaml:"watch"`   // look whether it loses records
+	Watch   bool    `yaml:"watch"`   // look whether it loses records, and save counts there
 	Layered Layered `yaml:"layered"` // of two of the others
 	Redis   Redis   `yaml:"redis"`
 	MySQL   MySQL   `yaml:"mysql"`
@@ -192,6 +192,24 @@ func (c Config) PolicyOf(t Topic) dedup.Policy {
 		base.MaxAttempts = 0
 	}
 	return own.Over(base).WithDefaults()
+}
+
+// KeyApplication returns the first part of the keys of c: Application, behind RocketMQ's namespace if
+// there is one and the records are not shared with Java.
+func (c Config) KeyApplication() string {
+	if c.RocketMQ.Namespace == "" || c.Store.SharesWithJava() {
+		return c.Application
+	}
+	return c.RocketMQ.Namespace + "%" + c.Application
+}
+
+// ShortestLease returns the shortest lease of Defaults and of all topics.
+func (c Config) ShortestLease() time.Duration {
+	lease := c.PolicyOf(Topic{}).Lease
+	for _, t := range c.Topics {
+		lease = min(lease, c.PolicyOf(t).Lease)
+	}
+	return lease
 }
 
 // KeyOf returns the key expression of t, or "default" if it has none. See [key.Parse].

@@ -78,7 +78,7 @@
 //	kafka.dead_letter_topic                  GROUP-dead      topic for records that failed for good
 //	kafka.session_timeout                    45s             how long a dead consumer keeps its partitions, 1s or more
 //	store.type                               redis           redis, mysql, sqlite, layered or memory
-//	store.watch                              true            look every second whether the store has lost records, and log it; not with sqlite
+//	store.watch                              true            look every second whether the store has lost records (not with sqlite), and save the counts for dedupctl
 //	store.layered.index                      mysql           mysql or sqlite: the database that decides which keys may run
 //	store.layered.recent                     redis           answers duplicates first: redis, or memory if all of them come to the same process
 //	store.layered.keep                       15m             how long recent remembers a finished key, 1s or more

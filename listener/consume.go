@@ -44,10 +44,17 @@ func (l *DedupConcurrentListener) consume(
 	ctx context.Context, msgs []*primitive.MessageExt,
 ) (_ consumer.ConsumeResult, drained bool) {
 	items := l.items(ctx, msgs)
+	l.expectEchoes(ctx, items)
 	l.deliver(ctx, items)
 	l.insist(ctx, items)
 	result := l.verdict(ctx, items)
-	return result, result != consumer.ConsumeSuccess && (l.gate.life.Err() != nil || heldUp(items))
+	if result == consumer.ConsumeSuccess {
+		return result, false
+	}
+	if drained = l.gate.life.Err() != nil || heldUp(items); !drained {
+		l.announceEchoes(ctx, items)
+	}
+	return result, drained
 }
 
 // heldUp reports whether a message waited for something when the drain began.
@@ -93,6 +100,7 @@ func (l *DedupConcurrentListener) address(it *item, topic string) error {
 		Policy:      r.policy,
 		Redelivered: m.ReconsumeTimes > 0,
 		Message:     sending(m),
+		Properties:  m,
 	}
 	if !ok && len(l.rules) > 0 {
 		l.once.warn(l.log, "Options.Topics does not name this topic: it takes Options.Key and Options.Policy", it, l.group)

@@ -34,14 +34,16 @@ type DedupConcurrentListener struct {
 	group   string
 	options Options
 	records store.Store
+	notes   store.Noter // nil if the store is none
 	guard   *dedup.Guard
 	log     *slog.Logger
 	gate    *gate
 	rules   map[string]rule // by topic
 	other   rule            // for topics without their own
 
-	routes routes
-	once   notices
+	routes  routes
+	once    notices
+	tickets tickets
 }
 
 // rule is how messages of one topic become deliveries.
@@ -74,6 +76,7 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 		gate: newGate(), rules: map[string]rule{},
 		other: rule{key: o.Key, missing: o.MissingKey, policy: o.complete(o.Policy)},
 	}
+	l.notes, _ = store.As[store.Noter](s)
 	if l.log == nil {
 		l.log = slog.Default()
 	}
@@ -201,6 +204,9 @@ func (l *DedupConcurrentListener) Tx(h TxHandler) Callback {
 
 // Stats returns the gauges of the engine.
 func (l *DedupConcurrentListener) Stats() dedup.Stats { return l.guard.Stats() }
+
+// Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
+func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.guard.Gauges() }
 
 // refuse is the callback of a programming error: nothing is acknowledged.
 func (l *DedupConcurrentListener) refuse(what string) Callback {

@@ -35,22 +35,14 @@ func EnsureOffsets(ctx context.Context, group string, topics, nameServers []stri
 
 // begin stores the ends of a topic's queues for a group that has no offset there.
 func (a topicAdmin) begin(ctx context.Context, group, topic string) error {
-	body, err := a.ask(ctx, getRouteByTopic, routeRequest(topic))
+	route, err := a.route(ctx, topic)
 	if err != nil {
 		return err
-	}
-	route, err := remoting.ParseRoute(body)
-	if err != nil {
-		return err
-	}
-	masters := map[string]string{}
-	for _, b := range route.Brokers {
-		masters[b.Name] = b.Master()
 	}
 	for _, q := range route.Queues {
 		for id := range q.Read {
 			queue := map[string]string{"topic": topic, "queueId": strconv.Itoa(id)}
-			if err := a.beginQueue(ctx, masters[q.Broker], group, queue); err != nil {
+			if err := a.beginQueue(ctx, route.Master(q.Broker), group, queue); err != nil {
 				return fmt.Errorf("broker %s: queue %d: %w", q.Broker, id, err)
 			}
 		}

@@ -14,14 +14,19 @@ import (
 
 // The requests in use, by their codes in the remoting protocol.
 const (
+	pullMessage          = 11
+	queryMessage         = 12
 	queryConsumerOffset  = 14
 	updateConsumerOffset = 15
 	updateAndCreateTopic = 17
 	getMaxOffset         = 30
+	getMinOffset         = 31
 	getRouteByTopic      = 105
 	getClusterInfo       = 106
 	updateAndCreateGroup = 200
 	getTopicStats        = 202
+	getConnections       = 203
+	getRunningInfo       = 307
 )
 
 type topicAdmin struct {
@@ -79,17 +84,21 @@ func (a topicAdmin) brokers(ctx context.Context, o TopicOptions) ([]remoting.Bro
 	}
 	var all []remoting.Broker
 	for _, topic := range o.Like {
-		body, err := a.ask(ctx, getRouteByTopic, routeRequest(o.named(topic)))
+		route, err := a.route(ctx, o.named(topic))
 		if err != nil {
 			return nil, fmt.Errorf("brokers of %s: %w", topic, err)
-		}
-		route, err := remoting.ParseRoute(body)
-		if err != nil {
-			return nil, err
 		}
 		all = append(all, route.Brokers...)
 	}
 	return all, nil
+}
+
+func (a topicAdmin) route(ctx context.Context, topic string) (remoting.Route, error) {
+	body, err := a.ask(ctx, getRouteByTopic, routeRequest(topic))
+	if err != nil {
+		return remoting.Route{}, err
+	}
+	return remoting.ParseRoute(body)
 }
 
 // ask takes the answer of the first name server that gives one.

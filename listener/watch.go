@@ -2,9 +2,9 @@ package listener
 
 import "context"
 
-// Watch checks every second whether the store has lost records; see [dedup.Guard.Watch]. Run
-// it once, beside the consumer. It returns nil when ctx ends, and an error at once if the
-// store cannot be watched.
+// Watch checks every second whether the store has lost records, and saves the counts for dedupctl; see
+// [dedup.Guard.Watch]. Run it once, beside the consumer. It returns nil when ctx ends, and an error at
+// once if the store cannot be watched.
 func (l *DedupConcurrentListener) Watch(ctx context.Context) error {
 	return l.guard.Watch(ctx, l.options.Application)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -13,7 +14,7 @@ import (
 // Delivery returns the key and the policy that a consumer of c would use for m; see
 // [listener.DedupConcurrentListener.Delivery]. It connects to nothing.
 func Delivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) {
-	l, err := Listener(c, absent{is: c.Store}, Options{Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}})
+	l, err := keysOnly(c, nil)
 	if err != nil {
 		return dedup.Delivery{}, err
 	}
@@ -27,3 +28,19 @@ type absent struct {
 }
 
 func (a absent) SharesWithJava() bool { return a.is.SharesWithJava() }
+
+// Broker returns the brokers of c for package admin. p sends messages again; see [Producer]. It connects
+// to nothing.
+func Broker(c config.Config, p listener.Producer) (*listener.Broker, error) {
+	l, err := keysOnly(c, p)
+	if err != nil {
+		return nil, err
+	}
+	return l.Broker(c.RocketMQ.NameServers, topicOptions(c.RocketMQ)), nil
+}
+
+// keysOnly returns a listener that computes keys and never consumes.
+func keysOnly(c config.Config, p listener.Producer) (*listener.DedupConcurrentListener, error) {
+	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
+	return Listener(c, absent{is: c.Store}, Options{Producer: p, Guard: silent})
+}

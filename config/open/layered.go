@@ -71,7 +71,7 @@ func recentStore(ctx context.Context, c config.Store) (layeredstore.Recent, func
 }
 
 // layeredRecords reads the index, and removes records from both layers.
-func layeredRecords(ctx context.Context, c config.Store) (Inspector, func() error, error) {
+func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	layers := c.Layered
 	c.Type = layers.Index
 	index, closeIndex, err := Records(ctx, c)
@@ -79,7 +79,7 @@ func layeredRecords(ctx context.Context, c config.Store) (Inspector, func() erro
 		return nil, nil, err
 	}
 	if layers.Recent == "memory" {
-		return behindMemory{index, layers.Keep}, closeIndex, nil
+		return behindMemory{index.(layeredstore.Index), layers.Keep}, closeIndex, nil
 	}
 	client, recent, err := overClient(c.Redis, store.MaxDuration)
 	if err != nil {
@@ -90,21 +90,21 @@ func layeredRecords(ctx context.Context, c config.Store) (Inspector, func() erro
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeBoth())
 	}
-	return struct {
-		store.Getter
-		store.Forgetter
-	}{index, s}, closeBoth, nil
+	return s, closeBoth, nil
 }
 
 // behindMemory is an index whose layer in front only the consumers' own processes see.
 type behindMemory struct {
-	Inspector
+	layeredstore.Index
 	keep time.Duration
 }
 
+// Unwrap returns the index.
+func (b behindMemory) Unwrap() store.Store { return b.Index }
+
 // Forget removes the record from the index, and tells what else there is to do.
 func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
-	if err := b.Inspector.Forget(ctx, k); err != nil {
+	if err := b.Index.Forget(ctx, k); err != nil {
 		return err
 	}
 	return fmt.Errorf("store.layered.recent: memory: the record is removed, but running consumers can still skip "+

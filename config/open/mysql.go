@@ -27,14 +27,15 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 	if err != nil {
 		return nil, nil, err
 	}
-	stopSweep := func() {}
+	var records store.Store
+	var stopSweep func()
 	if err = startMySQL(ctx, db, s, options, c.Store.MySQL); err == nil {
-		stopSweep, err = keepSwept(s, c.Store.Sweep)
+		records, stopSweep, err = keepSwept(s, c.Store.Sweep)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}
-	return s, func() error {
+	return records, func() error {
 		stopSweep()
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()

@@ -10,17 +10,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Inspector reads and removes single records.
-type Inspector interface {
-	store.Getter
-	store.Forgetter
-}
-
 // Records opens the store of c for a tool, and returns a function that closes it. It only
 // tests the connection: it creates no table or file and starts nothing in the background,
 // and it works with settings that a consumer would refuse. With store.type memory it
 // returns an error, because only the consumer's own process sees those records.
-func Records(ctx context.Context, c config.Store) (Inspector, func() error, error) {
+func Records(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
 	}
@@ -40,7 +34,7 @@ func Records(ctx context.Context, c config.Store) (Inspector, func() error, erro
 		"restart the consumer to remove them")
 }
 
-func redisRecords(ctx context.Context, c config.Redis) (Inspector, func() error, error) {
+func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() error, error) {
 	client, s, err := overClient(c, store.MaxDuration) // nothing is claimed
 	if err != nil {
 		return nil, nil, err
@@ -51,7 +45,7 @@ func redisRecords(ctx context.Context, c config.Redis) (Inspector, func() error,
 	return s, client.Close, nil
 }
 
-func mysqlRecords(ctx context.Context, c config.MySQL) (Inspector, func() error, error) {
+func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() error, error) {
 	options, err := driverOptions(c)
 	if err != nil {
 		return nil, nil, err
@@ -66,7 +60,7 @@ func mysqlRecords(ctx context.Context, c config.MySQL) (Inspector, func() error,
 	return s, db.Close, nil
 }
 
-func sqliteRecords(ctx context.Context, c config.SQLite) (Inspector, func() error, error) {
+func sqliteRecords(ctx context.Context, c config.SQLite) (store.Store, func() error, error) {
 	if _, err := os.Stat(c.File); err != nil { // it would be made
 		return nil, nil, fmt.Errorf("store.sqlite.file: %w", err)
 	}

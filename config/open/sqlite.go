@@ -23,14 +23,15 @@ func sqliteStore(ctx context.Context, c config.Config) (store.Store, func() erro
 	if err != nil {
 		return nil, nil, err
 	}
-	stopSweep := func() {}
+	var records store.Store
+	var stopSweep func()
 	if err = explained(s.Check(ctx), sqliteCauses); err == nil {
-		stopSweep, err = keepSwept(s, c.Store.Sweep)
+		records, stopSweep, err = keepSwept(s, c.Store.Sweep)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	return s, func() error {
+	return records, func() error {
 		stopSweep()
 		return s.Close()
 	}, nil

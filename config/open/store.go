@@ -32,6 +32,7 @@ const startTimeout = 10 * time.Second
 //
 // With store.mysql.migrate it creates or updates the table, for as long as ctx allows. With
 // store.sweep it deletes expired records in the background until the store is closed.
+// Use [store.As] to find its abilities, or the driver's own type.
 func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func() error, err error) {
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
@@ -54,7 +55,7 @@ func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func
 }
 
 func redisStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
-	client, s, err := overClient(c.Store.Redis, shortestLease(c))
+	client, s, err := overClient(c.Store.Redis, c.ShortestLease())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -125,14 +126,6 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		o.MaxRetries = 0 // a cluster counts redirections, and would retry within each
 	}
 	return o, nil
-}
-
-func shortestLease(c config.Config) time.Duration {
-	lease := c.PolicyOf(config.Topic{}).Lease
-	for _, t := range c.Topics {
-		lease = min(lease, c.PolicyOf(t).Lease)
-	}
-	return lease
 }
 
 // check returns what endangers records, one error per setting.

@@ -7,20 +7,37 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
+// table is what the stores of mysqlstore and sqlitestore have in common.
+type table interface {
+	layeredstore.Index
+	store.Digester
+	store.Sweeper
+}
+
+// swept is a table with the gauges of its sweeper.
+type swept struct {
+	table
+	store.Gauger
+}
+
+// Unwrap returns the table, for store.As.
+func (s swept) Unwrap() store.Store { return s.table }
+
 // keepSwept removes expired records of s, if c wants it, until stop is called,
-// which waits for the end of that.
-func keepSwept(s store.Sweeper, c config.Sweep) (stop func(), err error) {
+// which waits for the end of that. Use the store that it returns.
+func keepSwept(s table, c config.Sweep) (_ store.Store, stop func(), err error) {
 	if !c.Enabled {
-		return func() {}, nil
+		return s, func() {}, nil
 	}
 	loop, err := sweep.New(s, sweep.Options{Every: c.Every, Batch: c.Batch, Share: c.Share})
 	if err != nil {
-		return nil, fmt.Errorf("open: %w", err)
+		return nil, nil, fmt.Errorf("open: %w", err)
 	}
-	return inBackground(loop.Run), nil
+	return swept{s, loop}, inBackground(loop.Run), nil
 }
 
 // inBackground runs a service, which fails only when it runs already, until stop is called.

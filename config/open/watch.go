@@ -12,9 +12,9 @@ type Watcher interface {
 	Watch(ctx context.Context) error
 }
 
-// Watch checks every second whether the store has lost records, until ctx ends; see
-// [listener.DedupConcurrentListener.Watch]. Run it beside the consumer. It returns nil at
-// once if store.watch is false or the store cannot be watched, such as SQLite.
+// Watch checks every second whether the store has lost records, and saves the counts for
+// dedupctl, until ctx ends; see [listener.DedupConcurrentListener.Watch]. Run it beside the
+// consumer. It returns nil at once if store.watch is false or the store cannot be watched.
 func Watch(ctx context.Context, c config.Config, l Watcher) error {
 	if !c.Store.Watch {
 		return nil

@@ -21,6 +21,9 @@ type attempt struct {
 	act         protocol.Action // what the machine wants next
 	verifier    Verifier
 	ended       func(Result) // see Delivery
+	echo        func() bool
+	properties  Properties
+	observed    context.Context // from a RunObserver, or nil
 
 	waitTime, claimTime, holdTime, runTime, settleTime time.Duration
 
@@ -37,6 +40,7 @@ type run struct {
 	self   [1]*run       // the runs of ctx
 	slot   int           // in the schedule's queue, -1 outside; guarded by schedule.mu
 	wakeAt time.Duration // guarded by schedule.mu
+	since  time.Duration // when it was scheduled; guarded by schedule.mu
 	fence  fence
 
 	counter store.Token // of the claim that counts the run for its message
@@ -57,11 +61,16 @@ func (r *run) step(in protocol.Input) (act protocol.Action, wake time.Duration) 
 // granted reports whether a has a claim, or runs without one.
 func (a *attempt) granted() bool { return a.act.Kind == protocol.Run || a.act.Kind == protocol.Verify }
 
+// of makes a an attempt of d.
+func (a *attempt) of(d *Delivery) {
+	a.key, a.redelivered, a.fallback, a.properties = d.Key, d.Redelivered, d.Fallback, d.Properties
+	a.message, a.waitTime, a.ended, a.echo = d.Message, d.waited, d.Ended, d.Echo
+}
+
 // prepare fills a in and has its machine say whether to claim it at all. outer is what
 // is around ctx.
 func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *attempt, transacts bool) {
-	a.key, a.redelivered, a.fallback = d.Key, d.Redelivered, d.Fallback
-	a.message, a.waitTime, a.ended = d.Message, d.waited, d.Ended
+	a.of(d)
 	p := d.Policy.WithDefaults()
 	if d.Patience > 0 {
 		p.HoldLimit = max(store.MinDuration, min(p.HoldLimit, d.Patience-d.since(g.now())))
@@ -72,13 +81,13 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		return
 	}
 	if !g.known(a) {
-		a.renew()
+		g.newToken(a)
 		a.act = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
 	}
 }
 
-// renew gives a the token of a new claim.
-func (a *attempt) renew() { a.token = store.NewToken().For(a.message) }
+// newToken gives a the token of a new claim.
+func (g *Guard) newToken(a *attempt) { a.token = g.node.Plus(g.tokens.Add(1)).For(a.message) }
 
 // admit refuses what no store should see.
 func admit(ctx context.Context, outer *runContext, k *store.Key, p *Policy) error {

@@ -175,7 +175,7 @@ func (g *Guard) waitOut(ctx context.Context, runs []*run, claim func(context.Con
 		claiming := wanting(runs, protocol.Claim)
 		for _, r := range claiming {
 			if r.act.Anew {
-				r.renew()
+				g.newToken(&r.attempt)
 			}
 		}
 		claim(ctx, claiming)

@@ -155,7 +155,8 @@ func (c *crew) work() {
 	for r = c.next(nil); r != nil; r = c.next(r) {
 		c.guard.begin(c.ctx, r)
 		if c.guard.queue(c.ctx, r); r.act.Kind == protocol.Run {
-			perform(func() error { return c.fn(&r.ctx, r.index) }, func(err error) { c.guard.returned(r, err, endingOf(err)) })
+			ctx := c.guard.announce(r)
+			perform(func() error { return c.fn(ctx, r.index) }, func(err error) { c.guard.returned(r, err, endingOf(err)) })
 		}
 	}
 }

@@ -18,6 +18,28 @@ type Event struct {
 	HoldTime   time.Duration // waiting for a store that did not answer
 	RunTime    time.Duration // in the callback and the Verifier
 	SettleTime time.Duration // recording the end, retries included
+
+	// Stopped says that this was a duplicate that would have run without this library; in shadow mode,
+	// one that would have been skipped. Every "duplicates stopped" counts these events. A duplicate
+	// that has to wait counts once, when it is skipped. See also Delivery.Echo.
+	Stopped bool
+
+	properties Properties
+}
+
+// Properties are the properties or headers of a message.
+type Properties interface {
+	// GetProperty returns the value, or "" if there is none.
+	GetProperty(name string) string
+}
+
+// Property returns a property or header of the message, such as "traceparent", or "". Call it only while
+// the observer has the event.
+func (e *Event) Property(name string) string {
+	if e.properties == nil {
+		return ""
+	}
+	return e.properties.GetProperty(name)
 }
 
 // Observer gets every delivery once, when it has ended and before the caller gets the
@@ -25,6 +47,14 @@ type Event struct {
 // use. Its panics are logged and change no outcome.
 type Observer interface {
 	Observe(ctx context.Context, e Event)
+}
+
+// RunObserver is an [Observer] that also learns when a callback begins, as a tracer must.
+type RunObserver interface {
+	Observer
+	// ObserveRun is called before a callback for one message, with an event that has no result yet. It
+	// returns ctx or a context derived from it. The callback gets that, and so does Observe.
+	ObserveRun(ctx context.Context, e Event) context.Context
 }
 
 // ObserverFunc is a function as an [Observer].
@@ -51,4 +81,13 @@ func (l observers) Observe(ctx context.Context, e Event) {
 	for _, o := range l {
 		o.Observe(ctx, e)
 	}
+}
+
+func (l observers) ObserveRun(ctx context.Context, e Event) context.Context {
+	for _, o := range l {
+		if o, ok := o.(RunObserver); ok {
+			ctx = o.ObserveRun(ctx, e)
+		}
+	}
+	return ctx
 }

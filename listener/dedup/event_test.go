@@ -103,7 +103,7 @@ func TestTheLogNamesTheCommandThatLetsAKeyRunAgain(t *testing.T) {
 		var out bytes.Buffer
 		guardWith(t, dedup.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))}).
 			Report(t.Context(), dedup.Delivery{Key: key("d'or 1")}, result)
-		if want := `dedupctl forget orders:created:eu:d%27or%201"`; !strings.Contains(out.String(), want) {
+		if want := `dedupctl replay orders:created:eu:d%27or%201"`; !strings.Contains(out.String(), want) {
 			t.Errorf("got %s, want it to say %s", out.String(), want)
 		}
 	}

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
 
 // Defaults of [Options].
@@ -32,8 +34,9 @@ const (
 // Options are the settings of a [Guard] that do not depend on the topic. Zero
 // fields take the Default constants.
 type Options struct {
-	Observer Observer     // optional: gets every delivery, and losses if it is a LossObserver
-	Logger   *slog.Logger // nil means slog.Default()
+	Observer Observer       // optional: gets every delivery, and losses if it is a LossObserver
+	Logger   *slog.Logger   // nil means slog.Default()
+	Gaugers  []store.Gauger // optional: your sweeper and reconciler, to show their numbers in metrics and tools
 
 	CallTimeout   time.Duration // longest time of one call to the store
 	ClaimTimeout  time.Duration // how long to retry a claim before Policy.Outage decides
@@ -88,6 +91,9 @@ func (o Options) validate() error {
 				f.name, f.got, store.MaxDuration))
 		}
 	}
+	if slices.Contains(o.Gaugers, nil) {
+		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
+	}
 	if o.RecordDelay > MaxRecordDelay {
 		errs = append(errs, fmt.Errorf("dedup: Options.RecordDelay is %v, want up to %v", o.RecordDelay, MaxRecordDelay))
 	}
@@ -110,6 +116,12 @@ type Guard struct {
 	instant    bool
 	options    Options
 	epoch      time.Time
+	node       store.Token   // all tokens follow this one
+	tokens     atomic.Uint64 // drawn so far
+
+	runObserver RunObserver                   // nil if the observer is none
+	reports     atomic.Pointer[report.Writer] // nil before Watch
+	watching    atomic.Bool
 
 	claims      pool[store.Claim]
 	settlements pool[store.Settlement]
@@ -137,7 +149,11 @@ func New(s store.Store, o Options) (*Guard, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	g := &Guard{store: s, options: o, epoch: time.Now(), draining: make(chan struct{})}
+	g := &Guard{store: s, options: o, epoch: time.Now(), node: store.NewToken(), draining: make(chan struct{})}
+	g.runObserver, _ = o.Observer.(RunObserver)
+	if own, ok := store.As[store.Gauger](s); ok {
+		g.options.Gaugers = append(slices.Clip(o.Gaugers), own)
+	}
 	g.transactor, _ = s.(store.Transactor)
 	if _, g.instant = s.(store.Instant); g.instant {
 		g.options.RecordDelay, g.options.ClaimDelay = 0, 0 // there is nothing to save
@@ -151,8 +167,9 @@ func New(s store.Store, o Options) (*Guard, error) {
 type Delivery struct {
 	Key         store.Key
 	Policy      Policy
-	Redelivered bool // the message was sent back before; also passed on to the [Event]
-	Fallback    bool // passed on to the [Event]
+	Redelivered bool       // the message was sent back before; also passed on to the [Event]
+	Fallback    bool       // passed on to the [Event]
+	Properties  Properties // optional, for [Event.Property]
 
 	// Message is the same number for all deliveries of one sent message, such as a hash of
 	// its id. MaxAttempts counts the runs of each message. After a dead letter a new message
@@ -167,6 +184,11 @@ type Delivery struct {
 	// Ended is optional. It is called once with the result, before that is returned: of a batch,
 	// as soon as this delivery has ended, while others may still run. It must be quick.
 	Ended func(Result)
+
+	// Echo is optional, and called only for a duplicate. It reports whether the message had been
+	// finished, and came again only because the caller sent it back with a deferred one. It does
+	// not count as stopped then.
+	Echo func() bool
 
 	began  time.Duration // its first attempt
 	waited time.Duration // so far, in that many pauses
@@ -212,7 +234,7 @@ func (g *Guard) try(ctx context.Context, d *Delivery, fn func(context.Context) e
 			g.queue(ctx, r)
 		}
 		if r.act.Kind == protocol.Run {
-			err := call(&r.ctx, fn)
+			err := call(g.announce(r), fn)
 			g.returned(r, err, endingOf(err))
 		}
 	}
@@ -223,7 +245,8 @@ func (g *Guard) try(ctx context.Context, d *Delivery, fn func(context.Context) e
 // Report passes a delivery to the observer and the log that did not go through the guard,
 // such as a duplicate inside a batch or a message without a key. It is for adapters.
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
-	a := attempt{key: d.Key, redelivered: d.Redelivered, fallback: d.Fallback, waitTime: d.waited, ended: d.Ended}
+	var a attempt
+	a.of(&d)
 	a.machine.Result = protocol.Result(r)
 	return g.report(ctx, &a)
 }
@@ -236,8 +259,7 @@ type Stats struct {
 	Journal  int // successes that are not recorded yet
 	Waiting  int // messages that wait for their key, see BusyWait
 
-	// Duplicates counts the duplicates that were skipped since the guard was made. In shadow
-	// mode it counts those that would have been skipped.
+	// Duplicates counts the duplicates that were stopped since the guard was made; see [Event].Stopped.
 	Duplicates int64
 }
 

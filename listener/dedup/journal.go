@@ -291,6 +291,7 @@ var errFull = &store.Error{Driver: "dedup", Op: "claim", Class: store.NotApplied
 func (g *Guard) Flush(ctx context.Context) error {
 	left := g.journal.flush(ctx)
 	if len(left) == 0 {
+		g.sendReport(ctx)
 		return nil
 	}
 	for _, e := range left {

@@ -17,12 +17,20 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	e := Event{
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: Result(a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, HoldTime: a.holdTime, RunTime: a.runTime, SettleTime: a.settleTime,
+		properties: a.properties,
 	}
-	if e.Duplicate() {
+	if e.Stopped = e.Duplicate() && (a.echo == nil || !a.echo()); e.Stopped {
 		g.duplicates.Add(1)
 	}
+	if w := g.reports.Load(); w != nil {
+		tally(w, &e, a.machine.Terms.Keep)
+	}
 	if g.options.Observer != nil {
-		g.tell(ctx, func() { g.options.Observer.Observe(ctx, e) })
+		observed := ctx
+		if a.observed != nil {
+			observed = context.WithoutCancel(a.observed)
+		}
+		g.tell(ctx, func() { g.options.Observer.Observe(observed, e) })
 	}
 	g.waiters.tell(&a.key)
 	if a.ended != nil {
@@ -34,6 +42,21 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	}
 	g.log(ctx, e.level(), e.line)
 	return e.Result
+}
+
+// announce tells a RunObserver that the callback of r begins, and returns the context for that.
+func (g *Guard) announce(r *run) context.Context {
+	var ctx context.Context = &r.ctx
+	if g.runObserver == nil {
+		return ctx
+	}
+	g.tell(ctx, func() {
+		e := Event{Key: r.key, Redelivered: r.redelivered, Fallback: r.fallback, properties: r.properties}
+		if derived := g.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
+			ctx, r.observed = derived, derived
+		}
+	})
+	return ctx
 }
 
 // tell keeps a panic of the observer from the delivery, whose end is settled.
@@ -108,7 +131,7 @@ func (e *Event) line() (string, []slog.Attr) {
 	add(e.Rearmed, slog.Bool("rearmed", true))
 	add(e.Err != nil, slog.Any("error", e.Err))
 	if dead := errors.Is(e.Err, ErrCorrupt) || errors.Is(e.Err, ErrParked) || IsPermanent(e.Err); dead && e.Key.ID != "" {
-		attrs = append(attrs, slog.String("remedy", "to let it run again: dedupctl forget "+e.Key.String()))
+		attrs = append(attrs, slog.String("remedy", "to run it again: dedupctl replay "+e.Key.String()))
 	}
 	var p *PanicError
 	if errors.As(e.Err, &p) {

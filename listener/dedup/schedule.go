@@ -1,8 +1,10 @@
 package dedup
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +31,20 @@ func (s *schedule) stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Stats{Running: len(s.queue), Orphaned: s.orphaned}
+}
+
+// longest returns for how many whole seconds the n oldest runs have been going on, by key.
+func (s *schedule) longest(n int) map[string]time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.guard.now()
+	old := slices.DeleteFunc(slices.Clone(s.queue), func(r *run) bool { return now-r.since < time.Second })
+	slices.SortFunc(old, func(a, b *run) int { return cmp.Compare(a.since, b.since) })
+	times := map[string]time.Duration{}
+	for _, r := range old[:min(n, len(old))] {
+		times[r.key.String()] = (now - r.since).Truncate(time.Second)
+	}
+	return times
 }
 
 // running reports whether a callback runs.
@@ -72,7 +88,7 @@ func (s *schedule) removeAll(runs []*run) {
 
 // push queues r. The caller holds mu, and arms.
 func (s *schedule) push(r *run) {
-	r.wakeAt = r.machine.Wake()
+	r.wakeAt, r.since = r.machine.Wake(), r.machine.Granted
 	heap.Push(&s.queue, r)
 }
 

@@ -122,7 +122,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	switch {
 	case begun && failure != nil:
 		if r.act.Kind == protocol.Complete { // what is recorded then is not this transaction
-			r.renew()
+			g.newToken(&r.attempt)
 		}
 		return
 	case begun:
@@ -159,7 +159,7 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	default:
 		return errRolledBack
 	}
-	if err := call(&r.ctx, func(ctx context.Context) error { return r.tx.fn(ctx, tx) }); err != nil {
+	if err := call(g.announce(r), func(ctx context.Context) error { return r.tx.fn(ctx, tx) }); err != nil {
 		g.returned(r, err, endingOf(err))
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/vitals"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
 
 // Loss says that a part of the store has lost records, or may have. [Guard.Watch] finds it
@@ -79,6 +80,7 @@ const unhealthyFor = time.Minute
 
 // losses are what a guard knows of them.
 type losses struct {
+	count  atomic.Int64
 	latest atomic.Pointer[seenLoss]
 	doubt  atomic.Pointer[time.Duration] // since when records are in doubt; nil: they are not
 }
@@ -160,10 +162,11 @@ const (
 	watchAgain = 100 * time.Millisecond
 )
 
-// Watch checks every second whether the store has lost records. Run it once, beside the
-// deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
-// at once if application is empty or the store is no [store.Pulser]
-// ([errors.ErrUnsupported]).
+// Watch checks every second whether the store has lost records, and leaves the counts of this
+// process and the classes of its errors there, for dedupctl and the live page. Run it once, beside
+// the deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
+// at once if application is empty or the store is neither a [store.Pulser] nor a [store.Noter]
+// ([errors.ErrUnsupported]). [Guard.Flush] saves what is counted after that.
 //
 // Records get lost in a failover to a replica that lagged, a restart, an eviction or a
 // flush, and expire early when the server's clock is set forward. A [Loss] goes to the log
@@ -174,35 +177,45 @@ const (
 // A loss is found after a second, or a tenth of a second after an outage. Messages that come
 // before that run. A loss while no process watches is not found.
 func (g *Guard) Watch(ctx context.Context, application string) error {
-	pulser, ok := store.As[store.Pulser](g.store)
-	if !ok {
+	pulser, pulses := store.As[store.Pulser](g.store)
+	noter, notes := store.As[store.Noter](g.store)
+	switch {
+	case !pulses && !notes:
 		return fmt.Errorf("dedup: watch: this store cannot be watched: %w", errors.ErrUnsupported)
+	case application == "":
+		return fmt.Errorf("dedup: watch: %w: the application is empty", store.ErrInvalid)
+	case notes:
+		g.reports.CompareAndSwap(nil, report.NewWriter(noter, application, g.node))
 	}
+	g.watching.Store(true)
 	w := watch{g: g, pulser: pulser, pulse: store.Pulse{Application: application, Node: store.NewToken()}}
 	for ctx.Err() == nil {
-		err := w.look(ctx)
 		wait := watchEvery
-		switch {
-		case errors.Is(err, store.ErrInvalid):
-			return fmt.Errorf("dedup: watch: %w", err)
-		case err != nil && ctx.Err() == nil:
+		if err := w.look(ctx); err == nil {
+			g.sendReport(ctx)
+		} else if ctx.Err() == nil {
 			g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ClassOf(err)}, ill(err))
 			wait = watchAgain
 		}
 		pause(ctx, wait)
 	}
+	g.watching.Store(false)
+	g.sendReport(context.WithoutCancel(ctx))
 	return nil
 }
 
 type watch struct {
 	g      *Guard
-	pulser store.Pulser
+	pulser store.Pulser // nil if the store is none
 	pulse  store.Pulse
 	known  vitals.Vitals
 }
 
 // look sends one pulse and raises the alarm about every loss that it reveals.
 func (w *watch) look(ctx context.Context) error {
+	if w.pulser == nil {
+		return nil
+	}
 	call, done := w.g.deadline(ctx)
 	defer done()
 	w.pulse.Number++
@@ -222,6 +235,7 @@ func (w *watch) look(ctx context.Context) error {
 	}) {
 		w.g.alarm(ctx, Loss(l))
 		if !Loss(l).harmless() {
+			w.g.losses.count.Add(1)
 			w.g.doubt(ctx, now)
 			w.pulse.Doubt = true
 		}

@@ -336,7 +336,8 @@ func TestAWatchSaysWhyItCannot(t *testing.T) {
 
 func TestAnObserverThatPanicsDoesNotEndTheWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &post{servers: &servers{parts: one()}}
+		mem, _ := memstore.New(memstore.Options{})
+		p := &post{servers: &servers{Store: mem, parts: one()}}
 		watch(t, watchedBy(t, p.servers, panicky{}, &p.log))
 		for range 2 {
 			p.second()

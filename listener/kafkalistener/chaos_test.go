@@ -89,7 +89,8 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 		_ = p.Process.Signal(syscall.SIGTERM)
 	}
 	for _, p := range fleet {
-		if err := p.Wait(); err != nil && err.Error() != "signal: terminated" { // it had hardly begun
+		ours := mode == guarded || mode == transacted                                   // the others kill themselves
+		if err := p.Wait(); ours && err != nil && err.Error() != "signal: terminated" { // it had hardly begun
 			t.Errorf("a consumer ended with %v, want it to end in peace", err)
 		}
 	}

@@ -35,10 +35,7 @@ type rule struct {
 // deliver runs the handler of r, unless r is a duplicate.
 func (l *Listener) deliver(ctx context.Context, r *kgo.Record, retries int) dedup.Result {
 	d, err := l.address(r, retries)
-	h, ok := l.handlers[r.Topic]
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %s", ErrTopic, r.Topic)
-	}
+	h := l.handlers[r.Topic]
 	switch {
 	case err != nil:
 		return l.guard.Report(ctx, d, dedup.Result{Outcome: dedup.Deferred, Err: err})
@@ -48,15 +45,24 @@ func (l *Listener) deliver(ctx context.Context, r *kgo.Record, retries int) dedu
 	return l.guard.Deliver(ctx, d, func(ctx context.Context) error { return h.one(ctx, r) })
 }
 
-// address finds the key and the policy of a record.
+// address is keyed for a record that is to run. Without a handler its key function is unknown, too.
 func (l *Listener) address(r *kgo.Record, retries int) (dedup.Delivery, error) {
+	d, err := l.keyed(r, retries)
+	if _, ok := l.handlers[r.Topic]; !ok {
+		err = fmt.Errorf("%w: %s", ErrTopic, r.Topic)
+	}
+	return d, err
+}
+
+// keyed finds the key and the policy of a record.
+func (l *Listener) keyed(r *kgo.Record, retries int) (dedup.Delivery, error) {
 	to, ok := l.rules[r.Topic]
 	if !ok {
 		to = l.other
 	}
 	d := dedup.Delivery{
 		Key: store.Key{Application: l.options.Application, Topic: r.Topic}, Policy: to.policy,
-		Redelivered: retries > 0, Message: Record{r}.sending(),
+		Redelivered: retries > 0, Message: Record{r}.sending(), Properties: Record{r},
 	}
 	m := key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: Record{r}}
 	id, err := callKey(to.key, &m)

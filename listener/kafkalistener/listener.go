@@ -129,9 +129,12 @@ func (l *Listener) subscribe(topic string, h handler) error {
 // Stats returns the gauges of the engine.
 func (l *Listener) Stats() dedup.Stats { return l.guard.Stats() }
 
-// Watch checks every second whether the store has lost records; see [dedup.Guard.Watch]. Run
-// it once, beside Run. It returns nil when ctx ends, and an error at once if the store cannot
-// be watched.
+// Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
+func (l *Listener) Gauges() []store.Gauge { return l.guard.Gauges() }
+
+// Watch checks every second whether the store has lost records, and saves the counts for dedupctl; see
+// [dedup.Guard.Watch]. Run it once, beside Run. It returns nil when ctx ends, and an error at once if
+// the store cannot be watched.
 func (l *Listener) Watch(ctx context.Context) error { return l.guard.Watch(ctx, l.options.Application) }
 
 // Healthy returns the [dedup.Loss] that Watch saw within the last minute, or nil.

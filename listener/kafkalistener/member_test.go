@@ -171,8 +171,12 @@ func (m *member) naive(ctx context.Context, kafka []kgo.Opt) error {
 	}
 	defer c.Close()
 	handle := func(r *kgo.Record) {
+		if m.Mode != last {
+			m.dieOnce(r)
+		}
 		for m.handle(context.Background(), r) != nil {
 		}
+		m.dieOnce(r)
 	}
 	for ctx.Err() == nil {
 		records := c.PollRecords(ctx, 200).Records()
@@ -190,6 +194,16 @@ func (m *member) naive(ctx context.Context, kafka []kgo.Opt) error {
 		}
 	}
 	return nil // a commit that fails because of a rebalance is part of the game
+}
+
+// dieOnce kills the first process that comes to the first record, which has no copy. Kills at random
+// moments can all miss the hazard: a naive consumer mostly waits for one slow record.
+func (m *member) dieOnce(r *kgo.Record) {
+	if string(r.Value) != "00-0000000" || os.Mkdir(m.Diary+".died", 0o700) != nil {
+		return
+	}
+	time.Sleep(time.Second) // for a commit beside the work
+	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 }
 
 func inParallel(records []*kgo.Record, handle func(*kgo.Record)) {

@@ -83,7 +83,7 @@ type Options struct {
 	// the dead-letter topic. nil: DefaultRetries; an empty slice: no retries.
 	Retries []time.Duration
 
-	RetryTopic      string // for OrderNone; "": the group with "-retry" behind it
+	RetryTopic      string // for OrderNone and replays; "": the group with "-retry" behind it
 	DeadLetterTopic string // "": the group with "-dead" behind it
 
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: DefaultDrainTimeout

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,8 +21,10 @@ const commitTime = 10 * time.Second
 // run is one call of Run.
 type run struct {
 	*Listener
-	client *kgo.Client
-	board  *board
+	client    *kgo.Client
+	connected chan struct{} // closed when client is set
+	board     *board
+	retries   bool // the retry topic is subscribed to
 
 	complaint  string // the latest error of a poll
 	complained time.Time
@@ -43,20 +46,21 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New("kafkalistener: run was called before")
 	}
-	r := &run{Listener: l, board: newBoard(l.options)}
+	r := &run{Listener: l, board: newBoard(l.options), connected: make(chan struct{})}
 	handling, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	o = append([]kgo.Opt{kgo.WithLogger(clientLog{l.log})}, o...)
 	var err error
 	r.client, err = kgo.NewClient(append(o,
 		kgo.ConsumerGroup(l.group), kgo.ConsumeTopics(slices.Sorted(maps.Keys(l.handlers))...),
-		kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(),
+		kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.begin),
 		kgo.OnPartitionsRevoked(r.revoked), kgo.OnPartitionsLost(r.lost))...)
 	if err != nil {
 		return fmt.Errorf("kafkalistener: run: %w", err)
 	}
 	defer r.client.CloseAllowingRebalance()
 	r.board.client = r.client
+	close(r.connected)
 	if err := r.prepare(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -66,6 +70,9 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	for range l.options.Parallel {
 		go r.work(handling)
 	}
+	var looking sync.WaitGroup
+	defer looking.Wait()
+	looking.Go(func() { r.awaitRetries(ctx) })
 	r.poll(ctx)
 	return r.drain(cancel)
 }

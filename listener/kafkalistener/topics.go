@@ -39,26 +39,82 @@ func (r *run) prepare(ctx context.Context) error {
 		}
 	}
 	if r.options.Order == OrderNone && !topics.Has(retry) {
-		if err := r.create(ctx, admin, retry, partitions); err != nil {
+		if err := create(ctx, admin, retry, partitions); err != nil {
 			return err
 		}
 	}
 	if !topics.Has(dead) {
-		if err := r.create(ctx, admin, dead, 1); err != nil {
+		if err := create(ctx, admin, dead, 1); err != nil {
 			return err
 		}
 	}
 	// With another Order its records come to their end, too.
-	if r.options.Order == OrderNone || topics.Has(retry) {
+	if r.retries = r.options.Order == OrderNone || topics.Has(retry); r.retries {
 		r.client.AddConsumeTopics(retry)
 	}
 	return nil
 }
 
-func (r *run) create(ctx context.Context, admin *kadm.Client, topic string, partitions int) error {
+// awaitRetries subscribes to the retry topic when the first replay has created it. A group that keeps the
+// order does without it until then: one member could get that idle partition instead of one with work.
+func (r *run) awaitRetries(ctx context.Context) {
+	retry, look := r.options.RetryTopic, time.NewTicker(10*time.Second)
+	defer look.Stop()
+	for !r.retries {
+		select {
+		case <-ctx.Done():
+			return
+		case <-look.C:
+		}
+		topics, _ := kadm.NewClient(r.client).ListTopics(ctx, retry) // poll tells if Kafka is down
+		if r.retries = len(topics[retry].Partitions) > 0; r.retries {
+			r.client.AddConsumeTopics(retry)
+		}
+	}
+}
+
+// begin says where to read partitions without a committed offset. "At the end" must hold for the first start
+// only, or each restart and rebalance would skip what is unfinished: so the end is committed at once. The
+// retry topic is always read from its start.
+func (r *run) begin(ctx context.Context, at offsets) (offsets, error) {
+	<-r.connected
+	uncommitted := r.client.OptValue(kgo.ConsumeStartOffset)
+	for topic, partitions := range at {
+		var atEnd []int32
+		for p, offset := range partitions {
+			switch {
+			case topic == r.options.RetryTopic && offset == uncommitted:
+				partitions[p] = kgo.NewOffset().AtStart()
+			case offset == kgo.NewOffset().AtEnd():
+				atEnd = append(atEnd, p)
+			}
+		}
+		if len(atEnd) == 0 {
+			continue
+		}
+		ends, err := kadm.NewClient(r.client).ListCommittedOffsets(ctx, topic)
+		var last []*kgo.Record
+		for _, p := range atEnd {
+			end := ends[topic][p].Offset
+			partitions[p] = kgo.NewOffset().At(end)
+			last = append(last, &kgo.Record{Topic: topic, Partition: p, Offset: end - 1, LeaderEpoch: -1})
+		}
+		if err = cmp.Or(err, ends.Error()); err == nil {
+			err = r.client.CommitRecords(ctx, last...)
+		}
+		if err != nil {
+			return nil, err // the client joins again
+		}
+	}
+	return at, nil
+}
+
+type offsets = map[string]map[int32]kgo.Offset
+
+func create(ctx context.Context, admin *kadm.Client, topic string, partitions int) error {
 	created, err := admin.CreateTopic(ctx, int32(partitions), -1, nil, topic)
 	if err = cmp.Or(err, created.Err); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("kafkalistener: run: create topic %s: %w: create it yourself, or allow the user to", topic, err)
+		return fmt.Errorf("kafkalistener: create topic %s: %w: create it yourself, or allow the user to", topic, err)
 	}
 	return nil
 }

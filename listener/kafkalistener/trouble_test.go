@@ -331,6 +331,8 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 func TestAPartitionThatWasPausedGoesOnWhenItComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ran, release := newFakeRig(t, 2), &diary{}, make(chan struct{})
+		// A commit that waits for the client's mutex during a hand-over would stop the fake clock.
+		r.kafka = append(r.kafka, kgo.AutoCommitInterval(time.Hour))
 		o := kafkalistener.Options{Window: 3, Order: kafkalistener.OrderPartition}
 		quick := func(_ context.Context, m *kgo.Record) error { ran.add(string(m.Value)); return nil }
 		r.start(o, func(ctx context.Context, m *kgo.Record) error {
@@ -367,4 +369,53 @@ func TestAPartitionMovesWithItsOffsets(t *testing.T) {
 			t.Errorf("got %d records that came again to the new consumer, want none", n)
 		}
 	})
+}
+
+func TestRetriesOfAnUnknownTopicWaitInABatchAndWithoutAKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeRig(t, 1)
+		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Parallel: 1, MissingKey: key.MissingDeadLetter}
+		r.start(o, func(context.Context, *kgo.Record) error { return nil })
+		time.Sleep(time.Minute)
+		var retries []*kgo.Record
+		for _, body := range []string{"a", "b", "c", ""} {
+			retries = append(retries, &kgo.Record{Topic: r.group + "-retry", Value: []byte(body),
+				Headers: []kgo.RecordHeader{{Key: "dedup-topic", Value: []byte("refunds")}}})
+		}
+		if err := r.client.ProduceSync(t.Context(), retries...).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute)
+		if dead, retried := r.end(r.group+"-dead"), r.end(r.group+"-retry"); dead != 0 || retried != 4 {
+			t.Errorf("got %d dead letters and %d retries, want the 4 retries to wait", dead, retried)
+		}
+	})
+}
+
+// Kafka has no offset for a partition until a record of it is finished.
+func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
+	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
+		t.Run(order.String(), func(t *testing.T) {
+			onEach(t, 1, func(r *rig) {
+				r.send("before")
+				r.kafka = append(r.kafka, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+				failed, ran := &diary{}, &diary{}
+				o := kafkalistener.Options{Order: order, Retries: []time.Duration{5 * time.Second, 5 * time.Second}}
+				stop := r.start(o, func(_ context.Context, m *kgo.Record) error { failed.add(string(m.Value)); return errTry })
+				r.eventually("a record fails", func() bool {
+					r.send("a" + store.NewToken().String())
+					time.Sleep(200 * time.Millisecond)
+					return len(failed.all()) > 0
+				})
+				if err := stop(); err != nil {
+					r.Fatal(err)
+				}
+				r.start(o, func(_ context.Context, m *kgo.Record) error { ran.add(string(m.Value)); return nil })
+				r.eventually("it runs", func() bool { return slices.Contains(ran.all(), failed.all()[0]) })
+				if slices.Contains(ran.all(), "before") {
+					r.Error("a record from before the first start ran")
+				}
+			})
+		})
+	}
 }

@@ -19,9 +19,11 @@ import (
 // The answers that callers tell apart.
 const (
 	Success        = 0
+	NoPermission   = 16
 	TopicNotExist  = 17
 	OffsetNotFound = 22
 	GroupNotExist  = 26
+	NotOnline      = 206
 )
 
 // callTimeout bounds one request, connecting included.

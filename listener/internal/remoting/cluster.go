@@ -29,6 +29,16 @@ type Route struct {
 	Queues  []Queues `json:"queueDatas"`
 }
 
+// Master is the master's host:port of the broker with this name, "" when it has none now.
+func (r Route) Master(name string) string {
+	for _, b := range r.Brokers {
+		if b.Name == name {
+			return b.Master()
+		}
+	}
+	return ""
+}
+
 // ParseRoute reads the body of a route answer.
 func ParseRoute(body []byte) (Route, error) {
 	var r Route

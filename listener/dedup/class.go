@@ -1,0 +1,59 @@
+package dedup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+type classedError struct {
+	error
+	class string
+}
+
+func (e *classedError) Unwrap() error { return e.error }
+
+// WithClass gives the error of a callback a class, such as "currency is empty". dedupctl and the live
+// page group failed keys by it. The class is saved in the store, the text of err is not: use a fixed
+// text without data of the message. It is cut after 80 characters. WithClass of a nil err is nil.
+func WithClass(class string, err error) error {
+	if err == nil {
+		return nil
+	}
+	printable := func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}
+	return &classedError{err, strings.Map(printable, fmt.Sprintf("%.80s", class))}
+}
+
+// ClassOf returns the class of err: the one given to [WithClass], else "panic", "timeout" or "cancelled",
+// else the Go type of its cause, or "error". It never has the text of err. ClassOf(nil) is "".
+func ClassOf(err error) string {
+	if classed, ok := errors.AsType[*classedError](err); ok {
+		return classed.class
+	}
+	switch _, panicked := errors.AsType[*PanicError](err); {
+	case err == nil:
+		return ""
+	case panicked:
+		return "panic"
+	case errors.Is(err, ErrMaxConsume), errors.Is(err, context.DeadlineExceeded):
+		return "timeout"
+	case errors.Is(err, ErrLeaseLost), errors.Is(err, context.Canceled):
+		return "cancelled"
+	}
+	for ; err != nil; err = errors.Unwrap(err) {
+		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
+		switch from, _, _ := strings.Cut(name, "."); from {
+		case "errors", "fmt", "dedup", "listener": // their types only wrap, or hold a text
+		default:
+			return name
+		}
+	}
+	return "error"
+}

@@ -1,0 +1,174 @@
+package kafkalistener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+)
+
+// Broker is what operators need of Kafka for one consumer group. It is safe for concurrent use.
+type Broker struct {
+	listener *Listener
+	client   *kgo.Client
+	admin    *kadm.Client
+	retries  atomic.Bool // the retry topic exists
+}
+
+var _ admin.Broker = (*Broker)(nil)
+
+// Broker returns the Kafka of l for package admin. Pass a client that consumes nothing, and close it yourself.
+func (l *Listener) Broker(client *kgo.Client) *Broker {
+	return &Broker{listener: l, client: client, admin: kadm.NewClient(client)}
+}
+
+// Search reads the group's dead-letter topic, then the topics of the keys. A record is sent again through
+// the group's retry topic, so it runs out of order. If that topic is missing, sending creates it.
+func (b *Broker) Search(ctx context.Context, s admin.Search, found func(admin.Message) bool) error {
+	o := &b.listener.options
+	topics, err := b.admin.ListTopics(ctx, append(s.Topics(), o.RetryTopic, o.DeadLetterTopic)...)
+	b.retries.Store(topics.Has(o.RetryTopic))
+	more := true
+	for _, topic := range append([]string{o.DeadLetterTopic}, s.Topics()...) {
+		if err == nil && more && topics.Has(topic) {
+			err = b.read(ctx, topic, s, func(r *kgo.Record) bool {
+				more = b.offer(r, found)
+				return more
+			})
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("kafkalistener: search: %w", err)
+	}
+	return nil
+}
+
+func (b *Broker) offer(r *kgo.Record, found func(admin.Message) bool) (more bool) {
+	o := &b.listener.options
+	if r.Topic == o.DeadLetterTopic { // as a retry it keeps its first place, and with that its default key
+		r.Headers = slices.DeleteFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == headerError })
+		r, _, _ = original(r)
+	}
+	d, err := b.listener.keyed(r, 0)
+	return err != nil || found(admin.Message{
+		Key: d.Key, Number: d.Message, ID: fmt.Sprintf("%d@%d", r.Partition, r.Offset), Sent: r.Timestamp,
+		Send: func(ctx context.Context) error { return b.send(ctx, r) },
+	})
+}
+
+func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
+	retry := b.listener.options.RetryTopic
+	if !b.retries.Load() {
+		if err := create(ctx, b.admin, retry, 1); err != nil {
+			return err
+		}
+		b.retries.Store(true)
+	}
+	return b.client.ProduceSync(ctx, copyOf(r, retry, 0, 0, nil)).FirstErr()
+}
+
+// read passes the latest committed records of a topic to visit, until that returns false.
+func (b *Broker) read(ctx context.Context, topic string, s admin.Search, visit func(*kgo.Record) bool) error {
+	from, to, err := b.span(ctx, topic, s)
+	if err != nil || len(to) == 0 {
+		return err
+	}
+	reader, err := kgo.NewClient(append(slices.Clip(b.client.Opts()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords(), // the last offset may be one
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}))...)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	for len(to) > 0 {
+		poll, cancel := context.WithTimeout(ctx, startTime)
+		fetches := reader.PollFetches(poll)
+		if cancel(); fetches.Err() != nil {
+			return fmt.Errorf("read %s: %w", topic, fetches.Err())
+		}
+		for r := range fetches.RecordsAll() {
+			if !r.Attrs.IsControl() && !visit(r) {
+				return nil
+			}
+			if r.Offset+1 >= to[r.Partition] {
+				delete(to, r.Partition)
+			}
+		}
+	}
+	return nil
+}
+
+// span tells where to begin and to end in each partition that has something to read.
+func (b *Broker) span(
+	ctx context.Context, topic string, s admin.Search,
+) (from map[int32]kgo.Offset, to map[int32]int64, _ error) {
+	starts, errStarts := b.admin.ListStartOffsets(ctx, topic)
+	ends, errEnds := b.admin.ListCommittedOffsets(ctx, topic)
+	var partition int32
+	var offset int64
+	parts, _ := fmt.Sscanf(s.MessageID, "%d@%d", &partition, &offset) // fewer than two: it names no place
+	from, to = map[int32]kgo.Offset{}, map[int32]int64{}
+	for p, end := range ends[topic] {
+		first, last := end.Offset-int64(s.Depth), end.Offset
+		if parts == 2 && p == partition && topic != b.listener.options.DeadLetterTopic {
+			first, last = offset, min(last, offset+1)
+		}
+		if first = max(first, starts[topic][p].Offset); first < last {
+			from[p], to[p] = kgo.NewOffset().At(first), last
+		}
+	}
+	return from, to, cmp.Or(errStarts, errEnds, starts.Error(), ends.Error())
+}
+
+// Examine checks that the topics of Options.Topics and of the group exist, and that its members have equal
+// subscriptions. It changes nothing.
+func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
+	o := &b.listener.options
+	names := append(slices.Sorted(maps.Keys(b.listener.rules)), o.DeadLetterTopic)
+	if o.Order == OrderNone {
+		names = append(names, o.RetryTopic)
+	}
+	topics, err := b.admin.ListTopics(ctx, names...)
+	if err != nil {
+		return []admin.Finding{admin.Found("topic", "Kafka does not answer: %v", err).
+			If(true, admin.Problem, "consumers get no records", "check kafka.brokers and the credentials")}
+	}
+	for _, name := range names {
+		create := "kafka-topics.sh --bootstrap-server BROKER --create --topic " + name
+		_, consumed := b.listener.rules[name]
+		all = append(all, admin.Found("topic", "%s has %d partitions", name, len(topics[name].Partitions)).
+			If(!topics.Has(name), admin.Warning, "records that fail need it", "start a consumer, or "+create).
+			If(!topics.Has(name) && consumed, admin.Problem, "consumers get no records", create))
+	}
+	return append(all, b.members(ctx)...)
+}
+
+func (b *Broker) members(ctx context.Context) []admin.Finding {
+	group := b.listener.group
+	groups, err := b.admin.DescribeGroups(ctx, group)
+	if err = cmp.Or(err, groups.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return []admin.Finding{admin.Unchecked("group", err)}
+	}
+	subscriptions := map[string][]string{}
+	for _, m := range groups[group].Members {
+		if joined, ok := m.Join.AsConsumer(); ok {
+			subscriptions[m.MemberID] = slices.DeleteFunc(joined.Topics, func(topic string) bool {
+				return topic == b.listener.options.RetryTopic
+			})
+		}
+	}
+	return []admin.Finding{
+		admin.Found("group", "%s has %d members", group, len(subscriptions)).
+			If(len(subscriptions) == 0, admin.Warning, "records pile up", "start a consumer"),
+		admin.Subscriptions(subscriptions, admin.Warning, "retries wait at a member that does not know their topic"),
+	}
+}

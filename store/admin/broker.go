@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Broker finds the messages of a consumer group. Both listeners have a method Broker that returns one.
+type Broker interface {
+	// Search passes messages that may have the wanted keys to found, the likeliest first, until found
+	// returns false. It changes no offset of the group.
+	Search(ctx context.Context, s Search, found func(Message) (more bool)) error
+}
+
+// Search says what a [Broker] looks for.
+type Search struct {
+	Keys      []store.Key
+	MessageID string // optional
+	Depth     int    // how many of the latest messages to read in each queue or partition
+}
+
+// Topics returns the topics of the keys, each once.
+func (s Search) Topics() (topics []string) {
+	for _, k := range s.Keys {
+		if !slices.Contains(topics, k.Topic) {
+			topics = append(topics, k.Topic)
+		}
+	}
+	return topics
+}
+
+// Message is one that a [Broker] has found.
+type Message struct {
+	Key    store.Key // as consumers compute it
+	Number uint64    // see store.Token.For
+	ID     string    // RocketMQ's message id, or partition@offset
+	Sent   time.Time
+
+	// Send publishes the message again, to this consumer group only.
+	Send func(ctx context.Context) error
+}
+
+// ErrNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
+var ErrNoMessage = errors.New("its message was not found")
+
+// find gives each step its message or an error. Several messages can have one key, such as an order and its
+// correction. Only if neither the record nor the person names one, the newest is taken.
+func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
+	if a.options.Broker == nil {
+		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
+	}
+	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, DefaultDepth)}, map[store.Key]*step{}
+	for i := range steps {
+		if s := &steps[i]; s.Err == nil {
+			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	err := a.options.Broker.Search(ctx, search, func(m Message) bool {
+		if s := open[m.Key.Bounded()]; s != nil && s.offer(m, c.MessageID) {
+			delete(open, m.Key.Bounded())
+		}
+		return len(open) > 0
+	})
+	for _, s := range open {
+		switch {
+		case s.message == nil:
+			s.Err = fmt.Errorf("%w among the latest %d of each queue: use dedupctl replay with --depth or --message-id",
+				ErrNoMessage, search.Depth)
+		case c.MessageID != "" || s.Entry.Record.Token.Message() != 0:
+			s.Err = fmt.Errorf("%w, only another one with this key: to send that, use dedupctl replay with --message-id %q",
+				ErrNoMessage, s.MessageID)
+		}
+	}
+	return err
+}
+
+// offer keeps m if it is the best so far, and reports whether it is the very message that is wanted.
+func (s *step) offer(m Message, id string) (exact bool) {
+	exact = m.ID == id
+	if id == "" {
+		exact = m.Number == s.Entry.Record.Token.Message()
+	}
+	if exact || s.message == nil || m.Sent.After(s.message.Sent) {
+		s.message, s.MessageID = &m, m.ID
+	}
+	return exact
+}

@@ -1,0 +1,156 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
+)
+
+// Selection says which keys to list. All fields that are set must match.
+type Selection struct {
+	Status    Status
+	Topic     string
+	ID        string        // the business key, with any tag
+	Error     string        // class of the last error; done keys never match
+	OlderThan time.Duration // see Entry.Age
+	NewerThan time.Duration
+}
+
+// Validate reports a field that is out of bounds. Its errors wrap [store.ErrInvalid].
+func (s Selection) Validate() error {
+	switch {
+	case s.Status != "" && slices.Index(statuses, s.Status) < 1:
+		return fmt.Errorf("%w: the status is %.20q, want one of %v", store.ErrInvalid, s.Status, statuses[1:])
+	case s.OlderThan < 0 || s.NewerThan < 0:
+		return fmt.Errorf("%w: an age is below zero, want one such as 10m", store.ErrInvalid)
+	}
+	return nil
+}
+
+// matches leaves out Status, which the store checks, and Error, which costs another call.
+func (s Selection) matches(e *Entry) bool {
+	return (s.Topic == "" || s.Topic == e.Key.Topic) &&
+		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
+		e.Age >= s.OlderThan && (s.NewerThan == 0 || e.Age < s.NewerThan)
+}
+
+const pageSize = 1000
+
+// List yields the selected entries in no particular order, and ends after an error. It holds a thousand
+// at a time. Redis can yield one twice, and reads all its names whatever the selection is. Done entries
+// come without Error and Operator.
+func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if err := a.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	nodes, err := a.nodes(ctx)
+	if err != nil {
+		return err
+	}
+	status := store.Status(max(slices.Index(statuses, s.Status), 0))
+	q := store.Query{Application: a.options.Application, Status: status, Limit: pageSize}
+	for {
+		entries, next, err := a.page(ctx, q, s, nodes)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
+				return nil
+			}
+		}
+		if q.After = next; next == "" {
+			return nil
+		}
+	}
+}
+
+func (a *Admin) page(
+	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
+) (entries []Entry, next string, _ error) {
+	call, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	page, err := a.scanner.Scan(call, q)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, r := range page.Records {
+		if e := entryOf(r.Locator(), r, nodes); !ours(r.Key) && s.matches(&e) {
+			entries = append(entries, e)
+		}
+	}
+	return entries, page.Next, a.annotate(ctx, entries, func(e *Entry) bool { return e.Status != Done })
+}
+
+// ours reports whether this module keeps the record of k for itself: no message has that key.
+func ours(k store.Key) bool {
+	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
+		k.Application == "dedup-filter" || k.Application == "dedup-check"
+}
+
+// MaxSelected is how many entries [Admin.Select] returns at most.
+const MaxSelected = 100_000
+
+// Select collects the selected entries, each once, in the order of their keys. If there are more than
+// MaxSelected, it returns the first that it found, and more is true.
+func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
+	byName := map[string]Entry{}
+	err := a.walk(ctx, s, func(e Entry) bool {
+		if more = len(byName) == MaxSelected; !more {
+			byName[e.Key.String()] = e
+		}
+		return !more
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		entries = append(entries, byName[name])
+	}
+	return entries, more, nil
+}
+
+// Find returns the entries with a business key; topic may be "". A key without a tag is found at once, in
+// the topic or in those that consumers report. Only if there is none, Find lists the whole store.
+func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
+	s, err := a.Stats(ctx, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	if topic != "" && a.Application() != "" {
+		s.topic(a.Application(), topic)
+	}
+	for _, t := range s.Topics {
+		if topic != "" && topic != t.Name || t.Name == "" {
+			continue
+		}
+		k := store.Key{Application: t.Application, Topic: t.Name, ID: id}
+		if r, err := a.record(ctx, k); err != nil {
+			return nil, err
+		} else if r.Status != 0 {
+			found = append(found, Entry{Key: k})
+		}
+	}
+	if len(found) == 0 {
+		found, _, err = a.Select(ctx, Selection{Topic: topic, ID: id})
+	}
+	for i := 0; i < len(found) && err == nil; i++ {
+		found[i], err = a.Get(ctx, found[i].Key)
+	}
+	return found, err
+}

@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+// Survey has the keys that are not done.
+type Survey struct {
+	Began      time.Time `json:"began"` // a survey of a million records in Redis takes half a minute
+	Running    Group     `json:"running"`
+	Unfinished Group     `json:"unfinished"`
+	Parked     []Group   `json:"parked"` // by the class of their error, the largest first; the first 100 classes
+}
+
+// Group is a number of keys.
+type Group struct {
+	Error  string  `json:"error,omitempty"` // of parked keys
+	Count  int     `json:"count"`
+	Oldest []Entry `json:"oldest"` // up to ten, the oldest first
+}
+
+const (
+	maxGroups = 100
+	maxOldest = 10
+)
+
+// Survey lists the store three times. It leaves out running and unfinished keys that are younger than
+// olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
+func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
+	s := Survey{Began: time.Now(), Parked: []Group{}}
+	for _, status := range []Status{Running, Unfinished, Parked} {
+		for e, err := range a.List(ctx, Selection{Status: status, Topic: topic}) {
+			switch {
+			case err != nil:
+				return Survey{}, err
+			case status == Parked:
+				s.park(e)
+			case status == Running && (e.Age >= olderThan || e.OwnerGone):
+				s.Running.add(e)
+			case status == Unfinished && e.Age >= olderThan:
+				s.Unfinished.add(e)
+			}
+		}
+	}
+	slices.SortFunc(s.Parked, func(a, b Group) int { return cmp.Or(b.Count-a.Count, cmp.Compare(a.Error, b.Error)) })
+	return s, nil
+}
+
+func (s *Survey) park(e Entry) {
+	i := slices.IndexFunc(s.Parked, func(g Group) bool { return g.Error == e.Error })
+	switch {
+	case i >= 0:
+		s.Parked[i].add(e)
+	case len(s.Parked) < maxGroups:
+		s.Parked = append(s.Parked, Group{Error: e.Error, Count: 1, Oldest: []Entry{e}})
+	}
+}
+
+func (g *Group) add(e Entry) {
+	g.Count++
+	at, _ := slices.BinarySearchFunc(g.Oldest, e, func(a, b Entry) int { return cmp.Compare(b.Age, a.Age) })
+	g.Oldest = slices.Insert(g.Oldest, at, e)[:min(g.Count, maxOldest)]
+}
+
+// Census counts the records of a store.
+type Census struct {
+	Records map[Status]int `json:"records"`
+
+	// The room that they take, roughly: in the memory of Redis, or on the disk of MySQL. SQLite needs half that.
+	MemoryBytes int64 `json:"redis_bytes"`
+	DiskBytes   int64 `json:"sql_bytes"`
+}
+
+// What a record takes beside the name of its key, measured with a million.
+const (
+	memoryPerRecord = 165
+	diskPerRecord   = 310
+)
+
+// Census lists all records. It calls progress, if that is not nil, with the number so far.
+func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) {
+	c, n := Census{Records: map[Status]int{}}, 0
+	err := a.walk(ctx, Selection{}, func(e Entry) bool {
+		name := int64(len(e.Key.String()))
+		c.Records[e.Status]++
+		c.MemoryBytes, c.DiskBytes = c.MemoryBytes+memoryPerRecord+name, c.DiskBytes+diskPerRecord+name
+		if n++; progress != nil {
+			progress(n)
+		}
+		return true
+	})
+	return c, err
+}

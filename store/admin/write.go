@@ -1,0 +1,123 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
+)
+
+// ErrChanged says that a key was left alone, because its record has changed since it was selected.
+var ErrChanged = errors.New("its record has changed meanwhile: look at it again")
+
+var errUnsent = errors.New("the key is free to run, but its message may not have been sent")
+
+// write changes one key. The audit line comes first, so that no change lacks one.
+func (a *Admin) write(ctx context.Context, c Change, s step) error {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	e := s.Entry
+	switch now, err := a.record(ctx, e.Key); {
+	case err != nil:
+		return err
+	case now.Status != e.Record.Status || now.Token != e.Record.Token:
+		return ErrChanged
+	}
+	audit := a.options.Audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
+		"who", c.Who, "reason", c.Reason)
+	audit.WarnContext(ctx, "dedup: audit")
+	if err := a.act(ctx, c, s); err != nil {
+		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
+		return err
+	}
+	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
+	_ = a.noter.Post(ctx, []store.Note{{ // the audit line says the same
+		Board: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Keep: max(DefaultKeep, c.Keep, e.Record.Keep),
+	}})
+	return nil
+}
+
+func (a *Admin) act(ctx context.Context, c Change, s step) error {
+	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Token
+	switch c.Action {
+	case Release:
+		if owner.IsZero() {
+			return errors.New("a consumer in Java holds it: wait until its claim expires")
+		}
+		return one.Release(ctx, k, owner, true) // as a run, so that a Verifier is asked
+	case MarkDone:
+		_, err := one.Complete(ctx, k, store.NewToken().For(owner.Message()), cmp.Or(c.Keep, DefaultKeep))
+		return err
+	case Forget:
+		if err := a.resetRuns(ctx, k, owner.Message()); err != nil {
+			return err
+		}
+		return a.forget(ctx, k)
+	}
+	if err := a.resetRuns(ctx, k, s.message.Number); err != nil {
+		return err
+	}
+	if err := a.reopen(ctx, s.Entry, s.message.Number); err != nil {
+		return err
+	}
+	if err := s.message.Send(ctx); err != nil {
+		return fmt.Errorf("%w: if it stays unfinished, replay it again: %w", errUnsent, err)
+	}
+	return nil
+}
+
+func (a *Admin) forget(ctx context.Context, k store.Key) error {
+	f, ok := a.store.(store.Forgetter)
+	if !ok {
+		return fmt.Errorf("this store cannot forget records: %w", errors.ErrUnsupported)
+	}
+	return f.Forget(ctx, k)
+}
+
+// resetRuns gives a message all its attempts again, or MaxAttempts would park it without a run.
+func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
+	f, ok := a.getter.(store.Forgetter) // behind all layers: they never know of this record
+	if !ok {
+		return nil
+	}
+	if err := f.Forget(ctx, k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
+		return err
+	}
+	return nil
+}
+
+// reopen makes a key unfinished, and has its record name the message. If the message then gets lost, the
+// key is listed as stuck. A key that was not done is claimed rather than forgotten: a claim cannot undo a
+// success that came in between.
+func (a *Admin) reopen(ctx context.Context, e Entry, message uint64) error {
+	var err error
+	switch parkedFor := e.Record.Token.Message(); {
+	case e.Status == Done, e.Status == Corrupt, e.Status == Parked && parkedFor == 0:
+		err = a.forget(ctx, e.Key)
+	case e.Status == Parked:
+		err = a.touch(ctx, e, parkedFor+1) // any other message may claim it
+	}
+	if err != nil {
+		return err
+	}
+	return a.touch(ctx, e, message)
+}
+
+// touch claims a key for a message and gives it back.
+func (a *Admin) touch(ctx context.Context, e Entry, message uint64) error {
+	one, token := store.One(a.store), store.NewToken().For(message)
+	v, err := one.Claim(ctx, store.Claim{Key: e.Key, Token: token, Lease: touchLease, Horizon: DefaultKeep})
+	switch {
+	case err != nil:
+		return err
+	case v.State != store.Claimed:
+		return ErrChanged
+	}
+	return one.Release(ctx, e.Key, token, false)
+}
+
+const touchLease = 30 * time.Second
