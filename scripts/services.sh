@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # The real servers behind the integration tests: a RocketMQ name server and broker; Redis in three
 # ways: a single server, a cluster of three masters, and a master with a replica under three
-# sentinels; MariaDB, MySQL 5.6 and the newest MySQL, each with a database "dedup"; Kafka.
+# sentinels; MariaDB, MySQL 5.6 and the newest MySQL, each with a database "dedup"; Kafka. Prometheus is
+# only fetched: tests start their own.
 #
 #   services.sh up             install what is missing, start what is not running, wait until it works
 #   services.sh down           stop what "up" started, and nothing else
@@ -23,6 +24,7 @@ export LC_ALL=C.UTF-8
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 conf=$root/scripts/services
 data=$root/.services
+prometheus=$data/prometheus
 patience=${DEDUP_SERVICES_PATIENCE:-90} # seconds until a server must work
 
 # In the order of their start. The broker registers when it starts and then only every ten seconds:
@@ -199,6 +201,21 @@ install_missing() {
   logged apt as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
 }
 
+# fetch_prometheus unpacks the distribution's package. Installing it would start a server.
+fetch_prometheus() {
+  local part=$prometheus.part packages=(prometheus) file
+  [ ! -d "$prometheus" ] || return 0
+  say "fetching Prometheus (about 30 MB, once)"
+  rm -rf "$part"
+  mkdir "$part"
+  logged apt as_root apt-get update -qq
+  [ -z "$(apt-cache show promtool 2>/dev/null)" ] || packages+=(promtool) # a package of its own from Debian 13 on
+  (cd "$part" && logged apt apt-get download "${packages[@]}")
+  for file in "$part"/*.deb; do dpkg -x "$file" "$part"; done
+  mv "$part/usr/bin" "$prometheus"
+  rm -r "$part"
+}
+
 # logged LOG COMMAND... shows what the command printed only if it fails.
 logged() {
   local log=$data/$1.log
@@ -217,6 +234,7 @@ up() {
   fetch_jars "$lib" rocketmq.xml
   fetch_jars "$kafka_lib" kafka.xml
   fetch_mysql
+  fetch_prometheus
   if ! has_newest; then
     fetch_newest
     ! has_newest || services+=(newest_mysql)
@@ -285,6 +303,7 @@ print_env() {
   ! has_mysql || printf 'export DEDUP_TEST_MYSQL_HOME=%q\n' "$mysql_home"
   ! has_newest || echo "export DEDUP_TEST_NEWEST_MYSQL=$(addresses newest_mysql)"
   ! has_newest || printf 'export DEDUP_TEST_NEWEST_MYSQL_HOME=%q\n' "$newest/mysql"
+  printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus"
   printf 'export DEDUP_TEST_JAVA=%q\nexport DEDUP_TEST_JAVA_JARS=%q\n' "$(find_java)" "$lib"
 }
 

@@ -34,7 +34,7 @@ func (c *command) handle(ctx context.Context, m message) error {
 	if told != nil {
 		return lateVerdict(state, told)
 	}
-	return verdict(state)
+	return dedup.WithClass(state.String(), verdict(state))
 }
 
 func verdict(state *os.ProcessState) error {

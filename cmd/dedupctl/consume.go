@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -12,11 +11,13 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // recordTime is how long the end of a killed command may take to be recorded
@@ -25,37 +26,52 @@ const recordTime = 5 * time.Second
 
 const defaultGrace = 5 * time.Second
 
-func (t *tool) consume(ctx context.Context, args []string) error {
-	f := flag.NewFlagSet("consume", flag.ContinueOnError)
-	file := f.String("config", "", "configuration `FILE`")
-	line := f.String("exec", "", "`COMMAND` for sh -c, run once per message; body on its standard input,\n"+
+// service is the flags of consume.
+type service struct {
+	file, line, metrics string
+	grace               time.Duration
+}
+
+func (t *tool) consume() *cobra.Command {
+	var s service
+	c := newVerb("consume", "Run a command once for each business key",
+		func(ctx context.Context, _ []string) error { return t.runService(ctx, s) }, "config", "exec")
+	f := c.Flags()
+	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`")
+	f.StringVar(&s.line, "exec", "", "`COMMAND` for sh -c, run once per message; body on its standard input,\n"+
 		"DEDUP_TOPIC, _TAG, _KEY, _MESSAGE_ID, _RECONSUME_TIMES and _ATTEMPT in its environment;\n"+
 		"exit code 0: done, 65: dead-letter queue, any other: run again later; after SIGTERM only 199 means done:\n"+
 		"  trap \"\" TERM         # a charge that has begun is not interrupted\n"+
 		"  charge && exit 199")
-	grace := f.Duration("kill-after", 0, "how long after SIGTERM a command is killed, at most lease;\n"+
+	f.DurationVar(&s.grace, "kill-after", 0, "how long after SIGTERM a command is killed, at most lease;\n"+
 		"0: after 5s, or after lease if that is shorter")
-	if err := t.parse(f, args, "config", "exec"); err != nil {
-		return err
+	return c
+}
+
+func (t *tool) runService(ctx context.Context, s service) error {
+	if s.grace < 0 {
+		return usageError("consume: --kill-after is below zero, want a duration such as 5s")
 	}
-	if *grace < 0 {
-		return usageError("consume: -kill-after is below zero, want a duration such as 5s")
-	}
-	c, err := t.load(*file)
+	c, err := t.load(s.file)
 	if err != nil {
 		return err
 	}
 	for _, w := range c.Warnings() {
 		t.log.Warn("dedupctl: " + w.Error())
 	}
-	if *grace, err = graceFor(c, *grace); err != nil {
+	if s.grace, err = graceFor(c, s.grace); err != nil {
 		return err
 	}
-	cmd, err := newCommand(*line, *grace, t)
+	cmd, err := newCommand(s.line, s.grace, t)
 	if err != nil {
 		return err
 	}
-	err = t.serve(ctx, c, cmd)
+	stopMetrics, err := t.serveMetrics(ctx, c, s.metrics)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(t.serve(ctx, c, cmd), stopMetrics())
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		return nil // told to stop while it was starting
 	}
@@ -79,7 +95,7 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 			return 0, usageError(fmt.Sprintf("consume: topics[%d].max_consume (%v) must be above lease (%v): a duplicate would "+
 				"run while the command still ends after SIGTERM", i, p.MaxConsume, p.Lease))
 		case grace > p.Lease:
-			return 0, usageError(fmt.Sprintf("consume: -kill-after (%v) must not be above topics[%d].lease (%v): a duplicate "+
+			return 0, usageError(fmt.Sprintf("consume: --kill-after (%v) must not be above topics[%d].lease (%v): a duplicate "+
 				"would run while the command still ends after SIGTERM", grace, i, p.Lease))
 		}
 	}
@@ -99,19 +115,13 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 	if err := open.NameServers(ctx, c); err != nil {
 		return err
 	}
-	mover, err := open.Producer(c)
-	if err == nil {
-		err = mover.Start()
-	}
+	mover, err := startProducer(c)
 	if err != nil {
-		return fmt.Errorf("producer: %w", err)
+		return err
 	}
 	defer func() { err = errors.Join(err, mover.Shutdown()) }()
 	counts := newTally()
-	l, err := open.Listener(c, records, open.Options{
-		Producer: mover,
-		Guard:    dedup.Options{Observer: counts, Logger: t.log},
-	})
+	l, err := open.Listener(c, records, open.Options{Producer: mover, Guard: t.guard(counts)})
 	if err != nil {
 		return err
 	}
@@ -128,9 +138,20 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 	return t.drain(c, l, p, counts, cmd.grace)
 }
 
-// watch looks for lost records until the result is called.
-func (t *tool) watch(ctx context.Context, c config.Config, l open.Watcher) (end func()) {
-	ctx, cancel := context.WithCancel(ctx)
+// watched is either listener.
+type watched interface {
+	open.Watcher
+	store.Gauger
+}
+
+// watch looks for lost records and reports, also during a drain, until the result is called.
+func (t *tool) watch(ctx context.Context, c config.Config, l watched) (end func()) {
+	if t.metrics != nil {
+		if err := t.metrics.Gauges(l); err != nil {
+			t.log.Error("dedupctl: " + err.Error())
+		}
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if err := open.Watch(ctx, c, l); err != nil {

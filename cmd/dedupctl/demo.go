@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/quickstart/demo"
@@ -21,18 +22,22 @@ import (
 const demoStores = "memory, sqlite:FILE or redis://[user:password@]host:port[/db]"
 
 // demo is the quickstart with a choice of store.
-func (t *tool) demo(ctx context.Context, args []string) (err error) {
+func (t *tool) demo() *cobra.Command {
 	var s demo.Settings
 	f := flag.NewFlagSet("demo", flag.ContinueOnError)
 	s.Flags(f)
 	where := f.String("store", "memory", "`STORE` of the records: "+demoStores)
 	f.StringVar(&s.Ledger, "ledger", "",
 		"also count the runs in `FILE`: kill the demo and start it again, and it goes on without\n"+
-			"running a recorded order again (default with sqlite:FILE and without -namesrv: FILE.ledger)")
-	if err := t.parse(f, args); err != nil {
-		return err
-	}
-	file, isFile := strings.CutPrefix(*where, "sqlite:")
+			"running a recorded order again (default with sqlite:FILE and without --namesrv: FILE.ledger)")
+	c := newVerb("demo", "Play the quickstart with a store of your choice",
+		func(ctx context.Context, _ []string) error { return t.runDemo(ctx, s, *where) })
+	c.Flags().AddGoFlagSet(f)
+	return c
+}
+
+func (t *tool) runDemo(ctx context.Context, s demo.Settings, where string) (err error) {
+	file, isFile := strings.CutPrefix(where, "sqlite:")
 	if isFile && s.Ledger == "" && s.NameServer == "" {
 		s.Ledger = file + ".ledger"
 	}
@@ -40,7 +45,7 @@ func (t *tool) demo(ctx context.Context, args []string) (err error) {
 		return usageError("demo: " + strings.ReplaceAll(err.Error(), "\n", ", "))
 	}
 	open.LogTo(slog.New(slog.DiscardHandler)) // the clients tell of every cut connection
-	records, closeRecords, err := demoStore(ctx, *where)
+	records, closeRecords, err := demoStore(ctx, where)
 	if err != nil {
 		return err
 	}
@@ -48,7 +53,7 @@ func (t *tool) demo(ctx context.Context, args []string) (err error) {
 	return demo.Run(ctx, s, records, t.stdout, t.stderr)
 }
 
-// demoStore returns the store that -store names, and what closes it.
+// demoStore returns the store that --store names, and what closes it.
 func demoStore(ctx context.Context, where string) (store.Store, func() error, error) {
 	if where == "memory" {
 		records, err := memstore.New(memstore.Options{})
@@ -61,7 +66,7 @@ func demoStore(ctx context.Context, where string) (store.Store, func() error, er
 		return demoRedis(ctx, o)
 	}
 	// Without the text itself, which may hold a password.
-	return nil, nil, usageError("demo: -store wants " + demoStores)
+	return nil, nil, usageError("demo: --store wants " + demoStores)
 }
 
 // demoSQLite opens the file, with a time that fits the short lease.

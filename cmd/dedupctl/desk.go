@@ -1,61 +1,216 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"flag"
-	"io"
+	"fmt"
 	"log/slog"
+	"os"
 	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
-// errNoRecord is what the verbs about one key say of a key without a record.
-var errNoRecord = errors.New("no record: a message with this key would run")
+// desk is what the commands for operators share: their flags, and what they open.
+type desk struct {
+	*tool
+	file, application, format string
+	auditFile                 string
 
-// withKey reads the flags of a verb about one key, which stands before or behind
-// them, and calls do with the store that -config describes.
-func (t *tool) withKey(
-	ctx context.Context, f *flag.FlagSet, args []string, do func(context.Context, open.Inspector, store.Key) error,
-) (err error) {
-	file := f.String("config", "", "configuration `FILE`; only its section store is read")
-	name, args := operand(f, args)
-	if err := t.parse(f, args, "config"); err != nil {
-		return err
-	}
-	if name == "" {
-		return usageError(f.Name() + ": KEY is missing: copy it from the log")
-	}
-	k, err := store.ParseKey(name)
-	if err != nil {
-		return usageError(f.Name() + ": " + err.Error())
-	}
-	c, err := config.LoadStore(*file)
-	if err != nil {
-		return err
-	}
-	if _, hashed := k.Bounded().Unbounded(); hashed && c.SharesWithJava() {
-		return errors.New("this key is shortened: part of it is a digest. Pass the whole key: the Java library " +
-			"stores records under it")
-	}
-	open.LogTo(slog.New(slog.DiscardHandler)) // the error tells enough
-	records, closeRecords, err := open.Records(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, closeRecords()) }()
-	return do(ctx, records, k)
+	config     config.Config // defaults and Store, if the file is incomplete
+	incomplete error         // why the file describes no consumer
+	broker     broker        // nil until openBroker
+	closers    []func() error
 }
 
-// operand takes the first word that is no flag out of args.
-func operand(f *flag.FlagSet, args []string) (word string, rest []string) {
-	f.SetOutput(io.Discard)
-	if f.Parse(args) != nil || f.NArg() == 0 {
-		return "", args // parse tells what is wrong
+// everyApplication as --application lifts the limit to that of the configuration.
+const everyApplication = "*"
+
+const (
+	errNoKeyGiven    usageError = "KEY is missing: copy it from the log, or use --id"
+	errNoApplication usageError = "--application is missing: the file describes no valid consumer, " +
+		"and others may share the store"
+)
+
+// operation is the work of a command for operators.
+type operation func(ctx context.Context, s *desk, args []string) error
+
+// operate returns a command that calls run with the configuration loaded.
+func (t *tool) operate(use, short string, run operation) (*cobra.Command, *desk) {
+	s := &desk{tool: t}
+	c := newVerb(use, short, func(ctx context.Context, args []string) (err error) {
+		if s.format != "table" && s.format != "json" {
+			return usageError("-o wants table or json")
+		}
+		if err := s.load(); err != nil {
+			return err
+		}
+		defer func() {
+			for _, end := range slices.Backward(s.closers) {
+				err = errors.Join(err, end())
+			}
+		}()
+		return run(ctx, s, args)
+	}, "config")
+	c.GroupID, c.PreRunE = "operate", refuseEmpty
+	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only replay needs more than its store")
+	c.Flags().StringVar(&s.application, "application", "",
+		"first part of the keys, or '*' for all (default: that of the configuration)")
+	c.Flags().StringVarP(&s.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
+	complete(c, "output", "table", "json")
+	return c, s
+}
+
+// refuseEmpty keeps an empty variable in a script from selecting all keys.
+func refuseEmpty(c *cobra.Command, _ []string) (err error) {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if f.Value.String() == "" {
+			err = usageError("--" + f.Name + " is empty: give it a value, or leave it out")
+		}
+	})
+	return err
+}
+
+func (s *desk) load() (err error) {
+	open.LogTo(slog.New(slog.DiscardHandler)) // the error tells enough
+	if s.config, s.incomplete = config.Load(s.file); s.incomplete != nil {
+		s.config = config.Default()
+		s.config.Store, err = config.LoadStore(s.file)
 	}
-	at := len(args) - f.NArg()
-	return args[at], slices.Concat(args[:at], args[at+1:])
+	s.application = cmp.Or(s.application, s.config.KeyApplication())
+	return err
+}
+
+// admin connects to the store. Open the broker before, if it is needed.
+func (s *desk) admin(ctx context.Context) (*admin.Admin, error) {
+	o := admin.Options{Broker: s.broker, Audit: logger(s.stderr, s.config.Log.Format, slog.LevelInfo)}
+	if s.application != everyApplication {
+		o.Application = s.application
+	}
+	if s.auditFile != "" {
+		f, err := os.OpenFile(s.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+		if err != nil {
+			return nil, fmt.Errorf("--audit: %w", err)
+		}
+		o.Audit, s.closers = logger(f, "json", slog.LevelInfo), append(s.closers, f.Close)
+	}
+	records, closeRecords, err := open.Records(ctx, s.config.Store)
+	if err != nil {
+		return nil, err
+	}
+	s.closers = append(s.closers, closeRecords)
+	return admin.New(records, o)
+}
+
+func (s *desk) auditFlag(c *cobra.Command) {
+	c.Flags().StringVar(&s.auditFile, "audit", "", "append the audit lines to `FILE`, as JSON (default: standard error)")
+}
+
+// longestKeep is how long a key that is marked as done must be remembered.
+func (s *desk) longestKeep() (keep time.Duration) {
+	for _, t := range s.config.Topics {
+		keep = max(keep, s.config.PolicyOf(t).Keep)
+	}
+	return keep
+}
+
+// broker is that of either listener.
+type broker interface {
+	admin.Broker
+	Examine(context.Context) []admin.Finding
+}
+
+func (s *desk) openBroker() error {
+	if s.incomplete != nil {
+		return s.incomplete
+	}
+	if s.config.UsesKafka() {
+		return s.openKafka()
+	}
+	p, err := startProducer(s.config)
+	if err != nil {
+		return err
+	}
+	s.closers = append(s.closers, p.Shutdown)
+	s.broker, err = open.Broker(s.config, p)
+	return err
+}
+
+// choice is the flags that choose keys.
+type choice struct {
+	admin.Selection
+	tag string
+}
+
+func (ch *choice) keyFlags(c *cobra.Command) {
+	c.Flags().StringVar(&ch.Topic, "topic", "", "only keys of this `TOPIC`")
+	c.Flags().StringVar(&ch.ID, "id", "", "only keys with this business `ID`, such as an order number")
+}
+
+func (ch *choice) tagFlag(c *cobra.Command) {
+	c.Flags().StringVar(&ch.tag, "tag", "", "with --topic and --id: the `TAG`, which saves a search")
+}
+
+func (ch *choice) selectionFlags(c *cobra.Command) {
+	ch.keyFlags(c)
+	f := c.Flags()
+	f.StringVar((*string)(&ch.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", admin.Statuses()))
+	f.StringVar(&ch.Error, "error", "", "only keys whose last error has this `CLASS`")
+	f.DurationVar(&ch.OlderThan, "older-than", 0, "only keys that have had their status for so long")
+	f.DurationVar(&ch.NewerThan, "newer-than", 0, "only keys that got their status within this time")
+	complete(c, "status", admin.Statuses()...)
+}
+
+// key returns the one key that the arguments name, or the zero key if they select.
+func (ch *choice) key(s *desk, args []string) (store.Key, error) {
+	switch {
+	case len(args) > 0 && *ch != choice{}:
+		return store.Key{}, usageError("give a KEY or flags that select keys, not both")
+	case len(args) > 0:
+		s.application = everyApplication
+		return store.ParseKey(args[0])
+	case *ch == choice{}:
+		return store.Key{}, errNoKeyGiven
+	case ch.tag == "":
+		return store.Key{}, ch.Validate()
+	case !ch.byID() || ch.Topic == "" || s.application == "" || s.application == everyApplication:
+		return store.Key{}, usageError("--tag needs one --application, --topic and --id, and no other selection")
+	}
+	return store.Key{Application: s.application, Topic: ch.Topic, Tag: ch.tag, ID: ch.ID}, nil
+}
+
+func (ch *choice) byID() bool {
+	return ch.ID != "" && ch.Selection == admin.Selection{Topic: ch.Topic, ID: ch.ID}
+}
+
+// choose connects to the store and reads the chosen keys.
+func (s *desk) choose(ctx context.Context, ch *choice, args []string) (*admin.Admin, []admin.Entry, error) {
+	k, err := ch.key(s, args)
+	if err != nil {
+		return nil, nil, err
+	}
+	a, err := s.admin(ctx)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case k != store.Key{}:
+		e, err := a.Get(ctx, k)
+		return a, []admin.Entry{e}, err
+	case ch.byID():
+		entries, err := a.Find(ctx, ch.Topic, ch.ID)
+		return a, entries, err
+	}
+	entries, more, err := a.Select(ctx, ch.Selection)
+	if more {
+		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", admin.MaxSelected))
+	}
+	return a, entries, err
 }

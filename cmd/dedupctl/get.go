@@ -1,99 +1,111 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
-func (t *tool) get(ctx context.Context, args []string) error {
-	f := flag.NewFlagSet("get", flag.ContinueOnError)
-	format := f.String("o", "text", "`FORMAT` of the answer: text or json")
-	return t.withKey(ctx, f, args, func(ctx context.Context, records open.Inspector, k store.Key) error {
-		if *format != "text" && *format != "json" {
-			return usageError("get: -o wants text or json")
+var errNoRecord = errors.New("no record: a message with this key would run")
+
+func (t *tool) get() *cobra.Command {
+	var ch choice
+	c, _ := t.operate("get [KEY]", "Show the record of a key, and what its next copy will get",
+		func(ctx context.Context, s *desk, args []string) error {
+			if len(args) == 0 && ch.ID == "" {
+				return errNoKeyGiven
+			}
+			_, entries, err := s.choose(ctx, &ch, args)
+			if err == nil && (len(entries) == 0 || entries[0].Status == admin.Absent) {
+				return errNoRecord
+			}
+			for i := 0; i < len(entries) && err == nil; i++ {
+				err = s.print(entries[i], func(w io.Writer) { describe(w, entries[i]) })
+			}
+			return err
+		})
+	c.Example = "  dedupctl get -c consumer.yaml billing:orders:paid:A42\n  dedupctl get -c consumer.yaml --id A42"
+	ch.keyFlags(c)
+	ch.tagFlag(c)
+	return c
+}
+
+// describe writes one line for each thing that is known.
+func describe(w io.Writer, e admin.Entry) {
+	line := func(known bool, name, format string, args ...any) {
+		if known {
+			fmt.Fprintf(w, "%s:\t%s\n", name, fmt.Sprintf(format, args...))
 		}
-		r, err := records.Get(ctx, k)
-		if errors.Is(err, store.ErrNoRecord) {
-			return errNoRecord
+	}
+	r := e.Record
+	line(true, "key", "%v", e.Key)
+	line(e.Age == 0, "status", "%s", e.Status)
+	line(e.Age > 0, "status", "%s for %v", e.Status, rounded(e.Age))
+	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
+	line(e.Owner != "", "owner", "%s", owner(e))
+	line(r.LeaseLeft > 0, "lease", "ends in %v", rounded(r.LeaseLeft))
+	line(e.Error != "", "last error", "%s", e.Error)
+	line(e.Operator != "", "by hand", "%s", e.Operator)
+	line(r.ExpiresIn > 0, "forgotten", "in %v", rounded(r.ExpiresIn))
+	line(true, "next copy", "%s", e.Status.NextCopy())
+}
+
+func (t *tool) ls() *cobra.Command {
+	var ch choice
+	c, _ := t.operate("ls", "List keys by status, topic, error or age",
+		func(ctx context.Context, s *desk, _ []string) error { return s.list(ctx, ch.Selection) })
+	c.Example = "  dedupctl ls -c consumer.yaml --status parked --newer-than 3h"
+	ch.selectionFlags(c)
+	return c
+}
+
+// list prints each key as it comes, so its columns have fixed widths.
+func (s *desk) list(ctx context.Context, selection admin.Selection) (err error) {
+	if err := selection.Validate(); err != nil {
+		return err
+	}
+	a, err := s.admin(ctx)
+	if err != nil {
+		return err
+	}
+	w, watched := bufio.NewWriter(s.stdout), isTerminal(s.stdout)
+	defer func() { err = cmp.Or(err, w.Flush()) }()
+	const row = "%-40v  %-10v  %9v  %-24v  %v\n"
+	if s.format == "table" {
+		fmt.Fprintf(w, row, "KEY", "STATUS", "FOR", "OWNER", "LAST ERROR")
+	}
+	for e, err := range a.List(ctx, selection) {
+		switch {
+		case err != nil:
+		case s.format == "json":
+			err = json.NewEncoder(w).Encode(e)
+		default:
+			_, err = fmt.Fprintf(w, row, e.Key, e.Status, rounded(e.Age), owner(e), cmp.Or(e.Error, "-"))
+		}
+		if err == nil && watched {
+			err = w.Flush()
 		}
 		if err != nil {
 			return err
 		}
-		v := shown(k, r)
-		if *format == "json" {
-			return json.NewEncoder(t.stdout).Encode(v)
-		}
-		_, err = io.WriteString(t.stdout, v.text())
-		return err
-	})
+	}
+	return nil
 }
 
-// view is a record as people read it. A store may not know all of it.
-type view struct {
-	Key         string  `json:"key"`
-	Status      string  `json:"status"`
-	Attempts    int     `json:"attempts,omitempty"`
-	Runs        int     `json:"runs,omitempty"` // of the attempts, those released after a run
-	Owner       string  `json:"owner,omitempty"`
-	LeaseLeft   float64 `json:"lease_left_seconds,omitempty"` // below 0: ended so long ago
-	ForgottenIn float64 `json:"forgotten_in_seconds,omitempty"`
-	NextCopy    string  `json:"next_copy"`
-
-	record store.Record
-}
-
-func shown(k store.Key, r store.Record) view {
-	v := view{
-		Key: k.String(), Attempts: r.Attempt, Runs: r.Runs,
-		LeaseLeft: r.LeaseLeft.Seconds(), ForgottenIn: r.ExpiresIn.Seconds(), record: r,
+func owner(e admin.Entry) string {
+	if e.OwnerGone {
+		return e.Owner + "(gone)"
 	}
-	if !r.Token.IsZero() {
-		v.Owner = r.Token.String()
-	}
-	switch r.Status {
-	case store.StatusConsuming:
-		v.Status, v.NextCopy = "running", "comes again later, when this run has ended"
-	case store.StatusLapsed:
-		v.Status, v.NextCopy = "failed or interrupted", "runs"
-	case store.StatusDone:
-		v.Status, v.NextCopy = "done", "is skipped"
-	case store.StatusParked:
-		v.Status = "parked"
-		v.NextCopy = "runs if it is sent as a new message; the old one runs only after dedupctl forget"
-	default:
-		v.Status = "corrupt"
-		v.NextCopy = "goes to the dead-letter queue without a run; it runs after dedupctl forget"
-	}
-	return v
-}
-
-// text is one line for each thing that is known.
-func (v view) text() string {
-	var b strings.Builder
-	line := func(known bool, name string, value any) {
-		if known {
-			fmt.Fprintf(&b, "%-10s %v\n", name+":", value)
-		}
-	}
-	line(true, "key", v.Key)
-	line(true, "status", v.Status)
-	line(v.Attempts > 0 && v.Runs == 0, "attempts", v.Attempts)
-	line(v.Runs > 0, "attempts", fmt.Sprintf("%d, of which %d were released after a run", v.Attempts, v.Runs))
-	line(v.Owner != "", "owner", v.Owner)
-	line(v.record.LeaseLeft > 0, "lease", fmt.Sprintf("ends in %v", rounded(v.record.LeaseLeft)))
-	line(v.record.LeaseLeft < 0, "lease", fmt.Sprintf("ended %v ago", rounded(-v.record.LeaseLeft)))
-	line(v.record.ExpiresIn > 0, "forgotten", fmt.Sprintf("in %v", rounded(v.record.ExpiresIn)))
-	line(true, "duplicate", v.NextCopy)
-	return b.String()
+	return cmp.Or(e.Owner, "-")
 }
 
 // rounded is d in whole seconds, at least one.

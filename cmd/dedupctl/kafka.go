@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
@@ -23,7 +22,7 @@ import (
 // serveKafka is serve for a configuration with Kafka.
 func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.Store, cmd *command) error {
 	counts := newTally()
-	l, kafka, err := open.Listener(c, records, open.Options{Guard: dedup.Options{Observer: counts, Logger: t.log}})
+	l, kafka, err := open.Listener(c, records, open.Options{Guard: t.guard(counts)})
 	if err != nil {
 		return err
 	}
@@ -41,16 +40,36 @@ func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.St
 	return t.stopped(c, l.Run(ctx, kafka...), l.Stats, counts, cmd.grace)
 }
 
-// sendKafka is send for a configuration with Kafka.
-func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
-	if s.tag != "" {
-		return usageError("produce: Kafka has no tags: leave -tag out")
-	}
+// kafkaClient returns a client that consumes nothing.
+func kafkaClient(c config.Config) (*kgo.Client, error) {
 	o, err := open.Client(c)
+	if err != nil {
+		return nil, err
+	}
+	return kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
+}
+
+// openKafka is openBroker for a configuration with Kafka.
+func (s *desk) openKafka() error {
+	unused := struct{ store.Store }{} // the listener only computes keys
+	l, _, err := open.Listener(s.config, unused, open.Options{})
 	if err != nil {
 		return err
 	}
-	p, err := kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
+	client, err := kafkaClient(s.config)
+	if err != nil {
+		return err
+	}
+	s.broker, s.closers = l.Broker(client), append(s.closers, func() error { client.Close(); return nil })
+	return nil
+}
+
+// sendKafka is send for a configuration with Kafka.
+func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
+	if s.tag != "" {
+		return usageError("produce: Kafka has no tags: leave --tag out")
+	}
+	p, err := kafkaClient(c)
 	if err != nil {
 		return err
 	}
@@ -64,7 +83,7 @@ func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
 	}
 	if telling(expression(c, s.topic)) {
 		if _, err := kafkaKey(c, first); err != nil {
-			t.log.Warn("dedupctl: " + err.Error() + "; see -body")
+			t.log.Warn("dedupctl: " + err.Error() + "; see --body")
 		}
 	}
 	return t.sendAll(s, func(key string) error {

@@ -1,23 +1,24 @@
-// Command dedupctl runs idempotent consumers of RocketMQ or Kafka from a configuration file.
-// Use this when you want to run a command in any language for each message, try a
-// consumer out, or check a configuration:
+// Command dedupctl runs idempotent consumers of RocketMQ or Kafka from a configuration file,
+// and looks after their records. Use this when you are on call, want to run a command in any
+// language for each message, or want to check a configuration:
 //
-//	dedupctl consume -config FILE -exec COMMAND
-//	dedupctl produce -config FILE -topic TOPIC -key KEY
-//	dedupctl get -config FILE KEY
-//	dedupctl forget -config FILE KEY
+//	dedupctl get | ls | stuck | stats | doctor | serve   -c FILE
+//	dedupctl replay | release | mark-done | forget       -c FILE KEY --reason WHY
+//	dedupctl consume -c FILE --exec COMMAND
+//	dedupctl produce -c FILE --topic TOPIC --key KEY
 //	dedupctl config validate FILE
-//	dedupctl config test-key -config FILE -topic TOPIC -body FILE
+//	dedupctl config test-key -c FILE --topic TOPIC --body FILE
 //	dedupctl demo
 //
-// "dedupctl consume -h", "dedupctl produce -h" and "dedupctl demo -h" list the flags.
+// "dedupctl help COMMAND" lists the flags. docs/operations.md is the runbook.
 //
 // # Exit codes
 //
 //	0  done; after SIGTERM or SIGINT: drained
-//	1  failed: a server, a file, a topic; get, forget: no record; test-key: no business key;
+//	1  failed: a server, a file, a topic; get: no record; test-key: no business key;
+//	   doctor: a problem; a change: not all keys were changed;
 //	   demo: an order was lost or charged twice with dedup
-//	2  wrong usage or configuration; nothing was connected
+//	2  wrong usage or configuration; nothing was changed
 //	3  stopped, but commands were still running at the end of drain_timeout
 //
 // # Trying a key out
@@ -25,13 +26,6 @@
 // "dedupctl config test-key" prints the key that a message would get, as in the log. It
 // connects to nothing. If the topic's key finds nothing in the message, it exits with 1 and
 // says what to correct.
-//
-// # The records of a key
-//
-// "dedupctl get" prints the record of a key, and "dedupctl forget" removes it, so that its
-// message can run again. Use forget when the log tells you to, after you have corrected the
-// cause. Copy KEY from the log, such as billing:orders:paid:A1001; it needs no quotes. Both
-// read only the section store of the configuration.
 //
 // # The summary of consume
 //
@@ -64,7 +58,7 @@
 //	any other: run it again later
 //
 // All processes of the command get SIGTERM when its claim is lost, when it takes longer than
-// max_consume, and when dedupctl stops and drain_timeout is over. After -kill-after they get
+// max_consume, and when dedupctl stops and drain_timeout is over. After --kill-after they get
 // SIGKILL. After SIGTERM only 199 means done; after any other code, also 0 and 65, the
 // message runs again. To finish the work in spite of SIGTERM, write this on the command line
 // or in a script:

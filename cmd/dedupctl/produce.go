@@ -4,20 +4,21 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 )
 
-// placeholder is replaced by the message's key in -body.
+// placeholder is replaced by the message's key in --body.
 const placeholder = "{key}"
 
 // series is what produce is to send.
@@ -28,10 +29,13 @@ type series struct {
 	count, resend   int
 }
 
-func (t *tool) produce(ctx context.Context, args []string) error {
+func (t *tool) produce() *cobra.Command {
 	var s series
-	f := flag.NewFlagSet("produce", flag.ContinueOnError)
-	file := f.String("config", "", "configuration `FILE`")
+	var file string
+	c := newVerb("produce", "Send test messages",
+		func(ctx context.Context, _ []string) error { return t.runSeries(ctx, file, s) }, "config", "topic", "key")
+	f := c.Flags()
+	f.StringVarP(&file, "config", "c", "", "configuration `FILE`")
 	f.StringVar(&s.topic, "topic", "", "`TOPIC`, without namespace")
 	f.StringVar(&s.key, "key", "", "`KEY` of the message: set as KEYS and as the property that the configuration names")
 	f.StringVar(&s.tag, "tag", "", "`TAG` of the message")
@@ -41,19 +45,20 @@ func (t *tool) produce(ctx context.Context, args []string) error {
 	f.IntVar(&s.count, "count", 0, "send `N` messages with the keys KEY-1 to KEY-N instead of one with KEY")
 	f.IntVar(&s.resend, "resend", 0, "`PERCENT` of the messages to send once more, each right after itself,\n"+
 		"as a new message with the same key")
-	if err := t.parse(f, args, "config", "topic", "key"); err != nil {
-		return err
-	}
+	return c
+}
+
+func (t *tool) runSeries(ctx context.Context, file string, s series) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	c, err := t.load(*file)
+	c, err := t.load(file)
 	if err != nil {
 		return err
 	}
 	if s.file != "" {
 		if s.content, err = t.read(s.file); err != nil {
-			return fmt.Errorf("-file: %w", err)
+			return fmt.Errorf("--file: %w", err)
 		}
 	}
 	return t.send(ctx, c, s)
@@ -65,10 +70,10 @@ func (s series) check() error {
 		when bool
 		text string
 	}{
-		{strings.ContainsAny(s.key, " \x01\x02"), "-key holds a blank or a control character; KEYS allows neither"},
-		{s.body != "" && s.file != "", "-body and -file are both set, want one of the two"},
-		{s.count < 0, "-count is below zero"},
-		{s.resend < 0 || s.resend > 100, "-resend wants a percentage from 0 to 100"},
+		{strings.ContainsAny(s.key, " \x01\x02"), "--key holds a blank or a control character; KEYS allows neither"},
+		{s.body != "" && s.file != "", "--body and --file are both set, want one of the two"},
+		{s.count < 0, "--count is below zero"},
+		{s.resend < 0 || s.resend > 100, "--resend wants a percentage from 0 to 100"},
 	} {
 		if w.when {
 			wrong = append(wrong, w.text)
@@ -98,12 +103,9 @@ func (t *tool) send(ctx context.Context, c config.Config, s series) (err error) 
 	if err := open.NameServers(ctx, c); err != nil {
 		return err
 	}
-	p, err := open.Producer(c)
-	if err == nil {
-		err = p.Start()
-	}
+	p, err := startProducer(c)
 	if err != nil {
-		return fmt.Errorf("producer: %w", err)
+		return err
 	}
 	defer func() { err = errors.Join(err, p.Shutdown()) }()
 	if m, err := s.message(c, s.keyOf(1)); err != nil {
@@ -118,6 +120,17 @@ func (t *tool) send(ctx context.Context, c config.Config, s series) (err error) 
 		}
 		return err
 	})
+}
+
+func startProducer(c config.Config) (rocketmq.Producer, error) {
+	p, err := open.Producer(c)
+	if err == nil {
+		err = p.Start()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("producer: %w", err)
+	}
+	return p, nil
 }
 
 // sendAll sends the messages with one, and prints how far it came.
@@ -205,7 +218,7 @@ func unfound(c config.Config, topic string, m *primitive.Message) string {
 		return "" // nothing that the message could lack
 	}
 	if _, err := keyOf(c, topic, m); err != nil {
-		return err.Error() + "; see -body"
+		return err.Error() + "; see --body"
 	}
 	return ""
 }

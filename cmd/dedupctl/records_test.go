@@ -92,7 +92,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	}
 	name := k.String()
 	says(1, "no record", "get", "-config", f, name)
-	says(1, "no record", "forget", "-config", f, name)
+	says(1, "no record", "forget", "-y", "--reason=test", "-config", f, name)
 
 	token := store.NewToken()
 	v, err := one.Claim(t.Context(), store.Claim{Key: k, Token: token, Lease: time.Minute, Horizon: time.Hour})
@@ -101,12 +101,12 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	}
 	says(0, "running", "get", name, "-config", f)
 	says(0, "ends in ", "get", name, "-config", f)
-	says(1, "nothing was removed", "forget", name, "-config", f)
+	says(1, "release it first", "forget", "-y", "--reason=test", name, "-config", f)
 
 	if _, err := one.Complete(t.Context(), k, token, time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	says(0, "is skipped", "get", name, "-config", f)
+	says(0, "will be skipped", "get", name, "-config", f)
 	stdout, _ := once(t, 0, "get", "-o", "json", "-config", f, name)
 	var r struct {
 		Key, Status string
@@ -116,7 +116,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 		r.ForgottenIn < 3000 || r.ForgottenIn > 3600 {
 		t.Errorf("got %q, %v, want a done record that is kept for an hour", stdout, err)
 	}
-	says(0, "removed: done", "forget", name, "-config", f)
+	says(0, "was=done", "forget", "-y", "--reason=test", name, "-config", f)
 	v, err = one.Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
 	if err != nil || v.State != store.Claimed || v.Attempt != 1 {
 		t.Errorf("got %+v, %v, want the key to begin anew", v, err)
@@ -135,14 +135,14 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	if err := s.(*layeredstore.Store).Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	once(t, 0, "forget", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
+	once(t, 0, "forget", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
 	for _, want := range []store.State{store.Done, store.Claimed} {
 		v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
 		if err != nil || v.State != want {
 			t.Errorf("got %v, %v, want %v", v.State, err, want)
 		}
 		if want == store.Done {
-			once(t, 0, "forget", "-config", f, k.String())
+			once(t, 0, "forget", "-y", "--reason=test", "-config", f, k.String())
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 		t.Fatal(err)
 	}
 	once(t, 0, "get", "-config", f, k.String())
-	if _, stderr := once(t, 1, "forget", "-config", f, k.String()); !strings.Contains(stderr, "restart them") {
+	if _, stderr := once(t, 1, "forget", "-y", "--reason=test", "-config", f, k.String()); !strings.Contains(stderr, "restart them") {
 		t.Errorf("got %q, want what else to do", stderr)
 	}
 	once(t, 1, "get", "-config", f, k.String())
@@ -178,8 +178,8 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 		{"type: memory", "A1001", 2, "three colons"},
 		{"type: memory", "", 2, "KEY is missing"},
 	} {
-		for _, verb := range []string{"get", "forget"} {
-			args := []string{verb, "-config", file(t, "store: {"+row.section+"}\n")}
+		for _, verb := range []string{"get", "forget --dry-run"} {
+			args := append(strings.Fields(verb), "-config", file(t, "store: {"+row.section+"}\n"))
 			if row.key != "" {
 				args = append(args, row.key)
 			}
@@ -202,11 +202,11 @@ func TestARecordEditedByHandIsToldOfAndForgotten(t *testing.T) {
 	}
 	s.produce(t, "K")
 	p := s.consume(t, `echo >ran`)
-	p.says(t, "dedupctl forget "+k.String())
+	p.says(t, "dedupctl replay "+k.String())
 	if stdout, _ := once(t, 0, "get", "-config", s.file, k.String()); !strings.Contains(stdout, "corrupt") {
 		t.Errorf("got %q, want it to say that the record is corrupt", stdout)
 	}
-	once(t, 0, "forget", "-config", s.file, k.String())
+	once(t, 0, "forget", "-y", "--reason=test", "-config", s.file, k.String())
 	eventually(t, "the message runs", func() bool { return s.read("ran") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
@@ -227,7 +227,7 @@ func TestTheLogPrintsKeysAsAShellTakesThem(t *testing.T) {
 				s.produce(t, "K", "-body", string(body))
 			}
 			p := call(t, []string{"DEDUP_LOG_FORMAT=" + format}, "consume", "-config", s.file, "-exec", "exit 65")
-			remedy := regexp.MustCompile(`dedupctl forget ([^"]*)"`)
+			remedy := regexp.MustCompile(`dedupctl replay ([^"]*)"`)
 			var copied [][]string
 			eventually(t, "all are parked", func() bool {
 				copied = remedy.FindAllStringSubmatch(p.stderr.String(), -1)
@@ -236,7 +236,7 @@ func TestTheLogPrintsKeysAsAShellTakesThem(t *testing.T) {
 			p.signal(t, syscall.SIGTERM)
 			p.exits(t, 0)
 			for _, c := range copied {
-				for _, call := range [][2]string{{"get", "attempts:  1\n"}, {"forget", "removed: parked"}} {
+				for _, call := range [][2]string{{"get", "exit status 65\n"}, {"forget -y --reason=test", "was=parked"}} {
 					line := binary + " " + call[0] + " -config '" + s.file + "' " + c[1]
 					if out, err := exec.Command("sh", "-c", line).CombinedOutput(); err != nil || !strings.Contains(string(out), call[1]) {
 						t.Errorf("%s: got %q, %v, want %q", line, out, err, call[1])

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,8 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
 // The exit codes.
@@ -28,52 +32,96 @@ type tool struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	env            []string
-	log            *slog.Logger // nil until a configuration says how to log
+	log            *slog.Logger          // nil until a configuration says how to log
+	metrics        *prommetrics.Observer // nil without --metrics
 }
 
-type verb struct {
-	name  string // one word or two
-	usage string
-	run   func(*tool, context.Context, []string) error
-}
-
-func verbs() []verb {
-	return []verb{
-		{"consume", "-config FILE -exec COMMAND [-kill-after 5s]", (*tool).consume},
-		{"produce", "-config FILE -topic TOPIC -key KEY [-tag TAG] [-body TEXT | -file FILE]\n" +
-			"                   [-count N] [-resend PERCENT]", (*tool).produce},
-		{"get", "-config FILE [-o json] KEY", (*tool).get},
-		{"forget", "-config FILE KEY", (*tool).forget},
-		{"config validate", "FILE", (*tool).validate},
-		{"config test-key", "-config FILE -topic TOPIC [-body FILE] [-keys KEY] [-tag TAG]\n" +
-			"                           [-property NAME=VALUE]...", (*tool).testKey},
-		{"demo", "[-store memory | -store redis://HOST:PORT] [-namesrv HOST:PORT] [-messages N]\n" +
-			"                [-resend PERCENT] [-consumers N] [-seed N] [-json]", (*tool).demo},
-		{"version", "", (*tool).version},
-		{"help", "", (*tool).help},
-	}
+func (t *tool) root() *cobra.Command {
+	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and look after their records",
+		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.page(),
+		t.change(admin.Replay, "Send the message of a key again, and let it run"),
+		t.change(admin.Release, "Take a running key from its consumer"),
+		t.change(admin.MarkDone, "Record a key as done without running it"),
+		t.change(admin.Forget, "Remove the record of a key"),
+		t.consume(), t.produce(), t.demo(),
+		newGroup("config", "Check a configuration without connecting",
+			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
+		newVerb("version", "Print the version", t.version))
+	root.Long = root.Short +
+		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped over the drain limit."
+	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
+	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetOut(t.stdout)
+	root.SetErr(t.stderr)
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usageError(c.Name() + ": " + err.Error()) })
+	return root
 }
 
 // run is the program. It returns the exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env []string) int {
 	t := &tool{stdin: stdin, stdout: stdout, stderr: stderr, env: env}
-	return t.report(t.call(ctx, args))
+	root := t.root()
+	root.SetArgs(twoDashes(root, args))
+	return t.report(root.ExecuteContext(ctx))
 }
 
-func (t *tool) call(ctx context.Context, args []string) error {
-	for _, v := range verbs() {
-		words := strings.Fields(v.name)
-		if n := len(words); len(args) >= n && slices.Equal(args[:n], words) {
-			return v.run(t, ctx, args[n:])
+// twoDashes accepts -config for --config, as programs in Go do. It would be read as -c onfig otherwise.
+func twoDashes(root *cobra.Command, args []string) []string {
+	c, _, _ := root.Find(args) // Execute tells what is wrong
+	c.InitDefaultHelpFlag()
+	args = slices.Clone(args)
+	for i := 0; i < len(args) && args[i] != "--"; i++ {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
+		if f := c.Flags().Lookup(name); f != nil && args[i][0] == '-' {
+			if args[i] = "--" + strings.TrimLeft(args[i], "-"); !hasValue && f.NoOptDefVal == "" {
+				i++ // its value
+			}
 		}
 	}
-	switch {
-	case len(args) == 0:
-		return usageError("no command\n\n" + usage())
-	case args[0] == "-h" || args[0] == "-help" || args[0] == "--help":
-		return t.help(ctx, nil)
+	return args
+}
+
+// newGroup returns a command that only has others.
+func newGroup(use, short string, members ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs}
+	c.FParseErrWhitelist.UnknownFlags = true // the unknown command is the better error
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return usageError("no command\n\n" + c.UsageString())
+		}
+		return usageError(fmt.Sprintf("unknown: %s\n\n%s", args[0], c.UsageString()))
 	}
-	return usageError(fmt.Sprintf("unknown: %s\n\n%s", strings.Join(args[:min(len(args), 2)], " "), usage()))
+	c.AddCommand(members...)
+	return c
+}
+
+// newVerb returns a command that takes as many arguments as use names. The required flags must be set.
+func newVerb(use, short string, run func(context.Context, []string) error, required ...string) *cobra.Command {
+	return &cobra.Command{Use: use, Short: short, RunE: func(c *cobra.Command, args []string) error {
+		var wrong []string
+		for _, name := range required {
+			if c.Flag(name).Value.String() == "" {
+				wrong = append(wrong, "--"+name+" is missing")
+			}
+		}
+		if most := strings.Count(use, " "); len(args) > most {
+			wrong = append(wrong, fmt.Sprintf("%q is not a flag", args[most]))
+		}
+		if len(wrong) > 0 {
+			return usageError(c.Name() + ": " + strings.Join(wrong, ", "))
+		}
+		return run(c.Context(), args)
+	}}
+}
+
+// complete has shells offer these values for a flag.
+func complete[T ~string](c *cobra.Command, flag string, values ...T) {
+	var words []string
+	for _, v := range values {
+		words = append(words, string(v))
+	}
+	offer := cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
+	_ = c.RegisterFlagCompletionFunc(flag, offer) // it fails for an unknown flag only
 }
 
 // usageError is a call that cannot be carried out as it is written.
@@ -87,10 +135,13 @@ func (t *tool) report(err error) int {
 	var usage usageError
 	var problems config.Problems
 	switch {
-	case err == nil || errors.Is(err, flag.ErrHelp):
+	case err == nil:
 		return exitDone
 	case errors.As(err, &usage):
 		fmt.Fprintln(t.stderr, "dedupctl: "+usage.Error())
+		return exitUsage
+	case errors.Is(err, store.ErrInvalid) && t.log == nil:
+		fmt.Fprintln(t.stderr, "dedupctl: "+strings.ReplaceAll(err.Error(), store.ErrInvalid.Error()+": ", ""))
 		return exitUsage
 	case errors.As(err, &problems):
 		fmt.Fprintln(t.stderr, problems)
@@ -106,21 +157,6 @@ func (t *tool) report(err error) int {
 	return exitFailed
 }
 
-func usage() string {
-	var b strings.Builder
-	b.WriteString("Usage:\n")
-	for _, v := range verbs() {
-		b.WriteString(strings.TrimRight("  dedupctl "+v.name+" "+v.usage, " ") + "\n")
-	}
-	b.WriteString("\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped over the drain limit.\n")
-	return b.String()
-}
-
-func (t *tool) help(context.Context, []string) error {
-	_, err := io.WriteString(t.stdout, usage())
-	return err
-}
-
 func (t *tool) version(context.Context, []string) error {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -128,32 +164,4 @@ func (t *tool) version(context.Context, []string) error {
 	}
 	_, err := fmt.Fprintln(t.stdout, "dedupctl", info.Main.Version, info.GoVersion)
 	return err
-}
-
-// parse reads the flags of one verb. Everything that is wrong with them is one
-// usageError; required names flags that must not be empty.
-func (t *tool) parse(f *flag.FlagSet, args []string, required ...string) error {
-	f.SetOutput(io.Discard)
-	switch err := f.Parse(args); {
-	case errors.Is(err, flag.ErrHelp):
-		f.SetOutput(t.stdout)
-		fmt.Fprintf(t.stdout, "Usage of dedupctl %s:\n", f.Name())
-		f.PrintDefaults()
-		return err
-	case err != nil:
-		return usageError(f.Name() + ": " + err.Error())
-	}
-	var wrong []string
-	for _, name := range required {
-		if f.Lookup(name).Value.String() == "" {
-			wrong = append(wrong, "-"+name+" is missing")
-		}
-	}
-	if f.NArg() > 0 {
-		wrong = append(wrong, fmt.Sprintf("%q is not a flag", f.Arg(0)))
-	}
-	if len(wrong) > 0 {
-		return usageError(f.Name() + ": " + strings.Join(wrong, ", "))
-	}
-	return nil
 }

@@ -3,11 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -16,54 +16,64 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// testKey is "config test-key".
-func (t *tool) testKey(_ context.Context, args []string) error {
-	f := flag.NewFlagSet("config test-key", flag.ContinueOnError)
-	file := f.String("config", "", "configuration `FILE`")
-	topic := f.String("topic", "", "`TOPIC`, without namespace")
-	body := f.String("body", "", "`FILE` that holds the message's body, - for the standard input")
-	keys := f.String("keys", "", "KEYS of the message: one `KEY`")
-	tag := f.String("tag", "", "`TAG` of the message")
-	properties := map[string]string{}
+// sample is the flags of "config test-key".
+type sample struct {
+	file, topic, body, keys, tag string
+	properties                   map[string]string
+}
+
+func (t *tool) testKey() *cobra.Command {
+	s := sample{properties: map[string]string{}}
+	c := newVerb("test-key", "Print the key that a message would get",
+		func(context.Context, []string) error { return t.printKey(s) }, "config", "topic")
+	f := c.Flags()
+	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&s.topic, "topic", "", "`TOPIC`, without namespace")
+	f.StringVar(&s.body, "body", "", "`FILE` that holds the message's body, - for the standard input")
+	f.StringVar(&s.keys, "keys", "", "KEYS of the message: one `KEY`")
+	f.StringVar(&s.tag, "tag", "", "`TAG` of the message")
 	f.Func("property", "`NAME=VALUE` of a property of the message; may be repeated", func(text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
 			return errors.New("want NAME=VALUE")
 		}
-		properties[name] = value
+		s.properties[name] = value
 		return nil
 	})
-	if err := t.parse(f, args, "config", "topic"); err != nil {
-		return err
-	}
-	c, err := config.Load(*file)
+	return c
+}
+
+func (t *tool) printKey(s sample) error {
+	c, err := config.Load(s.file)
 	if err != nil {
 		return err
 	}
-	if text := unconfigured(c, *topic); text != "" {
-		return usageError(f.Name() + ": " + text)
+	if text := unconfigured(c, s.topic); text != "" {
+		return usageError("config test-key: " + text)
 	}
 	var content []byte
-	if *body != "" {
-		if content, err = t.read(*body); err != nil {
-			return fmt.Errorf("-body: %w", err)
+	if s.body != "" {
+		if content, err = t.read(s.body); err != nil {
+			return fmt.Errorf("--body: %w", err)
 		}
 	}
 	if c.UsesKafka() {
-		if *tag != "" {
-			return usageError(f.Name() + ": Kafka has no tags: leave -tag out")
+		if s.tag != "" {
+			return usageError("config test-key: Kafka has no tags: leave --tag out")
 		}
-		return t.testKafkaKey(c, &kgo.Record{Topic: *topic, Key: []byte(*keys), Value: content, Headers: headers(properties)})
+		return t.testKafkaKey(c, &kgo.Record{
+			Topic: s.topic, Key: []byte(s.keys), Value: content, Headers: headers(s.properties),
+		})
 	}
-	m := open.Message(c, *topic, content)
-	m.WithProperties(properties)
-	if *keys != "" {
-		m.WithKeys([]string{*keys})
+	m := open.Message(c, s.topic, content)
+	m.WithProperties(s.properties)
+	if s.keys != "" {
+		m.WithKeys([]string{s.keys})
 	}
-	if *tag != "" {
-		m.WithTag(*tag)
+	if s.tag != "" {
+		m.WithTag(s.tag)
 	}
-	k, err := keyOf(c, *topic, m)
+	k, err := keyOf(c, s.topic, m)
 	if err != nil {
 		return err
 	}

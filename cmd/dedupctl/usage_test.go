@@ -46,11 +46,11 @@ func TestWrongUsage(t *testing.T) {
 		args string
 		want []string
 	}{
-		{"", []string{"no command", "Usage:", "dedupctl consume"}},
+		{"", []string{"no command", "Usage:", "consume"}},
 		{"consumer", []string{"unknown: consumer", "Usage:"}},
-		{"config", []string{"unknown: config", "dedupctl config validate FILE"}},
+		{"config", []string{"no command", "validate"}},
 		{"config validate", []string{"want one FILE"}},
-		{"consume", []string{"-config is missing, -exec is missing"}},
+		{"consume", []string{"--config is missing, --exec is missing"}},
 		{"consume -config " + f + " -exec true more", []string{`"more" is not a flag`}},
 		{"consume -config " + f + " -exec true -kill-after -1s", []string{"-kill-after"}},
 		{"consume -config " + f + " -exec true -kill-after 31s", []string{"-kill-after (31s)", "topics[0].lease (30s)"}},
@@ -58,9 +58,18 @@ func TestWrongUsage(t *testing.T) {
 			[]string{"topics[0].max_consume (30s)", "lease (30s)"}},
 		{"consume -verbose", []string{"-verbose"}},
 		{"produce -config " + f + " -topic orders -key A -body a -file b -resend 101 -count -1",
-			[]string{"-body and -file", "-resend", "-count"}},
-		{"produce -config " + f, []string{"-topic is missing, -key is missing"}},
+			[]string{"--body and --file", "-resend", "-count"}},
+		{"produce -config " + f, []string{"--topic is missing, --key is missing"}},
 		{"demo -messages 0 -consumers 1 -resend 101", []string{"-messages", "-consumers", "-resend"}},
+		{"ls -c " + f + " --status dead", []string{`"dead"`, "parked"}},
+		{"ls -c " + f + " -o yaml", []string{"table or json"}},
+		{"forget -c " + f + " g:t::1", []string{"--reason is missing"}},
+		{"forget -c " + f + " --reason r", []string{"KEY is missing"}},
+		{"forget -c " + f + " --reason r --topic orders --id=", []string{"--id is empty"}},
+		{"forget -c " + f + " --reason r --status done g:t::1", []string{"not both"}},
+		{"forget -c " + file(t, twiceWrong) + " --reason r --status done", []string{"--application is missing"}},
+		{"serve -c " + f + " --allow-changes", []string{"--password-file is missing"}},
+		{"serve -c " + f + " --listen :0", []string{"--password-file is missing"}},
 		{"demo redis", []string{`"redis" is not a flag`}},
 	} {
 		stdout, stderr := once(t, 2, strings.Fields(row.args)...)
@@ -78,9 +87,9 @@ func TestWrongUsage(t *testing.T) {
 func TestHelpGoesToStandardOutput(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"help": "dedupctl produce", "-h": "dedupctl produce", "--help": "Exit codes:",
+		"help": "produce", "-h": "produce", "--help": "Exit codes:",
 		"consume -h": "DEDUP_TOPIC", "produce -h": "-resend PERCENT",
-		"demo -h": "-store STORE", "version": "dedupctl ",
+		"demo -h": "-store STORE", "version": "dedupctl ", "completion bash": "__dedupctl", "replay -help": "--dry-run",
 	} {
 		stdout, stderr := once(t, 0, strings.Fields(args)...)
 		if !strings.Contains(stdout, want) || stderr != "" {

@@ -68,7 +68,8 @@ func isDriver(path string) bool {
 
 // isCore reports whether path may link nothing but the standard library.
 func isCore(path string) bool {
-	return path == "store" || within(path, "store/filter", "store/sweep", "store/reconcile", "listener/dedup")
+	return path == "store" || path == "metrics" || within(path,
+		"store/filter", "store/sweep", "store/reconcile", "store/report", "store/admin", "listener/dedup", "console")
 }
 
 func isTestSupport(path string) bool {
@@ -88,7 +89,7 @@ func layer(path string) int {
 		return 1
 	case path == kafkaOpen:
 		return 4
-	case within(path, "listener"):
+	case within(path, "listener", "metrics", "console"):
 		return 2
 	case path == "config":
 		return 3

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+)
+
+// order is the flags of a command that changes records.
+type order struct {
+	admin.Change
+	keys choice
+	yes  bool
+}
+
+func (t *tool) change(action admin.Action, short string) *cobra.Command {
+	o := &order{Change: admin.Change{Action: action}}
+	c, s := t.operate(string(action)+" [KEY]", short, o.run)
+	c.Long = short + ". Name one KEY, or select keys by flags.\n" + action.Effect()
+	o.keys.selectionFlags(c)
+	o.keys.tagFlag(c)
+	s.auditFlag(c)
+	f := c.Flags()
+	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
+	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be changed, and change nothing")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
+	f.IntVar(&o.Rate, "rate", admin.DefaultRate, "keys a second")
+	switch action {
+	case admin.MarkDone:
+		f.DurationVar(&o.Keep, "keep", 0, "for how long (default: the longest keep of the configuration, or 24h)")
+	case admin.Replay:
+		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
+		f.IntVar(&o.Depth, "depth", admin.DefaultDepth, "how many of the latest messages to search in each queue")
+	}
+	return c
+}
+
+func (o *order) run(ctx context.Context, s *desk, args []string) error {
+	o.Who, o.Keep = who(), cmp.Or(o.Keep, s.longestKeep())
+	if err := o.prepare(s, args); err != nil {
+		return err
+	}
+	bar := newProgress(s.stderr)
+	s.stderr = bar
+	a, entries, err := s.choose(ctx, &o.keys, args)
+	switch {
+	case err != nil:
+		return err
+	case len(entries) == 0:
+		return errors.New("no record matches; to name a key without a record, give it as KEY")
+	case !o.DryRun && !o.yes && !o.confirmed(ctx, s, entries):
+		return usageError("nothing was changed: answer y at a terminal, or add --yes")
+	}
+	told, made := 0, 0
+	err = a.Apply(ctx, o.Change, entries, func(r admin.Result) {
+		if told++; r.Err == nil {
+			made++
+		}
+		if r.Err != nil || o.DryRun || s.format == "json" {
+			bar.clear()
+			o.tell(s, r)
+		}
+		bar.show(told, len(entries))
+	})
+	bar.clear()
+	return o.sum(s, made, len(entries), err)
+}
+
+func (o *order) prepare(s *desk, args []string) error {
+	switch {
+	case o.Reason == "" && !o.DryRun:
+		return usageError("--reason is missing: say why, for the audit line")
+	case len(args) == 0 && o.keys != choice{} && s.application == "":
+		return errNoApplication
+	}
+	if err := o.Validate(); err != nil || o.Action != admin.Replay {
+		return err
+	}
+	return s.openBroker()
+}
+
+func (o *order) confirmed(ctx context.Context, s *desk, entries []admin.Entry) bool {
+	printSome(s.stderr, entries, len(entries))
+	fmt.Fprintln(s.stderr, o.Action.Effect())
+	if !isTerminal(s.stdin) {
+		return false
+	}
+	fmt.Fprintf(s.stderr, "%s %d? [y/N] ", o.Action, len(entries))
+	answer := make(chan string, 1)
+	go func() { // a read cannot be interrupted; the program ends without it
+		line, _ := bufio.NewReader(s.stdin).ReadString('\n') // no answer is a no
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case line := <-answer:
+		return line == "y" || line == "yes"
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (o *order) tell(s *desk, r admin.Result) {
+	line := struct {
+		Key       string       `json:"key"`
+		Was       admin.Status `json:"was"`
+		Changed   bool         `json:"changed"`
+		MessageID string       `json:"message_id,omitempty"`
+		Error     string       `json:"error,omitempty"`
+	}{Key: r.Entry.Key.String(), Was: r.Entry.Status, Changed: r.Err == nil && !o.DryRun, MessageID: r.MessageID}
+	if r.Err != nil {
+		line.Error = r.Err.Error()
+	}
+	_ = s.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
+		fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
+	})
+}
+
+func (o *order) sum(s *desk, made, of int, err error) error {
+	text := fmt.Sprintf("%s: %d of %d changed", o.Action, made, of)
+	if o.DryRun {
+		text = fmt.Sprintf("%s: %d of %d would be changed", o.Action, made, of)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", text, err)
+	case made < of:
+		return errors.New(text)
+	case s.format == "table":
+		_, err = fmt.Fprintln(s.stdout, text)
+	}
+	return err
+}
+
+// who names the person for the audit line.
+func who() string {
+	name := fmt.Sprint("uid ", os.Getuid())
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	host, _ := os.Hostname() // the name alone still helps
+	return cmp.Or(os.Getenv("SUDO_USER"), name) + "@" + host
+}

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+)
+
+func (t *tool) doctor() *cobra.Command {
+	c, _ := t.operate("doctor", "Check the configuration, the store, the broker and the consumers",
+		func(ctx context.Context, s *desk, _ []string) (verdict error) {
+			for _, check := range []func(context.Context) []admin.Finding{s.checkFile, s.checkStore, s.checkBroker} {
+				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+				findings := check(ctx)
+				cancel()
+				for _, f := range findings {
+					if err := s.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
+						return err
+					}
+					if f.Level == admin.Problem {
+						verdict = errors.New("doctor: there are problems")
+					}
+				}
+			}
+			return verdict
+		})
+	c.Long = c.Short + ".\nIt exits with 1 if there is a problem, and with 0 if there are only warnings.\n" +
+		"It writes test records, so it needs the account of a consumer."
+	return c
+}
+
+func printFinding(w io.Writer, f admin.Finding) {
+	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
+	if f.Level != admin.Fine {
+		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
+	}
+}
+
+func (s *desk) checkFile(context.Context) (all []admin.Finding) {
+	const check = "configuration"
+	list := func(problems config.Problems, level admin.Level, why string) {
+		for _, p := range problems {
+			all = append(all, admin.Found(check, "%v", p).
+				If(true, level, why, "change that, then run dedupctl config validate "+quoted(s.file)))
+		}
+	}
+	problems, _ := errors.AsType[config.Problems](s.incomplete)
+	missing := func(field string) bool {
+		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Field == field && p.Value == "" })
+	}
+	switch {
+	case missing("topics") && missing("rocketmq.group"):
+		all = append(all, admin.Found(check, "it describes only a store").
+			If(true, admin.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
+	case problems != nil:
+		list(problems, admin.Problem, "consumers refuse to start")
+	default:
+		all = append(all, admin.Found(check, "lease, keep and retries fit together"))
+		list(s.config.Warnings(), admin.Warning, "consumers start, but may not do what you expect")
+	}
+	return all
+}
+
+func (s *desk) checkStore(ctx context.Context) []admin.Finding {
+	all := open.Examine(ctx, s.config.Store)
+	a, err := s.admin(ctx)
+	if err != nil {
+		return append(all, admin.Unchecked("consumers", err))
+	}
+	return append(all, a.Examine(ctx, s.config.ShortestLease())...)
+}
+
+func (s *desk) checkBroker(ctx context.Context) []admin.Finding {
+	if s.incomplete != nil {
+		return nil // checkFile has said so
+	}
+	if err := s.openBroker(); err != nil {
+		return []admin.Finding{admin.Unchecked("broker", err)}
+	}
+	return s.broker.Examine(ctx)
+}

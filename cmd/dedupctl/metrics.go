@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
+)
+
+// serveMetrics offers the metrics of a consumer at address, until stop is called.
+func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string) (stop func() error, err error) {
+	if address == "" {
+		return func() error { return nil }, nil
+	}
+	var topics []string
+	for _, topic := range c.Topics {
+		topics = append(topics, topic.Name)
+	}
+	registry := prometheus.NewRegistry()
+	if t.metrics, err = prommetrics.New(registry, c.Group(), topics...); err != nil {
+		return nil, err
+	}
+	at, stop, err := listen(ctx, address, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	if err != nil {
+		return nil, fmt.Errorf("--metrics: %w", err)
+	}
+	t.log.Info(fmt.Sprintf("dedupctl: the metrics are at http://%s/metrics", at))
+	return stop, nil
+}
+
+// guard returns the options of the engine for a consumer.
+func (t *tool) guard(counts *tally) dedup.Options {
+	if t.metrics == nil {
+		return dedup.Options{Observer: counts, Logger: t.log}
+	}
+	return dedup.Options{Observer: dedup.Observers(counts, t.metrics), Logger: t.log}
+}

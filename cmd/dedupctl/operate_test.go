@@ -1,0 +1,172 @@
+//go:build unix
+
+package main_test
+
+import (
+	"database/sql"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
+)
+
+// onKafka moves a scene to the real Kafka.
+func onKafka(t *testing.T, s scene) scene {
+	address := storetest.Server(t, "DEDUP_TEST_KAFKA")
+	kafka, err := kadm.NewOptClient(kgo.SeedBrokers(address))
+	if err == nil {
+		defer kafka.Close()
+		_, err = kafka.CreateTopic(t.Context(), 2, 1, nil, s.topic)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(s.read("consumer.yaml"), "store:")
+	s.write(t, "consumer.yaml", "kafka: {brokers: ['"+address+"'], group: "+s.topic+", consume_from: first}\nstore:"+rest)
+	return s
+}
+
+func inNamespace(t *testing.T, s scene) scene {
+	servers := []string{storetest.Server(t, "DEDUP_TEST_NAMESRV")}
+	if err := listener.CreateTopic(t.Context(), s.topic, 2, servers, listener.TopicOptions{Namespace: "ns"}); err != nil {
+		t.Fatal(err)
+	}
+	return s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  namespace: ns")
+}
+
+// variant is s with another configuration file.
+func (s scene) variant(t *testing.T, name string, changes ...string) scene {
+	s.file = s.write(t, name, strings.NewReplacer(changes...).Replace(s.read("consumer.yaml")))
+	return s
+}
+
+// No index of a broker knows these keys. The body is long enough for RocketMQ's client to compress it.
+func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
+	t.Parallel()
+	for name, move := range map[string]func(*testing.T, scene) scene{"RocketMQ": inNamespace, "Kafka": onKafka} {
+		for _, key := range []string{"json:no", "default"} {
+			t.Run(name+", "+key, func(t *testing.T) {
+				t.Parallel()
+				s := move(t, newScene(t, "key: keys", "key: "+key))
+				s.consume(t, `no=$(cut -d'"' -f4); test -e mended -o $no != x-K-3 || exit 65; echo $no >>got`)
+				s.variant(t, "other.yaml", "group: ", "group: other-", "key: "+key, "key: default").consume(t, "echo >>other")
+				s.produce(t, "K", "--count", "3", "--body", `{"no":"x-{key}"}`+strings.Repeat(" ", 5000))
+				s.answers(t, "stats --records", `done: +2\n`, `parked: +1\n`)
+				s.write(t, "mended", "")
+				s.ctl(t, 0, "replay", "--topic", s.topic, "--reason", "all again", "-y")
+				s.answers(t, "stats --records", `done: +3\n`, `unfinished: +0\n`)
+				s.answers(t, "doctor", `ok +group: \S+ has 1 members`, `ok +subscriptions`)
+
+				first := strings.Fields(s.ctl(t, 0, "replay", "--status", "done", "--dry-run"))
+				s.ctl(t, 0, "replay", first[0], "--message-id", first[2], "--depth", "1", "--dry-run")
+				s.ctl(t, 1, "replay", first[0], "--message-id", "0@99", "--dry-run")
+				eventually(t, "the other group has its three", func() bool { return len(s.read("other")) >= 3 })
+				if got := strings.Join(sortedLines(s.read("got")), " "); got != "x-K-1 x-K-1 x-K-2 x-K-2 x-K-3" || len(s.read("other")) != 3 {
+					t.Errorf("got %s, and %d in the other group", got, len(s.read("other")))
+				}
+			})
+		}
+	}
+}
+
+func TestTheDoctorFindsAGroupThatDisagrees(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.answers(t, "doctor", `warning +retry topic: .* does not exist`, `warning +group: .* 0 members`, `warning +consumers`)
+	s.consume(t, "true")
+	twins := s.variant(t, "twins.yaml", "rocketmq:", "rocketmq:\n  instance_name: twin", "key: keys", "key: keys, tags: paid")
+	twins.consume(t, "true")
+	twins.consume(t, "true")
+	s.answers(t, "doctor", `problem +group: .* 3 members with 2 client ids`, `problem +subscriptions: .*:paid`)
+	s.ctl(t, 1, "doctor")
+}
+
+func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
+	t.Parallel()
+	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
+	scene{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
+		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
+	scene{file: file(t, valid+"defaults: {keep: 1s}")}.answers(t, "doctor", `problem +configuration: .*keep`, `problem +redis`)
+	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
+		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
+
+	for _, server := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_MYSQL", "DEDUP_TEST_NEWEST_MYSQL"} {
+		f, _, table, run := inMySQL(t, server)
+		run("DROP INDEX status_expire_time ON " + table)
+		scene{file: f}.answers(t, "doctor", `problem +mysql: .*no index`, "ADD KEY", `ok +clock`, `ok +persistence`, "neither semi")
+	}
+}
+
+// inMySQL is inUse with a table of its own, and a way to run statements.
+func inMySQL(t *testing.T, server string) (f string, s store.Store, table string, run func(string)) {
+	address := storetest.Server(t, server)
+	open := func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") }
+	table = newTable(t, open)
+	f, s = inUse(t, "type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, migrate: true, table: "+table+"}")
+	return f, s, table, func(statement string) {
+		db, err := open()
+		if err == nil {
+			defer db.Close()
+			_, err = db.Exec(statement)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
+	t.Parallel()
+	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
+	reads := func(f string, s store.Store, env ...string) {
+		if _, err := store.One(s).Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		for line, code := range map[string]int{
+			"get --id A1": 0, "ls": 0, "stuck": 0, "stats": 0, "stats --records": 0, "forget g:t::A1 -y --reason r": 1,
+		} {
+			call(t, env, append(strings.Fields(line), "-c", f)...).exits(t, code)
+		}
+	}
+	redis := testserver.Redis(t, strings.Fields(
+		"--user oncall on >password ~dedup:* +ping +info +time +scan +get +pttl +hgetall +eval +evalsha")...)
+	f, s := inUse(t, "redis: {addrs: ['"+redis.Addr()+"']}")
+	reads(f, s, "DEDUP_STORE_REDIS_USERNAME=oncall", "DEDUP_STORE_REDIS_PASSWORD=password")
+
+	f, s, table, run := inMySQL(t, "DEDUP_TEST_MARIADB")
+	run("GRANT SELECT ON " + table + " TO " + table + "@'127.0.0.1' IDENTIFIED BY 'password'")
+	defer run("DROP USER " + table + "@'127.0.0.1'")
+	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+table, "DEDUP_STORE_MYSQL_PASSWORD=password")
+}
+
+func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, "store: {", "store: {mysql: {password: never-shown}, ")
+	consumer := s.consume(t, "sleep 0.2", "--metrics", "127.0.0.1:0")
+	s.produce(t, "K", "--count", "40", "--resend", "50")
+	v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+	s.answers(t, "stats -o json", `"ran":40,.*"duplicates_stopped":20`)
+	shows(t, v.overview, `"big">20<`)
+	shows(t, func() string { return v.text(http.Get("http://" + consumer.address(t) + "metrics")) },
+		`dedup_duplicates_stopped_total\{.*\} 20\n`, `dedup_running\{`)
+	consumer.signal(t, syscall.SIGTERM)
+	consumer.says(t, "duplicates=20")
+
+	if got := v.text(http.Get(v.site + "configuration")); strings.Contains(got, "never-shown") || !strings.Contains(got, "(secret)") {
+		t.Errorf("got %s, want the configuration without its secret", got)
+	}
+	rebound, _ := http.NewRequest("GET", v.site, nil)
+	rebound.Host = "evil.example"
+	if got := v.text(http.DefaultClient.Do(rebound)); !strings.Contains(got, "as localhost") {
+		t.Errorf("got %s under a foreign name, want a refusal", got)
+	}
+}

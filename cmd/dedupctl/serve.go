@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/console"
+)
+
+// site is the flags of serve.
+type site struct {
+	address, passwordFile string
+	writes                bool
+}
+
+func (t *tool) page() *cobra.Command {
+	var p site
+	c, s := t.operate("serve", "Show the live page in a browser", p.run)
+	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; any but loopback needs --password-file")
+	c.Flags().StringVar(&p.passwordFile, "password-file", "",
+		"`FILE` with the password of the page; visitors choose their name. There is no TLS: use a tunnel or a proxy")
+	c.Flags().BoolVar(&p.writes, "allow-changes", false, "let visitors change records; needs --password-file")
+	c.Flags().Lookup("output").Hidden = true
+	s.auditFlag(c)
+	return c
+}
+
+func (p *site) run(ctx context.Context, s *desk, _ []string) error {
+	password, err := p.password()
+	if err != nil {
+		return err
+	}
+	o := console.Options{Keep: s.longestKeep()}
+	if p.writes {
+		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
+	}
+	if s.incomplete == nil {
+		o.Configuration, err = s.config.String(), s.openBroker()
+	} else if p.writes && s.application == "" {
+		err = errNoApplication
+	}
+	if err != nil {
+		return err
+	}
+	a, err := s.admin(ctx)
+	if err != nil {
+		return err
+	}
+	address, stop, err := listen(ctx, p.address, admit(password, console.New(a, o)))
+	if err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	fmt.Fprintf(s.stderr, "dedupctl: the page is at http://%s/\n", address)
+	<-ctx.Done()
+	return stop()
+}
+
+const minPassword = 12
+
+func (p *site) password() (string, error) {
+	if p.passwordFile == "" {
+		if p.writes || !isLoopback(p.address) {
+			return "", usageError("--password-file is missing: without it the page only reads, and only on loopback")
+		}
+		return "", nil
+	}
+	text, err := os.ReadFile(p.passwordFile)
+	if err != nil {
+		return "", fmt.Errorf("--password-file: %w", err)
+	}
+	if password := strings.TrimSpace(string(text)); len(password) >= minPassword {
+		return password, nil
+	}
+	return "", usageError(fmt.Sprintf("--password-file: want a password of %d characters or more", minPassword))
+}
+
+// admit asks for the password. Without one it refuses foreign host names: another site could point its
+// own name at loopback and read the page.
+func admit(password string, next http.Handler) http.Handler {
+	want := sha256.Sum256([]byte(password))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, given, _ := r.BasicAuth()
+		switch got := sha256.Sum256([]byte(given)); {
+		case password == "" && !isLoopback(r.Host):
+			http.Error(w, "Open this page as localhost, or start it with --password-file.", http.StatusForbidden)
+		case password != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1:
+			w.Header().Set("WWW-Authenticate", `Basic realm="dedup", charset="UTF-8"`)
+			http.Error(w, "Enter your name and the password.", http.StatusUnauthorized)
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+func isLoopback(address string) bool {
+	host := (&url.URL{Host: address}).Hostname()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// listen serves h until stop is called. Requests are cancelled when ctx ends.
+func listen(ctx context.Context, address string, h http.Handler) (_ net.Addr, stop func() error, _ error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, nil, err
+	}
+	server := &http.Server{
+		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+	}
+	go server.Serve(l) // it returns with Shutdown
+	return l.Addr(), func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		defer cancel()
+		return server.Shutdown(ctx)
+	}, nil
+}

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+)
+
+func (t *tool) stats() *cobra.Command {
+	var records bool
+	c, _ := t.operate("stats", "Count today's duplicates and deliveries, or the records",
+		func(ctx context.Context, s *desk, _ []string) error {
+			a, err := s.admin(ctx)
+			if err != nil {
+				return err
+			}
+			if records {
+				return s.census(ctx, a)
+			}
+			stats, err := a.Stats(ctx, admin.Today())
+			if err != nil {
+				return err
+			}
+			return s.print(stats, func(w io.Writer) { printStats(w, &stats) })
+		})
+	c.Flags().BoolVar(&records, "records", false, "count the records and the room they take; reads all of them")
+	return c
+}
+
+func printStats(w io.Writer, s *admin.Stats) {
+	fmt.Fprintf(w, "duplicates stopped since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Stopped)
+	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
+	if len(s.Topics) == 0 {
+		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must run l.Watch(ctx) for that.")
+		return
+	}
+	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tSTOPPED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
+	for _, t := range s.Topics {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
+			t.Application, t.Name, t.Total.Ran, t.Total.Stopped, t.Total.Deferred, t.Total.Failed, t.LastMinute.Ran)
+	}
+}
+
+func (s *desk) census(ctx context.Context, a *admin.Admin) error {
+	bar := newProgress(s.stderr)
+	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
+	if bar.clear(); err != nil {
+		return err
+	}
+	return s.print(c, func(w io.Writer) {
+		for _, status := range admin.Statuses() {
+			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
+		}
+		bytes, of := c.DiskBytes, "disk"
+		switch {
+		case s.config.Store.Type == "redis":
+			bytes, of = c.MemoryBytes, "memory"
+		case s.config.Store.Uses("sqlite"):
+			bytes /= 2
+		}
+		fmt.Fprintf(w, "room:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
+	})
+}
+
+func (t *tool) stuck() *cobra.Command {
+	var topic string
+	var olderThan time.Duration
+	c, _ := t.operate("stuck", "Show the keys that need a person, and the commands that help",
+		func(ctx context.Context, s *desk, _ []string) error {
+			a, err := s.admin(ctx)
+			if err != nil {
+				return err
+			}
+			survey, err := a.Survey(ctx, topic, olderThan)
+			if err != nil {
+				return err
+			}
+			return s.print(survey, func(w io.Writer) { s.printSurvey(w, survey, topic) })
+		})
+	c.Flags().StringVar(&topic, "topic", "", "only keys of this `TOPIC`")
+	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or unfinished key counts as stuck")
+	return c
+}
+
+func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string) {
+	group := func(g admin.Group, what, when, verb, keys string) {
+		if g.Count == 0 {
+			return
+		}
+		fmt.Fprintf(w, "%d %s\n", g.Count, what)
+		printSome(w, g.Oldest, g.Count)
+		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, quoted(s.file), keys)
+	}
+	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release", "KEY")
+	group(survey.Unfinished, "unfinished", "if no retry is left", "replay", "KEY")
+	for _, g := range survey.Parked {
+		keys := "--status parked --error " + quoted(g.Error)
+		if topic != "" {
+			keys += " --topic " + quoted(topic)
+		}
+		group(g, "parked: "+g.Error, "when the cause is mended", "replay", keys)
+	}
+	if survey.Running.Count+survey.Unfinished.Count+len(survey.Parked) == 0 {
+		fmt.Fprintln(w, "Nothing is stuck.")
+	}
+}
+
+// printSome prints the first entries of so many.
+func printSome(w io.Writer, entries []admin.Entry, of int) {
+	entries = entries[:min(len(entries), 3)]
+	for _, e := range entries {
+		fmt.Fprintf(w, "  %v  %s for %v  %s\n", e.Key, e.Status, e.Age.Round(time.Second), owner(e))
+	}
+	if of > len(entries) {
+		fmt.Fprintf(w, "  and %d more\n", of-len(entries))
+	}
+}

@@ -1,0 +1,98 @@
+# Alerts for Prometheus: add this file to rule_files. docs/monitoring.md says what to do about each.
+groups:
+  - name: dedup
+    rules:
+      - alert: DedupStoreDown
+        expr: >-
+          sum by (consumer_group) (dedup_held) > 0
+          or sum by (consumer_group) (increase(dedup_store_errors_total[2m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: The store does not answer, and messages wait
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupstoredown
+
+      - alert: DedupRecordsLost
+        expr: sum by (consumer_group) (increase(dedup_losses_total[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The store may have lost records
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#deduprecordslost
+
+      - alert: DedupUnprotected
+        expr: sum by (consumer_group, topic) (increase(dedup_unprotected_total[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Messages run without protection
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupunprotected
+
+      - alert: DedupGivenUp
+        expr: sum by (consumer_group, topic) (increase(dedup_given_up_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages go to the dead-letter queue
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupgivenup
+
+      - alert: DedupFailing
+        expr: >-
+          sum by (consumer_group, topic) (rate(dedup_deliveries_total{outcome="failed"}[5m]))
+          / sum by (consumer_group, topic) (rate(dedup_deliveries_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than a tenth of the deliveries fail
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupfailing
+
+      - alert: DedupStuck
+        expr: >-
+          max by (consumer_group) (dedup_longest_run_seconds) > 300
+          or sum by (consumer_group) (dedup_orphaned) > 0
+          or sum by (consumer_group) (increase(dedup_cancelled_total[10m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A handler hangs, or was cancelled
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupstuck
+
+      - alert: DedupKeyMissing
+        expr: sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages have no business key
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupkeymissing
+
+      - alert: DedupDuplicateStorm
+        expr: >-
+          sum by (consumer_group, topic) (rate(dedup_duplicates_stopped_total[5m]))
+          / sum by (consumer_group, topic) (rate(dedup_deliveries_total[5m])) > 0.5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: More than half of the deliveries are duplicates
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupduplicatestorm
+
+      - alert: DedupFilterFull
+        expr: max by (consumer_group) (dedup_filter_fill_ratio) > 0.8
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The filter is nearly full and does not grow
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupfilterfull
+
+      - alert: DedupSweeperFails
+        expr: max by (consumer_group) (dedup_sweep_failures) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Expired records are not removed
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupsweeperfails
+
+      - alert: DedupReconcilerStalled
+        expr: >-
+          max by (consumer_group) (dedup_reconcile_oldest_seconds) > 900
+          or sum by (consumer_group) (increase(dedup_reconcile_failures_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The reconciler cannot finish its claims
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupreconcilerstalled

@@ -1,0 +1,120 @@
+// Package otelmetrics shows deliveries to OpenTelemetry, as metrics and as spans. Use this when your service
+// has a MeterProvider or a TracerProvider. It links only the API and uses no global provider.
+//
+// [New] makes the observer for metrics, [NewTracer] the one for spans; dedup.Observers joins them. Exported
+// to Prometheus, the metrics have the names of package prommetrics. Keys never appear in either.
+package otelmetrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const scope = "github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/otelmetrics"
+
+// Observer keeps the metrics of one consumer group. It is safe for concurrent use.
+type Observer struct {
+	meter        metric.Meter
+	group        attribute.KeyValue
+	claims, runs metric.Float64Histogram
+	table        *metrics.Table[[]metric.RecordOption]
+}
+
+// New makes the instruments for a consumer group. Name its topics, so that their counters begin at zero.
+func New(p metric.MeterProvider, group string, topics ...string) (*Observer, error) {
+	if p == nil || group == "" {
+		return nil, errors.New("otelmetrics: want a MeterProvider and a consumer group")
+	}
+	o := &Observer{meter: p.Meter(scope), group: attribute.String("consumer_group", group)}
+	o.table = metrics.NewTable(func(topic string) []metric.RecordOption {
+		return []metric.RecordOption{metric.WithAttributes(o.group, attribute.String("topic", topic))}
+	}, topics...)
+	var errClaims, errRuns error
+	o.claims, errClaims = o.histogram(metrics.ClaimTime, metrics.ClaimTimeHelp)
+	o.runs, errRuns = o.histogram(metrics.RunTime, metrics.RunTimeHelp)
+	if err := errors.Join(errClaims, errRuns, o.counters()); err != nil {
+		return nil, fmt.Errorf("otelmetrics: %w", err)
+	}
+	return o, nil
+}
+
+// Observe counts a delivery.
+func (o *Observer) Observe(ctx context.Context, e dedup.Event) {
+	labels := *o.table.Count(&e)
+	if e.ClaimTime > 0 {
+		o.claims.Record(ctx, e.ClaimTime.Seconds(), labels...)
+	}
+	if e.RunTime > 0 {
+		o.runs.Record(ctx, e.RunTime.Seconds(), labels...)
+	}
+}
+
+// Gauges adds the gauges of a listener or a guard, which include those of its store. Call it once.
+func (o *Observer) Gauges(of store.Gauger) error {
+	err := o.register(of.Gauges(), func(observe observation) {
+		for _, g := range of.Gauges() {
+			observe(g.Name, g.Value)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("otelmetrics: gauges: %w", err)
+	}
+	return nil
+}
+
+func (o *Observer) counters() error {
+	var all []store.Gauge
+	for _, c := range metrics.Counters() {
+		all = append(all, store.Gauge{Name: c.Name, Help: c.Help})
+	}
+	return o.register(slices.Compact(all), func(observe observation) {
+		o.table.Each(func(topic string, c metrics.Counter, n int64) {
+			labels := []attribute.KeyValue{attribute.String("topic", topic)}
+			if c.Outcome != "" {
+				labels = append(labels, attribute.String("outcome", c.Outcome))
+			}
+			observe(c.Name, float64(n), labels...)
+		})
+	})
+}
+
+type observation func(name string, value float64, labels ...attribute.KeyValue)
+
+// register makes an instrument for each gauge, and calls read whenever they are collected.
+func (o *Observer) register(all []store.Gauge, read func(observation)) (err error) {
+	var instruments []metric.Observable
+	byName := map[string]metric.Float64Observable{}
+	for _, g := range all {
+		if name, grows := strings.CutSuffix(metrics.Prefix+g.Name, "_total"); grows {
+			byName[g.Name], err = o.meter.Float64ObservableCounter(name, metric.WithDescription(g.Help))
+		} else {
+			byName[g.Name], err = o.meter.Float64ObservableGauge(name, metric.WithDescription(g.Help))
+		}
+		if err != nil {
+			return err
+		}
+		instruments = append(instruments, byName[g.Name])
+	}
+	_, err = o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
+		read(func(name string, value float64, labels ...attribute.KeyValue) {
+			to.ObserveFloat64(byName[name], value, metric.WithAttributes(append(labels, o.group)...))
+		})
+		return nil
+	}, instruments...)
+	return err
+}
+
+func (o *Observer) histogram(name, help string) (metric.Float64Histogram, error) {
+	return o.meter.Float64Histogram(metrics.Prefix+name, metric.WithDescription(help), metric.WithUnit("s"),
+		metric.WithExplicitBucketBoundaries(metrics.Buckets()...))
+}

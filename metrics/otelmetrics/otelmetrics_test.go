@@ -1,0 +1,116 @@
+package otelmetrics_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/otelmetrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+var order = store.Key{Application: "billing", Topic: "orders", ID: "secret-order"}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func succeed(context.Context) error { return nil }
+
+func Example() {
+	ctx, reader := context.Background(), metric.NewManualReader()
+	meters, tracers := metric.NewMeterProvider(metric.WithReader(reader)), sdk.NewTracerProvider()
+	records, _ := memstore.New(memstore.Options{})
+
+	observer, err := otelmetrics.New(meters, "billing", "orders")
+	check(err)
+	tracer, err := otelmetrics.NewTracer(tracers, "rocketmq", "billing")
+	check(err)
+	options := dedup.Options{Observer: dedup.Observers(observer, tracer)}
+	l, _ := dedup.New(records, options)
+	check(observer.Gauges(l))
+
+	for range 3 {
+		l.Deliver(ctx, dedup.Delivery{Key: order}, succeed)
+	}
+	var all metricdata.ResourceMetrics
+	check(reader.Collect(ctx, &all))
+	for _, m := range all.ScopeMetrics[0].Metrics {
+		if m.Name == "dedup_duplicates_stopped" || m.Name == "dedup_losses" {
+			fmt.Println(m.Name, m.Data.(metricdata.Sum[float64]).DataPoints[0].Value)
+		}
+	}
+	// Output:
+	// dedup_duplicates_stopped 2
+	// dedup_losses 0
+}
+
+type properties map[string]string
+
+func (p properties) GetProperty(name string) string { return p[name] }
+
+func TestEachDeliveryHasOneSpanWithALinkAndAnHonestStatus(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))
+	tracer, _ := otelmetrics.NewTracer(provider, "rocketmq", "billing")
+	records, _ := memstore.New(memstore.Options{})
+	g, _ := dedup.New(records, dedup.Options{Observer: dedup.Observers(tracer), Logger: slog.New(slog.DiscardHandler)})
+	sending, sender := provider.Tracer("test").Start(t.Context(), "send")
+	message := properties{}
+	otelmetrics.Inject(sending, func(name, value string) { message[name] = value })
+	d := dedup.Delivery{Key: order, Properties: message}
+
+	var inHandler trace.SpanContext
+	g.Deliver(t.Context(), d, func(context.Context) error { return errors.New("secret-body") })
+	g.DeliverEach(t.Context(), []dedup.Delivery{d}, 1, func(ctx context.Context, _ int) error {
+		inHandler = trace.SpanContextFromContext(ctx)
+		g.Deliver(t.Context(), d, succeed)
+		return nil
+	})
+	g.Deliver(t.Context(), d, succeed)
+
+	ended := spans.Ended()
+	if len(ended) != 4 || len(spans.Started()) != 5 || !ended[2].SpanContext().Equal(inHandler) {
+		t.Fatalf("got %d spans, want 4, the third in the handler's context", len(ended))
+	}
+	for i, outcome := range []string{"failed", "deferred", "ran", "skipped"} {
+		s := ended[i]
+		text := fmt.Sprint(s.Name(), s.Attributes(), s.Status())
+		if !strings.Contains(text, outcome) || strings.Contains(text, "secret") || (s.Status().Code == codes.Error) != (i == 0) {
+			t.Errorf("got %s, want %s, no secret, and an error for the failure only", text, outcome)
+		}
+		if len(s.Links()) != 1 || s.Links()[0].SpanContext.SpanID() != sender.SpanContext().SpanID() {
+			t.Errorf("%s: got the links %v, want one to the sender", outcome, s.Links())
+		}
+	}
+}
+
+func BenchmarkObserve(b *testing.B) {
+	observer, _ := otelmetrics.New(metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())), "billing")
+	all, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(), "rocketmq", "billing")
+	none, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())), "rocketmq", "billing")
+	e := dedup.Event{Key: order, Result: dedup.Result{Outcome: dedup.Ran}, ClaimTime: time.Millisecond, RunTime: time.Second}
+	for name, o := range map[string]dedup.Observer{"metrics": observer, "spans": all, "unsampled spans": none} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				o.Observe(context.Background(), e)
+			}
+		})
+	}
+}

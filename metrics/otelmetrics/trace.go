@@ -1,0 +1,95 @@
+package otelmetrics
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Inject puts the span of ctx into a message, as W3C trace context. Pass the method WithProperty of a
+// RocketMQ message, or a function that adds a header to a Kafka record.
+func Inject(ctx context.Context, set func(name, value string)) {
+	propagation.TraceContext{}.Inject(ctx, carrier{set: set})
+}
+
+// Tracer makes a span "process TOPIC" for each delivery, with a link to the span that sent the message.
+// Handlers of single messages get it in their context. It is safe for concurrent use.
+//
+// The attribute dedup.outcome tells how the delivery ended. A duplicate that is skipped or has to wait is no
+// error. Errors have only their class, never their text.
+type Tracer struct {
+	tracer trace.Tracer
+	common []trace.SpanStartOption
+}
+
+var _ dedup.RunObserver = (*Tracer)(nil)
+
+// NewTracer returns the tracer of a consumer group. system is "rocketmq" or "kafka".
+func NewTracer(p trace.TracerProvider, system, group string) (*Tracer, error) {
+	if p == nil || system == "" || group == "" {
+		return nil, errors.New("otelmetrics: want a TracerProvider, a system and a consumer group")
+	}
+	return &Tracer{p.Tracer(scope), []trace.SpanStartOption{
+		trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
+			attribute.String("messaging.system", system), attribute.String("messaging.consumer.group.name", group),
+			attribute.String("messaging.operation.name", "process"), attribute.String("messaging.operation.type", "process")),
+	}}, nil
+}
+
+// running finds the span of a run in its context. It has the key, because a handler may deliver others.
+type running struct {
+	tracer *Tracer
+	key    store.Key
+}
+
+// ObserveRun starts the span of a delivery whose handler begins.
+func (t *Tracer) ObserveRun(ctx context.Context, e dedup.Event) context.Context {
+	ctx, span := t.start(ctx, &e, time.Now())
+	return context.WithValue(ctx, running{t, e.Key}, span)
+}
+
+// Observe ends the span of a delivery. If no handler began, it makes the whole span.
+func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
+	span, begun := ctx.Value(running{t, e.Key}).(trace.Span)
+	if !begun || errors.Is(e.Err, dedup.ErrNested) {
+		_, span = t.start(ctx, &e, time.Now().Add(-e.WaitTime-e.ClaimTime-e.RunTime-e.SettleTime))
+	}
+	defer span.End()
+	if !span.IsRecording() {
+		return
+	}
+	span.SetAttributes(attribute.String("dedup.outcome", e.Outcome.String()), attribute.Int("dedup.attempt", e.Attempt),
+		attribute.Bool("dedup.duplicate_stopped", e.Stopped))
+	waits := e.Outcome == dedup.Deferred && errors.Is(e.Err, dedup.ErrBusy) && !errors.Is(e.Err, dedup.ErrExhausted)
+	if !e.Outcome.Finished() && !waits {
+		class := dedup.ClassOf(e.Err)
+		span.SetAttributes(attribute.String("error.type", class))
+		span.SetStatus(codes.Error, class)
+	}
+}
+
+func (t *Tracer) start(ctx context.Context, e *dedup.Event, at time.Time) (context.Context, trace.Span) {
+	sender := propagation.TraceContext{}.Extract(context.Background(), carrier{get: e.Property})
+	return t.tracer.Start(ctx, "process "+e.Key.Topic, append(slices.Clip(t.common),
+		trace.WithTimestamp(at), trace.WithLinks(trace.LinkFromContext(sender)),
+		trace.WithAttributes(attribute.String("messaging.destination.name", e.Key.Topic)))...)
+}
+
+// carrier is the properties of a message, to read or to write.
+type carrier struct {
+	get func(string) string
+	set func(name, value string)
+}
+
+func (c carrier) Get(name string) string { return c.get(name) }
+func (c carrier) Set(name, value string) { c.set(name, value) }
+func (carrier) Keys() []string           { return nil } // W3C trace context never asks

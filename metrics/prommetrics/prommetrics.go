@@ -1,0 +1,102 @@
+// Package prommetrics shows deliveries and gauges to Prometheus. Use this when your service has a registry
+// of client_golang.
+//
+// Make an [Observer] with [New], set it as Options.Guard.Observer of your listener, then pass the listener
+// to [Observer.Gauges]. Labels are consumer_group, topic and outcome; keys never appear.
+package prommetrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Observer keeps the metrics of one consumer group. It is safe for concurrent use.
+type Observer struct {
+	registry prometheus.Registerer
+	table    *metrics.Table[times]
+}
+
+type times struct{ claim, run prometheus.Observer }
+
+// New registers the metrics of a consumer group. Name its topics, so that their counters begin at zero and
+// the first failure already fires an alert. It returns an error if r has the metrics of this group already.
+func New(r prometheus.Registerer, group string, topics ...string) (*Observer, error) {
+	if r == nil || group == "" {
+		return nil, errors.New("prommetrics: want a registry and a consumer group")
+	}
+	claims, runs := histogram(metrics.ClaimTime, metrics.ClaimTimeHelp), histogram(metrics.RunTime, metrics.RunTimeHelp)
+	o := &Observer{
+		registry: prometheus.WrapRegistererWith(prometheus.Labels{"consumer_group": group}, r),
+		table: metrics.NewTable(func(topic string) times {
+			return times{claims.WithLabelValues(topic), runs.WithLabelValues(topic)}
+		}, topics...),
+	}
+	for _, c := range []prometheus.Collector{claims, runs, prometheus.CollectorFunc(o.collect)} {
+		if err := o.registry.Register(c); err != nil {
+			return nil, fmt.Errorf("prommetrics: group %s: %w", group, err)
+		}
+	}
+	return o, nil
+}
+
+// Observe counts a delivery. It allocates nothing.
+func (o *Observer) Observe(_ context.Context, e dedup.Event) {
+	t := o.table.Count(&e)
+	if e.ClaimTime > 0 {
+		t.claim.Observe(e.ClaimTime.Seconds())
+	}
+	if e.RunTime > 0 {
+		t.run.Observe(e.RunTime.Seconds())
+	}
+}
+
+// Gauges registers the gauges of a listener or a guard, which include those of its store. It returns an
+// error if they are registered already.
+func (o *Observer) Gauges(of store.Gauger) error {
+	err := o.registry.Register(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
+		for _, g := range of.Gauges() {
+			out <- sample(g, nil)
+		}
+	}))
+	if err != nil {
+		return fmt.Errorf("prommetrics: gauges: %w", err)
+	}
+	return nil
+}
+
+func (o *Observer) collect(out chan<- prometheus.Metric) {
+	o.table.Each(func(topic string, c metrics.Counter, n int64) {
+		g := store.Gauge{Name: c.Name, Help: c.Help, Value: float64(n)}
+		if c.Outcome == "" {
+			out <- sample(g, []string{"topic"}, topic)
+		} else {
+			out <- sample(g, []string{"topic", "outcome"}, topic, c.Outcome)
+		}
+	})
+}
+
+func sample(g store.Gauge, labels []string, values ...string) prometheus.Metric {
+	desc, kind := prometheus.NewDesc(metrics.Prefix+g.Name, g.Help, labels, nil), prometheus.GaugeValue
+	if strings.HasSuffix(g.Name, "_total") {
+		kind = prometheus.CounterValue
+	}
+	m, err := prometheus.NewConstMetric(desc, kind, g.Value, values...)
+	if err != nil {
+		return prometheus.NewInvalidMetric(desc, err)
+	}
+	return m
+}
+
+func histogram(name, help string) *prometheus.HistogramVec {
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name: metrics.Prefix + name + "_seconds", Help: help, Buckets: metrics.Buckets(),
+	}, []string{"topic"})
+}

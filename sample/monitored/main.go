@@ -1,0 +1,107 @@
+// Command monitored is a consumer with metrics and the live page. Use this when you want to add both to a
+// service of your own, or to look at them. It needs no server: it makes up its orders, some of them twice and
+// some of them faulty, and keeps the records in a temporary file.
+//
+//	go run -C sample/monitored .
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+func main() {
+	address := flag.String("listen", "127.0.0.1:8080", "`host:port` of the page and the metrics")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	dir := must(os.MkdirTemp("", "monitored"))
+	defer os.RemoveAll(dir)
+	port := must(net.Listen("tcp", *address))
+	fmt.Printf("page: http://%s/dedup/\nmetrics: http://%[1]s/metrics\n", port.Addr())
+	run(ctx, dir, port)
+}
+
+func run(ctx context.Context, dir string, port net.Listener) {
+	index := must(sqlitestore.Open(ctx, filepath.Join(dir, "records.db"), sqlitestore.Options{}))
+	defer index.Close()
+	keeper := must(filter.NewKeeper(index, 10_000, filter.KeeperOptions{}))
+	records := must(layeredstore.New(index, nil, layeredstore.Options{Filter: keeper}))
+	sweeper := must(sweep.New(index, sweep.Options{}))
+	reconciler := must(reconcile.New(records, reconcile.Options{Application: "billing", Verifier: lookUp, Retry: resend}))
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+
+	observer, err := prommetrics.New(registry, "billing", "orders")
+	check(err)
+	options := dedup.Options{Observer: observer, Gaugers: []store.Gauger{sweeper, reconciler}}
+	l := must(dedup.New(records, options)) // with a broker: a listener with Options{Guard: options}
+	check(observer.Gauges(l))
+	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+
+	a, err := admin.New(records, admin.Options{Application: "billing"})
+	check(err)
+	mux.Handle("/dedup/", http.StripPrefix("/dedup", console.New(a, console.Options{})))
+
+	var background sync.WaitGroup
+	defer background.Wait()
+	watch := func(ctx context.Context) error { return l.Watch(ctx, "billing") }
+	for _, service := range []func(context.Context) error{watch, keeper.Run, sweeper.Run, reconciler.Run} {
+		background.Go(func() { check(service(ctx)) })
+	}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	defer server.Close()
+	background.Go(func() { log.Print(server.Serve(port)) })
+	for n := 0; ctx.Err() == nil; n++ {
+		order := n - n/5 // every fifth message is a duplicate
+		k := store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
+		l.Deliver(ctx, dedup.Delivery{Key: k}, func(context.Context) error { return charge(order) })
+	}
+}
+
+func charge(order int) error {
+	time.Sleep(50 * time.Millisecond)
+	if order%200 != 13 {
+		return nil
+	}
+	err := fmt.Errorf("order %d has no currency", order)
+	return dedup.Permanent(dedup.WithClass("currency is empty", err))
+}
+
+// No order here is ever left half done; sample/reconcile shows what these two do.
+func lookUp(context.Context, store.Key) (store.Finding, error) { return store.FindingUnknown, nil }
+func resend(context.Context, store.Key) error                  { return errors.ErrUnsupported }
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
