@@ -164,8 +164,8 @@ func TestARecordShowsWhatAClaimWouldMeet(t *testing.T) {
 			Status: store.StatusLapsed, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
 		"a released claim": {row(rule.Released, now+1), store.Record{
 			Status: store.StatusLapsed, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
-		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, ExpiresIn: ms(1)}},
-		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusParked, ExpiresIn: ms(keep)}},
+		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Keep: ms(keep), ExpiresIn: ms(1)}},
+		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusParked, Keep: ms(keep), ExpiresIn: ms(keep)}},
 	} {
 		c.want.Token, c.want.Attempt, c.want.Runs, c.want.Fence = owner, 2, 1, 7
 		if got := c.row.Shown(now); got != c.want {
