@@ -73,26 +73,32 @@ func (r *run) awaitRetries(ctx context.Context) {
 	}
 }
 
-// begin says where to read partitions without a committed offset. "At the end" must hold for the first start
-// only, or each restart and rebalance would skip what is unfinished: so the end is committed at once. The
-// retry topic is always read from its start.
+// begin says where to read partitions without a committed offset. The retry topic is read from its start.
 func (r *run) begin(ctx context.Context, at offsets) (offsets, error) {
 	<-r.connected
-	uncommitted := r.client.OptValue(kgo.ConsumeStartOffset)
+	retries := at[r.options.RetryTopic]
+	for p, offset := range retries {
+		if offset == r.client.OptValue(kgo.ConsumeStartOffset) {
+			retries[p] = kgo.NewOffset().AtStart()
+		}
+	}
+	return commitEnds(ctx, r.client, at)
+}
+
+// commitEnds turns "at the end" into a committed offset. It must hold for the first start only, or each
+// restart and rebalance would skip what is unfinished.
+func commitEnds(ctx context.Context, client *kgo.Client, at offsets) (offsets, error) {
 	for topic, partitions := range at {
 		var atEnd []int32
 		for p, offset := range partitions {
-			switch {
-			case topic == r.options.RetryTopic && offset == uncommitted:
-				partitions[p] = kgo.NewOffset().AtStart()
-			case offset == kgo.NewOffset().AtEnd():
+			if offset == kgo.NewOffset().AtEnd() {
 				atEnd = append(atEnd, p)
 			}
 		}
 		if len(atEnd) == 0 {
 			continue
 		}
-		ends, err := kadm.NewClient(r.client).ListCommittedOffsets(ctx, topic)
+		ends, err := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
 		var last []*kgo.Record
 		for _, p := range atEnd {
 			end := ends[topic][p].Offset
@@ -100,7 +106,7 @@ func (r *run) begin(ctx context.Context, at offsets) (offsets, error) {
 			last = append(last, &kgo.Record{Topic: topic, Partition: p, Offset: end - 1, LeaderEpoch: -1})
 		}
 		if err = cmp.Or(err, ends.Error()); err == nil {
-			err = r.client.CommitRecords(ctx, last...)
+			err = client.CommitRecords(ctx, last...)
 		}
 		if err != nil {
 			return nil, err // the client joins again

@@ -46,12 +46,19 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 		t.Logger = slog.Default()
 	}
 	o = append([]kgo.Opt{kgo.WithLogger(clientLog{t.Logger})}, o...)
+	var s *kgo.GroupTransactSession
+	connected := make(chan struct{})
+	begin := func(ctx context.Context, at offsets) (offsets, error) {
+		<-connected
+		return commitEnds(ctx, s.Client(), at)
+	}
 	s, err := kgo.NewGroupTransactSession(append(o, kgo.ConsumerGroup(t.Group), kgo.ConsumeTopics(t.Topics...),
-		kgo.TransactionalID(t.ID), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+		kgo.TransactionalID(t.ID), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.AdjustFetchOffsetsFn(begin))...)
 	if err != nil {
 		return fmt.Errorf("kafkalistener: transform: %w", err)
 	}
 	defer s.Close()
+	close(connected)
 	for {
 		records := s.PollRecords(ctx, transformRecords).Records()
 		if ctx.Err() != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Three lives of one process follow each other, of which the first hangs and wakes up, and the
@@ -127,6 +128,39 @@ func TestALostAcknowledgementDoublesRecordsWithoutIdempotenceOnly(t *testing.T) 
 			})
 		})
 	}
+}
+
+func TestATransformThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
+	onEach(t, 1, func(r *rig) {
+		r.send("before")
+		r.kafka = append(r.kafka, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+		firstRecord := func() string {
+			seen := &diary{}
+			transform := kafkalistener.Transform{
+				Group: r.group, ID: r.group, Topics: []string{r.orders}, Logger: slog.New(slog.DiscardHandler),
+				Make: func(_ context.Context, m *kgo.Record) ([]*kgo.Record, error) {
+					seen.add(string(m.Value))
+					return nil, errTry
+				},
+			}
+			ctx, stop := context.WithCancel(r.Context())
+			ended := make(chan error, 1)
+			go func() { ended <- transform.Run(ctx, r.kafka...) }()
+			r.eventually("two tries fail", func() bool {
+				r.send("a" + store.NewToken().String())
+				time.Sleep(200 * time.Millisecond)
+				return len(seen.all()) > 1
+			})
+			stop()
+			if err := <-ended; err != nil || seen.all()[0] != seen.all()[1] {
+				r.Errorf("got %v and tries of %v, want the same record again", err, seen.all())
+			}
+			return seen.all()[0]
+		}
+		if failed, got := firstRecord(), firstRecord(); got != failed || got == "before" {
+			r.Errorf("got %s after a restart, want %s, and nothing from before the first start", got, failed)
+		}
+	})
 }
 
 // create makes a topic.
