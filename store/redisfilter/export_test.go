@@ -2,6 +2,7 @@ package redisfilter
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -15,6 +16,15 @@ const ViewTime = viewTime
 
 // Turn looks after the filter once.
 func (f *Filter) Turn(ctx context.Context) error { return f.turn(ctx) }
+
+// SeenAfter adds a key like a consumer that has not noticed an event yet.
+func (f *Filter) SeenAfter(ctx context.Context, event func() error, k store.Key) error {
+	s, err := f.look(ctx)
+	if err = errors.Join(err, event()); err == nil {
+		_, err = f.seen(ctx, s, k)
+	}
+	return err
+}
 
 // Unknown adds keys and counts the new ones. Unlike Seen, it waits for a slow Redis.
 func (f *Filter) Unknown(ctx context.Context, keys []store.Key) (n int, err error) {

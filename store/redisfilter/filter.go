@@ -144,7 +144,10 @@ func (f *Filter) add(ctx context.Context, p redis.Pipeliner, g *generation, numb
 	for _, bit := range at {
 		args = append(args, "SET", "u1", bit, 1)
 	}
-	return p.BitField(ctx, f.part(g, part), args...)
+	name := f.part(g, part)
+	old := p.BitField(ctx, name, args...)
+	p.Expire(ctx, name, keep) // if Redis had lost the part, BITFIELD has made it anew
+	return old
 }
 
 // generation is one filter.

@@ -179,8 +179,13 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 		},
 	}
 	for i, lose := range lost {
-		if err := lose(); err != nil {
+		if err := f.SeenAfter(t.Context(), lose, key(0)); err != nil {
 			t.Fatal(err)
+		}
+		for _, name := range client.Keys(t.Context(), "*").Val() {
+			if client.TTL(t.Context(), name).Val() == -1 {
+				t.Errorf("loss %d: %s never expires", i, name)
+			}
 		}
 		turn(t, f)
 		if n := unknown(t, f, 0, 300); n != 0 {
