@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"os/user"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -61,6 +63,8 @@ func (o *order) run(ctx context.Context, s *desk, args []string) error {
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, s, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
 	}
+	ctx, stop := untilHangup(ctx)
+	defer stop()
 	told, made := 0, 0
 	err = a.Apply(ctx, o.Change, entries, func(r admin.Result) {
 		if told++; r.Err == nil {
@@ -74,6 +78,15 @@ func (o *order) run(ctx context.Context, s *desk, args []string) error {
 	})
 	bar.clear()
 	return o.sum(s, made, len(entries), err)
+}
+
+// untilHangup keeps a closed pipe or terminal from killing the process in the middle of a key.
+func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	signal.Ignore(syscall.SIGPIPE)
+	if signal.Ignored(syscall.SIGHUP) { // under nohup
+		return ctx, func() {}
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 func (o *order) prepare(s *desk, args []string) error {

@@ -4,7 +4,11 @@ package main_test
 
 import (
 	"database/sql"
+	"errors"
 	"net/http"
+	"os"
+	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -146,6 +150,51 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	run("GRANT SELECT ON " + table + " TO " + table + "@'127.0.0.1' IDENTIFIED BY 'password'")
 	defer run("DROP USER " + table + "@'127.0.0.1'")
 	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+table, "DEDUP_STORE_MYSQL_PASSWORD=password")
+}
+
+// withParked returns the file of a store with so many parked keys of the application g.
+func withParked(t *testing.T, n int) string {
+	f, s := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	for i := range n {
+		c := store.Claim{
+			Key:   store.Key{Application: "g", Topic: "t", ID: strconv.Itoa(i)},
+			Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour,
+		}
+		_, err := store.One(s).Claim(t.Context(), c)
+		if err = errors.Join(err, store.One(s).Park(t.Context(), c.Key, c.Token, time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return f
+}
+
+func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
+	t.Parallel()
+	scene{file: withParked(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
+}
+
+func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
+	t.Parallel()
+	s := scene{file: withParked(t, 100)}
+	forget := strings.Fields("forget --application g --status parked -y --reason r -o json -c " + s.file)
+	if !signal.Ignored(syscall.SIGHUP) { // or the tool would inherit that
+		p := call(t, nil, append(forget, "--rate", "2")...)
+		p.says(t, "dedup: audit")
+		p.signal(t, syscall.SIGHUP)
+		p.exits(t, 1)
+		p.says(t, "of 100 changed")
+	}
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer writer.Close()
+	reader.Close()
+	p := prepare(forget)
+	p.Stdout = writer
+	p.start(t)
+	p.exits(t, 0)
+	s.answers(t, "stuck --application g", "Nothing is stuck")
 }
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {

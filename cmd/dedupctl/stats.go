@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -100,6 +101,9 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string) {
 	group(survey.Unfinished, "unfinished", "if no retry is left", "replay", "KEY")
 	for _, g := range survey.Parked {
 		keys := "--status parked --error " + quoted(g.Error)
+		if s.application == "" || s.application != s.config.KeyApplication() {
+			keys += " --application " + quoted(cmp.Or(s.application, g.Oldest[0].Key.Application))
+		}
 		if topic != "" {
 			keys += " --topic " + quoted(topic)
 		}

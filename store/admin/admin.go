@@ -23,7 +23,7 @@ import (
 type Options struct {
 	Application string       // only keys and counts of this application; "" for all
 	Broker      Broker       // needed for Replay only
-	Audit       *slog.Logger // gets a line before each change; nil means slog.Default()
+	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
 }
 
 // Admin reads and changes the records of one store. It is safe for concurrent use.

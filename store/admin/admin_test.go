@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -170,6 +171,19 @@ func TestAKeyThatWasFinishedSinceItsSelectionIsLeftAlone(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		_, broken := io.Pipe()
+		broken.Close()
+		s.Admin, _ = admin.New(s.records, admin.Options{Audit: slog.New(slog.NewTextHandler(broken, nil))})
+		err := s.apply(admin.Change{Action: admin.Forget}, s.selected(everything))
+		if got := s.deliver("1", 1, nil); !errors.Is(err, io.ErrClosedPipe) || got != dedup.Skipped {
+			s.Errorf("got %v and %v, want an error and a key that is still done", err, got)
+		}
+	})
 }
 
 func TestReplayNeverGuessesAmongTheMessagesOfAKey(t *testing.T) {

@@ -106,7 +106,7 @@ const atOnce = 32
 
 // Apply changes the entries, and calls told with the result of each, one call at a time. It leaves out a
 // key whose record has changed since its entry was read. It returns an error if it stopped early: ctx
-// ended, or the store or the broker failed. Keys that were begun are finished first.
+// ended, or the store, the broker or the audit log failed. Keys that were begun are finished first.
 func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(Result)) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -117,7 +117,8 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(
 	tell := func(r Result) {
 		mu.Lock()
 		defer mu.Unlock()
-		if _, failed := errors.AsType[*store.Error](r.Err); failed || errors.Is(r.Err, errUnsent) {
+		_, failed := errors.AsType[*store.Error](r.Err)
+		if failed || errors.Is(r.Err, errUnsent) || errors.Is(r.Err, errUnaudited) {
 			stop(r.Err)
 		}
 		told(r)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -14,7 +15,11 @@ import (
 // ErrChanged says that a key was left alone, because its record has changed since it was selected.
 var ErrChanged = errors.New("its record has changed meanwhile: look at it again")
 
-var errUnsent = errors.New("the key is free to run, but its message may not have been sent")
+// These end a change, because the next key would fare no better.
+var (
+	errUnsent    = errors.New("the key is free to run, but its message may not have been sent")
+	errUnaudited = errors.New("the key is unchanged, because its audit line cannot be written")
+)
 
 // write changes one key. The audit line comes first, so that no change lacks one.
 func (a *Admin) write(ctx context.Context, c Change, s step) error {
@@ -29,7 +34,9 @@ func (a *Admin) write(ctx context.Context, c Change, s step) error {
 	}
 	audit := a.options.Audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
 		"who", c.Who, "reason", c.Reason)
-	audit.WarnContext(ctx, "dedup: audit")
+	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
+		return fmt.Errorf("%w: %w", errUnaudited, err)
+	}
 	if err := a.act(ctx, c, s); err != nil {
 		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
 		return err
