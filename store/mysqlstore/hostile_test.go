@@ -136,7 +136,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 			"a number":              "MODIFY id INT NOT NULL",
 			"a text":                "MODIFY id VARCHAR(100) CHARACTER SET utf8 NOT NULL",
 			"a missing column":      "DROP COLUMN id",
-			"a column to be filled": "ADD COLUMN note DATETIME NOT NULL",
+			"a column to be filled": "ADD COLUMN remark DATETIME NOT NULL",
 			"a time":                "MODIFY tag DATETIME NOT NULL",
 		} {
 			t.Run(name, func(t *testing.T) {

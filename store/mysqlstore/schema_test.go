@@ -53,7 +53,7 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToMendIt(t *testing.T) {
 		"MyISAM":                    {"ENGINE=MyISAM", "the engine is MyISAM"},
 		"several things at once":    {"ENGINE=MyISAM, DROP COLUMN mark_of_nobody, DROP COLUMN decision", "column decision is missing"},
 		"harmless: longer":          {"MODIFY id VARBINARY(300) NOT NULL", ""},
-		"harmless: more columns":    {"ADD COLUMN note VARCHAR(20), ADD COLUMN seen INT NOT NULL DEFAULT 0", ""},
+		"harmless: more columns":    {"ADD COLUMN remark VARCHAR(20), ADD COLUMN seen INT NOT NULL DEFAULT 0", ""},
 		"harmless: more indexes":    {"ADD INDEX (application, topic)", ""},
 		"harmless: BIGINT attempts": {"MODIFY attempts BIGINT NOT NULL", ""},
 	}

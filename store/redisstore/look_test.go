@@ -63,9 +63,9 @@ func TestALookTellsWhatTheNextClaimWillMakeOfARecord(t *testing.T) {
 			Status: store.StatusLapsed, Token: token, Horizon: 30 * time.Second, Fence: 9,
 			LeaseLeft: -10 * time.Second, ExpiresIn: 20 * time.Second,
 		}},
-		{"D|" + someToken + "|60000", 0, store.Record{Status: store.StatusDone, Token: token, ExpiresIn: time.Minute}},
+		{"D|" + someToken + "|60000", 0, store.Record{Status: store.StatusDone, Token: token, Keep: time.Minute, ExpiresIn: time.Minute}},
 		{"X|00000000000000000000000000000000|5|60000", time.Minute, store.Record{
-			Status: store.StatusParked, Attempt: 5, ExpiresIn: time.Minute,
+			Status: store.StatusParked, Attempt: 5, Keep: time.Minute, ExpiresIn: time.Minute,
 		}},
 		{"nonsense", time.Minute, store.Record{Status: store.StatusCorrupt, ExpiresIn: time.Minute}},
 		{"", 0, store.Record{Status: store.StatusCorrupt}},
