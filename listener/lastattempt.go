@@ -101,7 +101,7 @@ func (l *DedupConcurrentListener) bury(ctx context.Context, items []*item) {
 }
 
 func (l *DedupConcurrentListener) move(ctx context.Context, it *item, m *primitive.Message) bool {
-	if _, err := l.options.Producer.SendSync(context.WithoutCancel(ctx), m); err != nil {
+	if err := l.publish(context.WithoutCancel(ctx), m); err != nil {
 		l.log.ErrorContext(ctx, "dedup: the message could not be published again by Options.Producer", "topic", m.Topic,
 			"key", it.delivery.Key.String(), "error", err)
 		return false

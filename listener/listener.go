@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -44,6 +45,8 @@ type DedupConcurrentListener struct {
 	routes  routes
 	once    notices
 	tickets tickets
+
+	firstSends sync.Map // by topic: a channel that is closed when the first send has returned
 }
 
 // rule is how messages of one topic become deliveries.

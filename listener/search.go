@@ -179,10 +179,7 @@ func (s search) offer(body []byte) error {
 			m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
 		}
 		d, err := l.Delivery(m)
-		send := func(ctx context.Context) error {
-			_, err := l.options.Producer.SendSync(ctx, l.copyOf(&item{msg: m}, retryPrefix))
-			return err
-		}
+		send := func(ctx context.Context) error { return l.publish(ctx, l.copyOf(&item{msg: m}, retryPrefix)) }
 		if err == nil && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
 		}) {
