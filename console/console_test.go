@@ -51,7 +51,7 @@ func newSite(t testing.TB, who string) *site {
 	s.Store, _ = memstore.New(memstore.Options{})
 	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: parked, Token: token, Lease: time.Hour, Horizon: time.Hour})
 	w := report.NewWriter(s, "billing", token)
-	w.Count(hostile, report.Counts{Stopped: 18204})
+	w.Count(store.Key{Topic: hostile}, report.Counts{Stopped: 18204})
 	w.Note(parked, report.NoteError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,6 +44,10 @@ func (b *Broker) members(ctx context.Context, master string) []admin.Finding {
 	group := b.named(b.listener.group)
 	var list struct{ ConnectionSet []struct{ ClientID string } }
 	body, err := b.servers.Call(ctx, master, getConnections, map[string]string{"consumerGroup": group})
+	if _, refused := errors.AsType[*remoting.CodeError](err); err != nil && !refused {
+		return []admin.Finding{admin.Found("broker", "%s does not answer: %v", master, err).
+			If(true, admin.Problem, "consumers get none of its messages", "check its process and the network")}
+	}
 	if err == nil {
 		err = json.Unmarshal(body, &list)
 	}

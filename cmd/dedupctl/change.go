@@ -60,6 +60,8 @@ func (o *order) run(ctx context.Context, s *desk, args []string) error {
 		return err
 	case len(entries) == 0:
 		return errors.New("no record matches; to name a key without a record, give it as KEY")
+	case entries[0].Status == admin.Absent && s.incomplete == nil && !s.consumes(entries[0].Key):
+		return usageError("KEY has no record, and its application, topic or tag is not in the file: check its spelling")
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, s, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
 	}
@@ -93,6 +95,8 @@ func (o *order) prepare(s *desk, args []string) error {
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the audit line")
+	case o.Action == admin.MarkDone && o.Keep == 0 && !s.onlyStore():
+		return usageError("--keep is missing: the file has mistakes, which dedupctl config validate shows")
 	case len(args) == 0 && o.keys != choice{} && s.application == "":
 		return errNoApplication
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,6 +88,32 @@ func (s *desk) load() (err error) {
 	}
 	s.application = cmp.Or(s.application, s.config.KeyApplication())
 	return err
+}
+
+// onlyStore reports whether the file is incomplete on purpose, not by a mistake.
+func (s *desk) onlyStore() bool {
+	problems, _ := errors.AsType[config.Problems](s.incomplete)
+	missing := func(field string) bool {
+		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Field == field && p.Value == "" })
+	}
+	return missing("topics") && missing("rocketmq.group")
+}
+
+// consumes reports whether a message of the configured consumer can have the key k.
+func (s *desk) consumes(k store.Key) bool {
+	k = k.Bounded()
+	for _, t := range s.config.Topics {
+		for tag := range strings.SplitSeq(cmp.Or(t.Tags, "*"), "||") {
+			if tag = strings.TrimSpace(tag); t.KeyWithoutTag || s.config.UsesKafka() {
+				tag = ""
+			}
+			own := store.Key{Application: s.config.KeyApplication(), Topic: t.Name, Tag: tag}.Bounded()
+			if own.Application == k.Application && own.Topic == k.Topic && (tag == "*" || own.Tag == k.Tag) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // admin connects to the store. Open the broker before, if it is needed.

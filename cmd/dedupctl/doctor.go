@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,11 +53,8 @@ func (s *desk) checkFile(context.Context) (all []admin.Finding) {
 		}
 	}
 	problems, _ := errors.AsType[config.Problems](s.incomplete)
-	missing := func(field string) bool {
-		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Field == field && p.Value == "" })
-	}
 	switch {
-	case missing("topics") && missing("rocketmq.group"):
+	case s.onlyStore():
 		all = append(all, admin.Found(check, "it describes only a store").
 			If(true, admin.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
 	case problems != nil:

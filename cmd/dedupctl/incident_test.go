@@ -95,7 +95,7 @@ func (s scene) troubles(t *testing.T) {
 
 // solved wants every order charged once, A42 twice and the poison never.
 func (s scene) solved(t *testing.T) {
-	s.answers(t, "stuck --older-than 0s", "Nothing is stuck")
+	s.answers(t, "stuck --older-than 0s", "No key is parked")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {
 		t.Errorf("got the charges %v, want 200 refunds, the one that hung, and A42 twice", charged)

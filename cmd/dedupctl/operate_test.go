@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
@@ -94,6 +95,17 @@ func TestTheDoctorFindsAGroupThatDisagrees(t *testing.T) {
 	s.ctl(t, 1, "doctor")
 }
 
+func TestTheDoctorFindsASilentBroker(t *testing.T) {
+	t.Parallel()
+	b := rmqtest.Start(t)
+	if err := b.CreateTopic("orders", 1); err != nil {
+		t.Fatal(err)
+	}
+	const connectionsOfAGroup = 203
+	b.DropReplies(connectionsOfAGroup, 100)
+	scene{file: file(t, strings.Replace(valid, "127.0.0.1:1", b.NameServer(), 1))}.answers(t, "doctor", `problem +broker`)
+}
+
 func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	t.Parallel()
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
@@ -168,6 +180,37 @@ func withParked(t *testing.T, n int) string {
 	return f
 }
 
+func TestATypoMarksNothingAsDone(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, "key: keys", "key: keys, tags: paid || sent")
+	markDone := func(s scene, code int, key string, more ...string) {
+		s.ctl(t, code, append([]string{"mark-done", strings.ReplaceAll(key, "OWN", s.topic), "-y", "--reason=r"}, more...)...)
+	}
+	for key, code := range map[string]int{"x:OWN:paid:1": 2, "OWN:x:paid:1": 2, "OWN:OWN:x:1": 2, "OWN:OWN:sent:1": 0} {
+		markDone(s, code, key)
+	}
+	broken := s.variant(t, "broken.yaml", "lease:", "keep: 720h, leese:")
+	markDone(broken, 2, "OWN:OWN:paid:1")
+	markDone(broken, 0, "OWN:OWN:paid:1", "--keep=720h")
+}
+
+func TestAReplayTellsThatConsumersRememberItsKey(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, "store: {",
+		"store: {type: layered, layered: {index: sqlite, recent: memory}, sqlite: {file: '"+t.TempDir()+"/records.db'}, ")
+	consumer := s.consume(t, "echo >>got")
+	s.produce(t, "K")
+	s.answers(t, "stats --records", `done: +1\n`)
+	if got := s.ctl(t, 1, "replay", "--status", "done", "-y", "--reason=r"); !strings.Contains(got, "restart them") {
+		t.Errorf("got %q, want what else to do", got)
+	}
+	consumer.signal(t, syscall.SIGTERM)
+	consumer.exits(t, 0)
+	s.consume(t, "echo >>got")
+	s.ctl(t, 0, "replay", "--status", "unfinished", "-y", "--reason=r")
+	eventually(t, "it has run twice", func() bool { return len(s.read("got")) == 2 })
+}
+
 func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
 	t.Parallel()
 	scene{file: withParked(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
@@ -194,7 +237,7 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	p.Stdout = writer
 	p.start(t)
 	p.exits(t, 0)
-	s.answers(t, "stuck --application g", "Nothing is stuck")
+	s.answers(t, "stuck --application g", "No key is parked")
 }
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {

@@ -44,9 +44,12 @@ func (p *site) run(ctx context.Context, s *desk, _ []string) error {
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}
-	if s.incomplete == nil {
+	switch {
+	case s.incomplete == nil:
 		o.Configuration, err = s.config.String(), s.openBroker()
-	} else if p.writes && s.application == "" {
+	case p.writes && !s.onlyStore():
+		err = s.incomplete
+	case p.writes && s.application == "":
 		err = errNoApplication
 	}
 	if err != nil {

@@ -81,14 +81,14 @@ func (t *tool) stuck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.print(survey, func(w io.Writer) { s.printSurvey(w, survey, topic) })
+			return s.print(survey, func(w io.Writer) { s.printSurvey(w, survey, topic, olderThan) })
 		})
 	c.Flags().StringVar(&topic, "topic", "", "only keys of this `TOPIC`")
 	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or unfinished key counts as stuck")
 	return c
 }
 
-func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string) {
+func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, olderThan time.Duration) {
 	group := func(g admin.Group, what, when, verb, keys string) {
 		if g.Count == 0 {
 			return
@@ -110,7 +110,8 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string) {
 		group(g, "parked: "+g.Error, "when the cause is mended", "replay", keys)
 	}
 	if survey.Running.Count+survey.Unfinished.Count+len(survey.Parked) == 0 {
-		fmt.Fprintln(w, "Nothing is stuck.")
+		fmt.Fprintf(w, "No key is parked, or has been running or unfinished for %v.\n", olderThan)
+		fmt.Fprintln(w, "For messages without a record, look at the broker's lag and its dead-letter queue.")
 	}
 }
 

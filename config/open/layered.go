@@ -110,3 +110,9 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 	return fmt.Errorf("store.layered.recent: memory: the record is removed, but running consumers can still skip "+
 		"the key for %v: restart them if it must run sooner", b.keep)
 }
+
+// Evict tells package admin that the layer in front is out of reach.
+func (b behindMemory) Evict(context.Context, store.Key) error {
+	return fmt.Errorf("%w with store.layered.recent: memory: running consumers can still skip the key; "+
+		"restart them or wait %v", errors.ErrUnsupported, b.keep)
+}

@@ -53,7 +53,7 @@ func tally(w *report.Writer, e *Event, keep time.Duration) {
 	if e.Stopped {
 		c.Stopped = 1
 	}
-	w.Count(e.Key.Topic, c)
+	w.Count(e.Key, c)
 	switch {
 	case keep == 0 || e.Err == nil:
 	case e.Outcome == Failed:

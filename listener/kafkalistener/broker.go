@@ -73,7 +73,14 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 		}
 		b.retries.Store(true)
 	}
-	return b.client.ProduceSync(ctx, copyOf(r, retry, 0, 0, nil)).FirstErr()
+	sent := make(chan error, 1) // ProduceSync would ignore ctx once the record is on its way
+	b.client.Produce(ctx, copyOf(r, retry, 0, 0, nil), func(_ *kgo.Record, err error) { sent <- err })
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // read passes the latest committed records of a topic to visit, until that returns false.

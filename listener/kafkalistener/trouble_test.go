@@ -13,12 +13,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
 )
@@ -417,5 +420,29 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
+	var cluster *kfake.Cluster
+	r := newFakeRig(t, 1, func(c *kfake.Cluster) { cluster = c })
+	r.send("a")
+	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m admin.Message
+	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 1}
+	if err := l.Broker(r.client).Search(t.Context(), search, func(found admin.Message) bool { m = found; return false }); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cancel()
+		return nil, nil, true // no answer; the client's next try would succeed
+	})
+	if err := m.Send(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the error of the context", err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -55,12 +56,16 @@ func inShop(t *testing.T, test func(*shop)) {
 		s := &shop{T: t}
 		s.records, _ = memstore.New(memstore.Options{})
 		s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
-		s.Admin, _ = admin.New(s.records, admin.Options{
-			Application: "billing", Broker: s, Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
-		})
+		s.use(s.records)
 		go s.guard.Watch(t.Context(), "billing")
 		synctest.Wait()
 		test(s)
+	})
+}
+
+func (s *shop) use(records store.Store) {
+	s.Admin, _ = admin.New(records, admin.Options{
+		Application: "billing", Broker: s, Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
 	})
 }
 
@@ -186,6 +191,72 @@ func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
 	})
 }
 
+func TestOfTwoOperatorsOnlyOneReplaysAKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		done := s.selected(everything)
+		s.use(slow{s.records.(*memstore.Store)})
+		first := make(chan error)
+		go func() { first <- s.apply(replay, done) }()
+		time.Sleep(50 * time.Millisecond) // the second reads before the first writes
+		second := s.apply(replay, done)
+		if err := <-first; err != nil || !errors.Is(second, admin.ErrChanged) || len(s.sent) != 1 {
+			s.Errorf("got %v, %v and %d messages, want one replay and one refusal", err, second, len(s.sent))
+		}
+	})
+}
+
+// cache is a layer in front that can fail to forget.
+type cache struct {
+	*memstore.Store
+	down error
+}
+
+func (c *cache) Forget(ctx context.Context, k store.Key) error {
+	if c.down != nil {
+		return c.down
+	}
+	return c.Store.Forget(ctx, k)
+}
+
+func TestAReplayThatStopsBetweenTwoLayersCanBeFoundAndRepeated(t *testing.T) {
+	inShop(t, func(s *shop) {
+		recent := &cache{down: errors.New("down")}
+		recent.Store, _ = memstore.New(memstore.Options{})
+		index := struct {
+			*memstore.Store
+			store.Transactor // unused
+		}{Store: s.records.(*memstore.Store)}
+		layers, err := layeredstore.New(index, recent, layeredstore.Options{})
+		if err != nil {
+			s.Fatal(err)
+		}
+		s.guard, _ = dedup.New(layers, dedup.Options{})
+		s.use(layers)
+		s.deliver("1", 1, nil)
+		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, recent.down) || len(s.sent) > 0 {
+			s.Errorf("got %v and %v, want an error, and no message that would be skipped", err, s.sent)
+		}
+		recent.down = nil
+		err = s.apply(replay, s.selected(admin.Selection{Status: admin.Unfinished}))
+		if got := s.deliver("1", 1, nil); err != nil || len(s.sent) != 1 || got != dedup.Ran {
+			s.Errorf("got %v, %v and %v, want the message to be sent and run", err, s.sent, got)
+		}
+	})
+}
+
+func TestAKeyWithoutATagHidesNoneWithOne(t *testing.T) {
+	inShop(t, func(s *shop) {
+		paid := key("1")
+		paid.Tag = "paid"
+		s.guard.Deliver(s.Context(), dedup.Delivery{Key: paid}, func(context.Context) error { return errBug })
+		s.deliver("1", 1, nil)
+		if got, err := s.Find(s.Context(), "orders", "1"); err != nil || len(got) != 2 {
+			s.Errorf("got %v, %v, want both", got, err)
+		}
+	})
+}
+
 func TestReplayNeverGuessesAmongTheMessagesOfAKey(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, dedup.Permanent(errBug))
@@ -244,7 +315,7 @@ func TestTodayBeginsAtMidnight(t *testing.T) {
 type slow struct{ *memstore.Store }
 
 func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
-	time.Sleep(100 * time.Millisecond)
+	defer time.Sleep(100 * time.Millisecond)
 	return s.Store.Get(ctx, k)
 }
 

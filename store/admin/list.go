@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -125,32 +126,51 @@ func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more 
 	return entries, more, nil
 }
 
-// Find returns the entries with a business key; topic may be "". A key without a tag is found at once, in
-// the topic or in those that consumers report. Only if there is none, Find lists the whole store.
+// Find returns the entries with a business key; topic may be "". It answers at once if the key has a record
+// and the consumers report that they use no tags. Otherwise it lists the whole store.
 func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
-	s, err := a.Stats(ctx, time.Time{})
+	reports, err := a.reports(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if topic != "" && a.Application() != "" {
-		s.topic(a.Application(), topic)
-	}
-	for _, t := range s.Topics {
-		if topic != "" && topic != t.Name || t.Name == "" {
-			continue
-		}
-		k := store.Key{Application: t.Application, Topic: t.Name, ID: id}
+	keys, complete := a.guess(reports, topic, id)
+	for _, k := range keys {
 		if r, err := a.record(ctx, k); err != nil {
 			return nil, err
 		} else if r.Status != 0 {
 			found = append(found, Entry{Key: k})
 		}
 	}
-	if len(found) == 0 {
-		found, _, err = a.Select(ctx, Selection{Topic: topic, ID: id})
+	if len(found) == 0 || !complete {
+		listed, _, err := a.Select(ctx, Selection{Topic: topic, ID: id})
+		switch {
+		case err == nil:
+			found = listed
+		case len(found) == 0 || !errors.Is(err, errors.ErrUnsupported):
+			return nil, err
+		}
 	}
 	for i := 0; i < len(found) && err == nil; i++ {
 		found[i], err = a.Get(ctx, found[i].Key)
 	}
 	return found, err
+}
+
+// guess returns the keys without a tag that id can have, and whether the reports rule out others.
+func (a *Admin) guess(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
+	add := func(application, name string) {
+		k := store.Key{Application: application, Topic: name, ID: id}
+		if application != "" && name != "" && (topic == "" || topic == name) && !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+	}
+	add(a.Application(), topic)
+	complete = len(reports) > 0
+	for _, r := range reports {
+		for _, name := range slices.Sorted(maps.Keys(r.Topics)) {
+			add(r.Application, name)
+			complete = complete && !r.Tagged && name != report.OtherTopics
+		}
+	}
+	return keys, complete
 }

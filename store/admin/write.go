@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -26,6 +27,11 @@ func (a *Admin) write(ctx context.Context, c Change, s step) error {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	e := s.Entry
+	unlock, err := a.lock(ctx, e.Key)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	switch now, err := a.record(ctx, e.Key); {
 	case err != nil:
 		return err
@@ -48,6 +54,40 @@ func (a *Admin) write(ctx context.Context, c Change, s step) error {
 	return nil
 }
 
+// lease is that of an Admin's own claims. It outlasts the change of a key.
+const lease = callTime + 10*time.Second
+
+// lock keeps other operators away from k, by a claim on a record beside it.
+func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
+	one := store.One(a.index())
+	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Token: store.NewToken(), Lease: lease, Horizon: time.Second}
+	v, err := one.Claim(ctx, c)
+	if err == nil && v.State != store.Claimed {
+		err = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
+	}
+	return func() { _ = one.Release(ctx, c.Key, c.Token, false) }, err // else it lapses
+}
+
+// layered is a store with a cache of done keys in front of its index, as in package layeredstore.
+type layered interface {
+	Unwrap() store.Store
+	Evict(context.Context, store.Key) error
+}
+
+// index returns the store without its cache.
+func (a *Admin) index() store.Store {
+	type index interface {
+		store.Store
+		store.Forgetter
+	}
+	if l, ok := a.store.(layered); ok {
+		if s, ok := store.As[index](l.Unwrap()); ok {
+			return s
+		}
+	}
+	return a.store
+}
+
 func (a *Admin) act(ctx context.Context, c Change, s step) error {
 	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Token
 	switch c.Action {
@@ -63,7 +103,7 @@ func (a *Admin) act(ctx context.Context, c Change, s step) error {
 		if err := a.resetRuns(ctx, k, owner.Message()); err != nil {
 			return err
 		}
-		return a.forget(ctx, k)
+		return forget(ctx, a.store, k)
 	}
 	if err := a.resetRuns(ctx, k, s.message.Number); err != nil {
 		return err
@@ -71,14 +111,17 @@ func (a *Admin) act(ctx context.Context, c Change, s step) error {
 	if err := a.reopen(ctx, s.Entry, s.message.Number); err != nil {
 		return err
 	}
+	if err := a.evict(ctx, s.Entry); err != nil {
+		return fmt.Errorf("the key is unfinished now, and nothing was sent: %w; then replay it again", err)
+	}
 	if err := s.message.Send(ctx); err != nil {
 		return fmt.Errorf("%w: if it stays unfinished, replay it again: %w", errUnsent, err)
 	}
 	return nil
 }
 
-func (a *Admin) forget(ctx context.Context, k store.Key) error {
-	f, ok := a.store.(store.Forgetter)
+func forget(ctx context.Context, s store.Store, k store.Key) error {
+	f, ok := s.(store.Forgetter)
 	if !ok {
 		return fmt.Errorf("this store cannot forget records: %w", errors.ErrUnsupported)
 	}
@@ -104,7 +147,7 @@ func (a *Admin) reopen(ctx context.Context, e Entry, message uint64) error {
 	var err error
 	switch parkedFor := e.Record.Token.Message(); {
 	case e.Status == Done, e.Status == Corrupt, e.Status == Parked && parkedFor == 0:
-		err = a.forget(ctx, e.Key)
+		err = forget(ctx, a.index(), e.Key)
 	case e.Status == Parked:
 		err = a.touch(ctx, e, parkedFor+1) // any other message may claim it
 	}
@@ -114,10 +157,24 @@ func (a *Admin) reopen(ctx context.Context, e Entry, message uint64) error {
 	return a.touch(ctx, e, message)
 }
 
+// evict keeps a cache from skipping the message. It takes a second, so it comes after reopen: a replay that
+// is killed meanwhile leaves its key in sight.
+func (a *Admin) evict(ctx context.Context, e Entry) error {
+	l, ok := a.store.(layered)
+	if !ok || e.Status == Parked {
+		return nil
+	}
+	err := l.Evict(ctx, e.Key)
+	if errors.Is(err, store.ErrNoRecord) || errors.Is(err, errors.ErrUnsupported) && e.Status != Done {
+		return nil
+	}
+	return err
+}
+
 // touch claims a key for a message and gives it back.
 func (a *Admin) touch(ctx context.Context, e Entry, message uint64) error {
-	one, token := store.One(a.store), store.NewToken().For(message)
-	v, err := one.Claim(ctx, store.Claim{Key: e.Key, Token: token, Lease: touchLease, Horizon: DefaultKeep})
+	one, token := store.One(a.index()), store.NewToken().For(message)
+	v, err := one.Claim(ctx, store.Claim{Key: e.Key, Token: token, Lease: lease, Horizon: DefaultKeep})
 	switch {
 	case err != nil:
 		return err
@@ -126,5 +183,3 @@ func (a *Admin) touch(ctx context.Context, e Entry, message uint64) error {
 	}
 	return one.Release(ctx, e.Key, token, false)
 }
-
-const touchLease = 30 * time.Second

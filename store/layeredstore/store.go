@@ -188,13 +188,20 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	if err != nil && !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
-	switch errRecent := s.recent.forget(ctx, k); {
-	case errRecent == nil:
-		return nil
-	case !errors.Is(errRecent, store.ErrNoRecord):
-		return &store.Error{Driver: "layeredstore", Op: "forget", Class: store.Unknown, Err: fmt.Errorf(
-			"the index has forgotten the key, but recent may call it done for up to %v; repeat the call: %w",
-			s.recent.keep, errRecent)}
+	if errRecent := s.Evict(ctx, k); !errors.Is(errRecent, store.ErrNoRecord) {
+		return errRecent
 	}
 	return err
+}
+
+// Evict is the second half of Forget: it removes k from recent only. Call it after you have changed the
+// index yourself. It takes a second, and returns store.ErrNoRecord if recent did not know k.
+func (s *Store) Evict(ctx context.Context, k store.Key) error {
+	err := s.recent.forget(ctx, k)
+	if err == nil || errors.Is(err, store.ErrNoRecord) {
+		return err
+	}
+	return &store.Error{Driver: "layeredstore", Op: "forget", Class: store.Unknown, Err: fmt.Errorf(
+		"the index has forgotten the key, but recent may call it done for up to %v; repeat the call: %w",
+		s.recent.keep, err)}
 }

@@ -39,6 +39,7 @@ type Report struct {
 	Topics     map[string]Counts `json:"topics"`      // of the hour
 	LastMinute map[string]Counts `json:"last_minute"` // by topic, of the latest 60 seconds
 	Minutes    [60][4]int64      `json:"minutes"`     // ran, stopped, deferred and failed in each minute of the hour
+	Tagged     bool              `json:"tagged"`      // a key of the process had a tag
 	State
 
 	Hour time.Time     `json:"-"` // when it began, by the clock of the process

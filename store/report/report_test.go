@@ -19,7 +19,7 @@ func Example() {
 	ctx := context.Background()
 	records, _ := memstore.New(memstore.Options{})
 	w := report.NewWriter(records, "billing", store.NewToken())
-	w.Count("orders", report.Counts{Skipped: 1, Stopped: 1})
+	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Stopped: 1})
 	_ = w.Send(ctx, report.State{})
 
 	all, _ := report.Read(ctx, records)
@@ -70,7 +70,7 @@ func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 		for _, fault := range [][2]error{{lost, nil}, {nil, lost}, {lost, nil}, {lost, nil}, {nil, lost}, {}} {
 			time.Sleep(25 * time.Minute)
 			s.request, s.reply = fault[0], fault[1]
-			w.Count("orders", report.Counts{Ran: 1})
+			w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
 			_ = w.Send(t.Context(), report.State{})
 		}
 		if c, latest := sum(t, s); c.Ran != 6 || latest.LastMinute["orders"].Ran != 1 || latest.Minutes[30][0] != 1 {
@@ -103,7 +103,7 @@ func TestNoTopicAndNoGaugeMakesAReportTooLong(t *testing.T) {
 		bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
 			for range 60 {
 				for i := range 100 {
-					w.Count(fmt.Sprint(name, i), report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Stopped: 1e6})
+					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Stopped: 1e6})
 				}
 				if err := w.Send(t.Context(), report.State{Gauges: map[string]float64{"x": math.NaN()}}); err != nil {
 					t.Fatal(err)
@@ -121,6 +121,6 @@ func BenchmarkCount(b *testing.B) {
 	w := report.NewWriter(nil, "billing", store.NewToken())
 	b.ReportAllocs()
 	for b.Loop() {
-		w.Count("orders", report.Counts{Ran: 1})
+		w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
 	}
 }

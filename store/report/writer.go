@@ -29,7 +29,8 @@ type Writer struct {
 	store store.Noter
 	name  string // of its notes
 
-	mu     sync.Mutex            // guards the next three
+	mu     sync.Mutex            // guards the next four
+	tagged bool                  // see Report
 	counts map[string]*Counts    // since the last Send
 	used   int                   // of topicRoom
 	causes map[string]store.Note // not yet saved, by board and name
@@ -59,13 +60,14 @@ func NewWriter(s store.Noter, application string, node store.Token) *Writer {
 	}
 }
 
-// Count adds c to the counts of a topic.
-func (w *Writer) Count(topic string, c Counts) {
+// Count adds c to the counts of the topic of k.
+func (w *Writer) Count(k store.Key, c Counts) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	sum := w.counts[topic]
+	w.tagged = w.tagged || k.Tag != ""
+	sum := w.counts[k.Topic]
 	if sum == nil {
-		sum = w.admit(topic)
+		sum = w.admit(k.Topic)
 	}
 	*sum = sum.Plus(c)
 }
@@ -127,6 +129,7 @@ func (w *Writer) collect(now time.Time) {
 	w.recent = slices.DeleteFunc(w.recent, func(t tick) bool { return now.Sub(t.at) >= time.Minute })
 	minute := &r.Minutes[now.UTC().Minute()]
 	w.mu.Lock()
+	r.Tagged = w.tagged
 	for topic, c := range w.counts {
 		if *c != (Counts{}) {
 			r.Topics[topic], w.recent = r.Topics[topic].Plus(*c), append(w.recent, tick{now, topic, *c})
