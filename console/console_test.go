@@ -109,6 +109,20 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 	})
 }
 
+func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		for minute, want := range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
+			_, body := s.ask(ctx, "GET", "/events", "")
+			cancel()
+			if got := strings.Contains(body, ",18204]"); got != want {
+				t.Errorf("minute %d: the count is in the chart: got %v, want %v", minute, got, want)
+			}
+		}
+	})
+}
+
 func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 	s := newSite(t, "ann")
 	_, page := s.ask(t.Context(), "GET", "/change", forget)
