@@ -118,8 +118,11 @@ func (k Key) AppendName(dst []byte) []byte {
 func appendPart(dst []byte, part string, digest bool) []byte {
 	const digits = "0123456789ABCDEF"
 	part = bounded(part, digest)
-	copied := 0
-	for i := 0; i < len(part); {
+	i, copied := 0, 0
+	for i < len(part) && plain[part[i]] { // usually to the end, and quicker than the loop below
+		i++
+	}
+	for i < len(part) {
 		size := 1
 		if part[i] >= utf8.RuneSelf {
 			var r rune
@@ -142,7 +145,7 @@ func appendPart(dst []byte, part string, digest bool) []byte {
 }
 
 // plain are the ASCII characters that a name has as they are.
-var plain = func() (set [utf8.RuneSelf]bool) {
+var plain = func() (set [256]bool) {
 	for _, c := range "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,/@+~" {
 		set[c] = true
 	}

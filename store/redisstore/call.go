@@ -25,15 +25,12 @@ type call struct {
 
 	// The fast path, if there is one: a SET, and what turns the value that it
 	// met into the script's answer, or into nil if the script must decide.
-	set    []any
-	args   [7]any // the array of set
+	fast   fastCmd
 	judge  func(c *call, met string, found bool) []int64
 	longer int64 // the keep that a fast complete has overwritten, or 0
 
 	asks bool  // the fast path is a question: a PTTL and then a GET
 	left int64 // the answer to PTTL, in milliseconds
-
-	cmd once // of a try in a batch
 
 	answer  []int64
 	err     error
@@ -55,11 +52,15 @@ func (c *call) address(name, text []byte) (value string) {
 // ask makes a call for each element of list, as prepare says, and has take read its
 // result. The calls of those that prepare refuses are not made. Nothing writes into list
 // after ask has returned.
-func ask[T any](ctx context.Context, s *Store, list []T, prepare func(*call, *T) error, take func(*T, *call)) {
-	all, calls := make([]call, len(list)), make([]*call, 0, len(list))
+func ask[T any](
+	ctx context.Context, s *Store, list []T, prepare func(context.Context, *call, *T) error, take func(*T, *call),
+) {
+	room := s.rooms.Get().(*[]call)
+	*room = slices.Grow(*room, len(list))
+	all, calls := (*room)[:len(list)], make([]*call, 0, len(list))
 	for i := range all {
 		c := &all[i]
-		if c.err = prepare(c, &list[i]); c.err != nil {
+		if c.err = prepare(ctx, c, &list[i]); c.err != nil {
 			c.invalid = true
 			continue
 		}
@@ -70,6 +71,8 @@ func ask[T any](ctx context.Context, s *Store, list []T, prepare func(*call, *T)
 	for i := range all {
 		take(&list[i], &all[i])
 	}
+	clear(all)
+	s.rooms.Put(room)
 }
 
 // run makes one call.
@@ -100,7 +103,7 @@ func (s *Store) do(ctx context.Context, calls []*call) {
 func (s *Store) repeat(ctx context.Context, calls []*call) {
 	if slices.ContainsFunc(calls, (*call).hasFastPath) && ctx.Err() == nil && !s.takesFastPath(ctx) {
 		for _, c := range calls {
-			c.set = nil
+			c.fast = nil
 		}
 	}
 	if err := ctx.Err(); err != nil {
@@ -138,7 +141,7 @@ func (s *Store) reload(ctx context.Context) {
 }
 
 // hasFastPath reports whether the call has one that not every server takes.
-func (c *call) hasFastPath() bool { return c.set != nil && !c.asks }
+func (c *call) hasFastPath() bool { return c.fast != nil && !c.asks }
 
 // again reports whether to repeat the call, after each try.
 func (c *call) again() bool {
@@ -189,7 +192,7 @@ func (s *Store) send(ctx context.Context, calls []*call) {
 	if open := line.Pick(calls, func(c *call) bool { return c.open }); len(open) > 0 {
 		s.exchange(ctx, open, "evalsha")
 	}
-	if missing := line.Pick(calls, func(c *call) bool { return errorCode(c.err) == "NOSCRIPT" }); len(missing) > 0 {
+	if missing := line.Pick(calls, (*call).lacksScript); len(missing) > 0 {
 		s.exchange(ctx, missing, "eval")
 	}
 	if flagged := line.Pick(calls, (*call).flagged); len(flagged) > 0 {
@@ -197,6 +200,8 @@ func (s *Store) send(ctx context.Context, calls []*call) {
 		s.send(ctx, flagged)
 	}
 }
+
+func (c *call) lacksScript() bool { return c.err != nil && errorCode(c.err) == "NOSCRIPT" }
 
 // flagged reports whether the server refused the script because of its flags.
 func (c *call) flagged() bool {

@@ -1,6 +1,10 @@
 package redisstore
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+import (
+	"context"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
 
 // DecodeLua is a script that answers what the scripts make of a record: its kind,
 // token and keep, 0 for one without, or nothing.
@@ -17,12 +21,12 @@ func Decode(value string) (kind, token string, keep int64, ok bool) {
 
 // FastClaim is the command of the fast path of a claim.
 func FastClaim(name string, t store.Token, lease, horizon int64) []any {
-	return fastClaim(nil, name, string(appendClaim(nil, t, lease, horizon)), lease, horizon)
+	return fastClaim(context.Background(), name, string(appendClaim(nil, t, lease, horizon)), lease, horizon).Args()
 }
 
 // FastComplete is the command of the fast path of a complete.
 func FastComplete(name string, t store.Token, keep int64) []any {
-	return fastComplete(nil, name, string(appendDone(nil, t, keep)), keep)
+	return fastComplete(context.Background(), name, string(appendDone(nil, t, keep)), keep).Args()
 }
 
 // JudgeClaim is what the fast path makes of the value that a claim met: the

@@ -32,14 +32,20 @@ func appendDone(value []byte, t store.Token, keep int64) []byte {
 // tokenOf is the wire form of the token in a value.
 func tokenOf(value string) string { return value[2 : 2+2*len(store.Token{})] }
 
-// fastClaim appends a SET that grants a key without a record.
-func fastClaim(args []any, name, value string, lease, horizon int64) []any {
-	return append(args, "set", name, value, "nx", "get", "px", lease+horizon)
+// fastCmd is the command of a fast path. It answers the value that it met, or [redis.Nil].
+type fastCmd interface {
+	redis.Cmder
+	Result() (string, error)
 }
 
-// fastComplete appends a SET that makes any string done.
-func fastComplete(args []any, name, value string, keep int64) []any {
-	return append(args, "set", name, value, "px", keep, "get")
+// fastClaim is a SET that grants a key without a record.
+func fastClaim(ctx context.Context, name, value string, lease, horizon int64) fastCmd {
+	return newRawCmd(ctx, "set", name, value, "nx", "get", "px", lease+horizon)
+}
+
+// fastComplete is a SET that makes any string done.
+func fastComplete(ctx context.Context, name, value string, keep int64) fastCmd {
+	return newTextCmd(ctx, "set", name, value, "px", keep, "get")
 }
 
 // judgeClaim turns what a fast claim met into an answer of lua/claim.lua, or
@@ -91,8 +97,9 @@ var (
 
 // readFast takes the answer of a fast path. It is gone only once: a repeat, which
 // may meet what the first try has written, is the script's.
-func (s *Store) readFast(c *call, met string, err error) {
-	c.set = nil
+func (s *Store) readFast(c *call) {
+	met, err := c.fast.Result()
+	c.fast = nil
 	switch {
 	case err == nil, err == redis.Nil:
 		c.answer, c.err = c.judge(c, met, err == nil), nil
@@ -159,9 +166,9 @@ func (s *Store) tryFastPath(ctx context.Context) error {
 	second := string(appendClaim(nil, store.NewToken(), lease, horizon))
 	done := string(appendDone(nil, t, keep))
 	cmds := []*redis.StringCmd{
-		redis.NewStringCmd(ctx, fastClaim(nil, name, first, lease, horizon)...),
-		redis.NewStringCmd(ctx, fastClaim(nil, name, second, lease, horizon)...),
-		redis.NewStringCmd(ctx, fastComplete(nil, name, done, keep)...),
+		redis.NewStringCmd(ctx, fastClaim(ctx, name, first, lease, horizon).Args()...),
+		redis.NewStringCmd(ctx, fastClaim(ctx, name, second, lease, horizon).Args()...),
+		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, keep).Args()...),
 		redis.NewStringCmd(ctx, "get", name),
 	}
 	pipe := s.client.Pipeline()

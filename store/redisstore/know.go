@@ -21,12 +21,12 @@ func (s *Store) Know(ctx context.Context, questions []store.Question) {
 }
 
 // know makes c a question. The script answers where the commands do not.
-func (s *Store) know(c *call, q *store.Question) error {
+func (s *Store) know(ctx context.Context, c *call, q *store.Question) error {
 	if err := q.Validate(); err != nil {
 		return fmt.Errorf("redisstore: know: %w", err)
 	}
 	c.op, c.script, c.name = "know", lookScript, s.name(q.Key)
-	c.asks, c.set, c.judge = true, append(c.args[:0], "get", c.name), judgeKnown
+	c.asks, c.fast, c.judge = true, newDated(ctx, c.name), judgeKnown
 	if s.compat {
 		c.judge = judgeKnownToJava
 	}
@@ -37,12 +37,37 @@ func (s *Store) know(c *call, q *store.Question) error {
 // between the two is at the beginning of its life, so the shorter of left and its keep is
 // never too long.
 type dated struct {
-	*redis.StringCmd
+	*textCmd
 	left *redis.IntCmd
 }
 
 func newDated(ctx context.Context, name string) *dated {
-	return &dated{redis.NewStringCmd(ctx, "get", name), redis.NewIntCmd(ctx, "pttl", name)}
+	return &dated{newTextCmd(ctx, "get", name), redis.NewIntCmd(ctx, "pttl", name)}
+}
+
+// Result is that of the GET, unless the PTTL has failed.
+func (d *dated) Result() (string, error) {
+	if err := d.left.Err(); err != nil {
+		return "", err
+	}
+	return d.textCmd.Result()
+}
+
+func isDated(cmd redis.Cmder) bool {
+	_, ok := cmd.(*dated)
+	return ok
+}
+
+// withDates returns the commands as they are sent.
+func withDates(cmds []redis.Cmder) []redis.Cmder {
+	all := make([]redis.Cmder, 0, 2*len(cmds))
+	for _, cmd := range cmds {
+		if d, ok := cmd.(*dated); ok {
+			all = append(all, once{d.left})
+		}
+		all = append(all, cmd)
+	}
+	return all
 }
 
 // judgeKnown turns the value of a record into an answer of lua/look.lua, as far as Know

@@ -16,7 +16,7 @@ import (
 // AutoPipeline of go-redis 9.23 is as fast for many callers and half as fast for
 // one, who waits for two goroutines. It is not used, because it is experimental,
 // cannot take back what has not been sent, and is shared with everybody else who uses the client.
-type lineTo = line.Line[string, *once]
+type lineTo = line.Line[string, redis.Cmder]
 
 func (s *Store) newLine() *lineTo {
 	limits := line.Limits{

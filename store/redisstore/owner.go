@@ -14,7 +14,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 }
 
 // renew makes c the renewal r.
-func (s *Store) renew(c *call, r *store.Renewal) error {
+func (s *Store) renew(_ context.Context, c *call, r *store.Renewal) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: renew: %w", err)
 	}

@@ -107,7 +107,7 @@ func (s *Store) looks(ctx context.Context, q store.Query, names []string) []*cal
 	for i, name := range names {
 		calls[i] = &call{op: "scan", script: lookScript, name: name}
 		if q.Status != 0 {
-			calls[i].set, calls[i].judge = []any{"get", name}, judgeLook(q.Status)
+			calls[i].fast, calls[i].judge = newTextCmd(ctx, "get", name), judgeLook(q.Status)
 		}
 	}
 	s.do(ctx, calls)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ type Store struct {
 	noFlags atomic.Bool  // the server knows no script flags; found out by running one
 	fast    atomic.Int32 // what is known of the fast path
 
+	rooms      sync.Pool // of empty *[]call
 	lines      lines
 	left       leftClaims
 	background line.Activity
@@ -55,6 +57,7 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 		return nil, fmt.Errorf("redisstore: %w", err)
 	}
 	s := &Store{client: client, options: o, limits: l}
+	s.rooms.New = func() any { return new([]call) }
 	s.lines.one = s.newLine()
 	return s, nil
 }
@@ -72,7 +75,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 // claim makes c the claim of r.
-func (s *Store) claim(c *call, r *store.Claim) error {
+func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: claim: %w", err)
 	}
@@ -82,7 +85,7 @@ func (s *Store) claim(c *call, r *store.Claim) error {
 	value := c.address(name, appendClaim(name, r.Token, lease, horizon))
 	c.op, c.script, c.token, c.patience = "claim", claimScript, tokenOf(value), r.Patience
 	c.numbers = [2]int64{lease, horizon}
-	c.set, c.judge = fastClaim(c.args[:0], c.name, value, lease, horizon), judgeClaim
+	c.fast, c.judge = fastClaim(ctx, c.name, value, lease, horizon), judgeClaim
 	return nil
 }
 
@@ -125,14 +128,14 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 }
 
 // settle makes c the end of a claim.
-func (s *Store) settle(c *call, t *store.Settlement) error {
+func (s *Store) settle(ctx context.Context, c *call, t *store.Settlement) error {
 	c.op = t.End.String()
 	if err := t.Validate(); err != nil {
 		return fmt.Errorf("redisstore: %s: %w", c.op, err)
 	}
 	switch t.End {
 	case store.Complete:
-		s.complete(c, t)
+		s.complete(ctx, c, t)
 		return nil
 	case store.Park:
 		c.script, c.numbers[0] = parkScript, t.Keep.Milliseconds()
@@ -145,13 +148,13 @@ func (s *Store) settle(c *call, t *store.Settlement) error {
 	return nil
 }
 
-func (s *Store) complete(c *call, t *store.Settlement) {
+func (s *Store) complete(ctx context.Context, c *call, t *store.Settlement) {
 	ms := t.Keep.Milliseconds()
 	var text [textSize]byte
 	name := s.appendName(text[:0], t.Key)
 	value := c.address(name, appendDone(name, t.Token, ms))
 	c.script, c.token, c.numbers[0] = completeScript, tokenOf(value), ms
-	c.set, c.judge = fastComplete(c.args[:0], c.name, value, ms), judgeComplete
+	c.fast, c.judge = fastComplete(ctx, c.name, value, ms), judgeComplete
 }
 
 // completion reads the answer to a complete.
