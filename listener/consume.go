@@ -43,7 +43,9 @@ func (it *item) settled() bool { return it.result.Outcome != 0 }
 func (l *DedupConcurrentListener) consume(
 	ctx context.Context, msgs []*primitive.MessageExt,
 ) (_ consumer.ConsumeResult, drained bool) {
-	items := l.items(ctx, msgs)
+	all := l.spare.items.Take(len(msgs))
+	defer l.spare.items.Give(all)
+	items := l.items(ctx, msgs, *all)
 	l.expectEchoes(ctx, items)
 	l.deliver(ctx, items)
 	l.insist(ctx, items)
@@ -64,8 +66,8 @@ func heldUp(items []*item) bool {
 
 // items finds the key and the callback of every message. A message without
 // either is deferred here.
-func (l *DedupConcurrentListener) items(ctx context.Context, msgs []*primitive.MessageExt) []*item {
-	all, items := make([]item, len(msgs)), make([]*item, len(msgs))
+func (l *DedupConcurrentListener) items(ctx context.Context, msgs []*primitive.MessageExt, all []item) []*item {
+	items := make([]*item, len(msgs))
 	for i, m := range msgs {
 		it := &all[i]
 		items[i], it.msg = it, m
@@ -238,7 +240,9 @@ func (l *DedupConcurrentListener) deliverTx(ctx context.Context, group []*item) 
 }
 
 func (l *DedupConcurrentListener) deliverEach(ctx context.Context, group []*item) {
-	results := l.guard.DeliverEach(ctx, deliveries(group), l.options.Parallel,
+	ds := l.deliveries(group)
+	defer l.spare.deliveries.Give(ds)
+	results := l.guard.DeliverEach(ctx, *ds, l.options.Parallel,
 		func(ctx context.Context, n int) error { return group[n].route.runOne(ctx, group[n].msg) })
 	for i, it := range group {
 		it.result = results[i]
@@ -246,7 +250,9 @@ func (l *DedupConcurrentListener) deliverEach(ctx context.Context, group []*item
 }
 
 func (l *DedupConcurrentListener) deliverAll(ctx context.Context, r *route, group []*item) {
-	results := l.guard.DeliverTogether(ctx, deliveries(group), func(ctx context.Context, acquired []int) error {
+	ds := l.deliveries(group)
+	defer l.spare.deliveries.Give(ds)
+	results := l.guard.DeliverTogether(ctx, *ds, func(ctx context.Context, acquired []int) error {
 		msgs := make([]*primitive.MessageExt, len(acquired))
 		for i, n := range acquired {
 			msgs[i] = group[n].msg
@@ -262,10 +268,10 @@ func (l *DedupConcurrentListener) deliverAll(ctx context.Context, r *route, grou
 	}
 }
 
-func deliveries(group []*item) []dedup.Delivery {
-	ds := make([]dedup.Delivery, len(group))
+func (l *DedupConcurrentListener) deliveries(group []*item) *[]dedup.Delivery {
+	ds := l.spare.deliveries.Take(len(group))
 	for i, it := range group {
-		ds[i] = it.delivery
+		(*ds)[i] = it.delivery
 	}
 	return ds
 }

@@ -29,7 +29,9 @@ func (l *DedupConcurrentListener) insist(ctx context.Context, items []*item) {
 			waiting = append(waiting, it)
 		}
 	}
-	l.deliver(ctx, waiting)
+	if len(waiting) > 0 {
+		l.deliver(ctx, waiting)
+	}
 }
 
 // last reports whether sending the message back may bury it. The broker does so

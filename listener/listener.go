@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -45,6 +46,10 @@ type DedupConcurrentListener struct {
 	routes  routes
 	once    notices
 	tickets tickets
+	spare   struct {
+		items      pool.Of[item]
+		deliveries pool.Of[dedup.Delivery]
+	}
 
 	firstSends sync.Map // by topic: a channel that is closed when the first send has returned
 }

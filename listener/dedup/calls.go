@@ -4,38 +4,17 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// pool keeps the elements of calls to the store for the next ones.
-type pool[T any] struct{ slices sync.Pool }
-
-// take returns n zero elements. Give them back after the call.
-func (p *pool[T]) take(n int) *[]T {
-	s, _ := p.slices.Get().(*[]T)
-	if s == nil {
-		s = new([]T)
-	}
-	*s = slices.Grow(*s, n)[:n]
-	return s
-}
-
-func (p *pool[T]) give(s *[]T) {
-	clear(*s)
-	*s = (*s)[:0]
-	p.slices.Put(s)
-}
-
 // claim sends one claim for each of as, in one call, and tells their machines the answers.
 // Ask barred before.
 func (g *Guard) claim(ctx context.Context, as []*attempt) {
-	claims := g.claims.take(len(as))
-	defer g.claims.give(claims)
+	claims := g.claims.Take(len(as))
+	defer g.claims.Give(claims)
 	for i, a := range as {
 		(*claims)[i] = a.request()
 	}
@@ -88,8 +67,8 @@ func (g *Guard) settle(ctx context.Context, rs []*run) {
 	if len(rs) == 0 {
 		return
 	}
-	settlements := g.settlements.take(len(rs))
-	defer g.settlements.give(settlements)
+	settlements := g.settlements.Take(len(rs))
+	defer g.settlements.Give(settlements)
 	for i, r := range rs {
 		s := store.Settlement{
 			Key: r.key, Token: r.token, End: ends[r.act.Kind], Keep: r.machine.Terms.Keep, Ran: r.machine.HasRun,
@@ -118,14 +97,6 @@ func (g *Guard) settle(ctx context.Context, rs []*run) {
 			Down: s.Err != nil && g.journal.fails(),
 		})
 	}
-}
-
-// deadline bounds one call. A store that never waits needs none.
-func (g *Guard) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if g.instant {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, g.options.CallTimeout)
 }
 
 // pause waits for d or until ctx ends.

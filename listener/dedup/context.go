@@ -104,9 +104,17 @@ func (c *runContext) Value(key any) any {
 // call runs fn in its own goroutine and returns its error, its panic or its
 // runtime.Goexit as an error.
 func call(ctx context.Context, fn func(context.Context) error) error {
-	done := make(chan error, 1)
-	go perform(func() error { return fn(ctx) }, func(err error) { done <- err })
-	return <-done
+	var end struct {
+		sync.WaitGroup
+		err error
+	}
+	end.Add(1)
+	go func() {
+		defer end.Done()
+		perform(func() error { return fn(ctx) }, func(err error) { end.err = err })
+	}()
+	end.Wait()
+	return end.err
 }
 
 // perform calls fn and tells done how it ended. After a runtime.Goexit it does

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
@@ -123,9 +124,10 @@ type Guard struct {
 	reports     atomic.Pointer[report.Writer] // nil before Watch
 	watching    atomic.Bool
 
-	claims      pool[store.Claim]
-	settlements pool[store.Settlement]
+	claims      pool.Of[store.Claim]
+	settlements pool.Of[store.Settlement]
 
+	deadlines  deadlines
 	schedule   *schedule
 	circuit    *circuit
 	journal    *journal
@@ -159,7 +161,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 		g.options.RecordDelay, g.options.ClaimDelay = 0, 0 // there is nothing to save
 	}
 	g.schedule, g.circuit = newSchedule(g), newCircuit(g.draining)
-	g.journal = newJournal(g)
+	g.journal, g.deadlines.latest = newJournal(g), map[<-chan struct{}]*deadline{}
 	return g, nil
 }
 

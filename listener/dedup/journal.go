@@ -37,7 +37,7 @@ type journal struct {
 
 	mu     sync.Mutex // guards what follows
 	queue  []*entry   // in the order of their next try
-	byKey  map[store.Key]*entry
+	byKey  entries
 	sent   time.Duration // when the call was sent that is under way; 0: none is
 	stuck  bool          // the last round recorded nothing
 	latest *recorder     // nil before the first
@@ -46,23 +46,7 @@ type journal struct {
 	closed bool          // takes no more
 }
 
-// entry is one success.
-type entry struct {
-	key    store.Key
-	token  store.Token
-	keep   time.Duration
-	since  time.Duration // when it came
-	over   time.Duration // when keep ends: then there is nothing left to record
-	strict bool          // copies wait until it is recorded
-	told   bool          // that it waits: its delivery or the log has said so
-
-	ended      bool          // it is recorded or given up
-	done       chan struct{} // closed then; nil while nobody waits for that
-	completion store.Completion
-	err        error // why it is not recorded
-}
-
-func newJournal(g *Guard) *journal { return &journal{guard: g, byKey: map[store.Key]*entry{}} }
+func newJournal(g *Guard) *journal { return &journal{guard: g, byKey: entries{}} }
 
 func (j *journal) full() bool { return int(j.size.Load()) >= j.guard.options.JournalLimit }
 
@@ -70,7 +54,7 @@ func (j *journal) full() bool { return int(j.size.Load()) >= j.guard.options.Jou
 func (j *journal) find(k *store.Key) *entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.byKey[*k]
+	return j.byKey.find(k)
 }
 
 // fails reports whether the store did not take what waits when last asked.
@@ -88,35 +72,34 @@ func (j *journal) fails() bool {
 func (j *journal) add(e *entry) *entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if known := j.byKey[e.key]; known != nil {
+	if known := j.byKey.find(&e.key); known != nil {
 		return known
 	}
 	if j.closed {
 		return nil
 	}
-	j.put(e)
+	j.put(e, j.guard.now())
 	return e
 }
 
-// entrust takes e to be recorded in a moment. It refuses if that may take longer, or if the
-// key has an entry.
-func (j *journal) entrust(e *entry) bool {
-	now := j.guard.now()
+// entrust takes the success of r, to record it in a moment. It refuses if that may take longer,
+// or if the key has an entry.
+func (j *journal) entrust(r *run, now time.Duration) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	slow := j.stuck || j.sent > 0 && now-j.sent > slowRound
-	if j.ending || slow || len(j.queue) >= min(journalRound, j.guard.options.JournalLimit/2) || j.byKey[e.key] != nil {
+	long := len(j.queue) >= min(journalRound, j.guard.options.JournalLimit/2)
+	if j.ending || slow || long || j.byKey.find(&r.key) != nil {
 		return false
 	}
-	j.put(e)
+	j.put(&entry{key: r.key, token: r.token, keep: r.machine.Terms.Keep}, now)
 	return true
 }
 
 // put takes e. The caller holds mu.
-func (j *journal) put(e *entry) {
-	e.since = j.guard.now()
-	e.over, e.told = e.since+e.keep, e.err != nil
-	j.byKey[e.key] = e
+func (j *journal) put(e *entry, now time.Duration) {
+	e.since, e.told = now, e.err != nil
+	j.byKey.add(e)
 	j.queue = append(j.queue, e)
 	j.size.Store(int32(len(j.queue)))
 	if !j.busy {
@@ -176,9 +159,10 @@ func (g *Guard) entrust(runs ...*run) {
 	if g.options.RecordDelay == 0 {
 		return
 	}
+	now := g.now()
 	for _, r := range runs {
-		if g.canWait(r) && g.journal.entrust(&entry{key: r.key, token: r.token, keep: r.machine.Terms.Keep}) {
-			r.act, _ = r.step(protocol.Input{Kind: protocol.Journaled, Now: g.now()})
+		if g.canWait(r, now) && g.journal.entrust(r, now) {
+			r.act, _ = r.step(protocol.Input{Kind: protocol.Journaled, Now: now})
 		}
 	}
 }
@@ -186,7 +170,7 @@ func (g *Guard) entrust(runs ...*run) {
 // canWait reports whether the success of r may be recorded after its delivery: not if somebody
 // wants to know what the record says, nor if the claim might end before. After an earlier run
 // the process may be about to die of another message, and r would be blamed for it.
-func (g *Guard) canWait(r *run) bool {
+func (g *Guard) canWait(r *run, now time.Duration) bool {
 	m := &r.machine
 	if r.act.Kind != protocol.Complete || m.Strict() || m.Result.Attempt > 1 ||
 		m.Result.Shadow || m.Result.Unprotected || m.Result.Cancelled {
@@ -194,7 +178,7 @@ func (g *Guard) canWait(r *run) bool {
 	}
 	r.mu.Lock() // a renewal may still come back
 	defer r.mu.Unlock()
-	return m.Left(g.now()) > g.options.RecordDelay+slowRound+g.options.CallTimeout
+	return m.Left(now) > g.options.RecordDelay+slowRound+g.options.CallTimeout
 }
 
 // redeem has the journal record the successes of those runs that have come to it, and waits

@@ -36,7 +36,10 @@ func (r *recorder) stop() {
 func (r *recorder) work() {
 	for round := r.next(r.ctx); round != nil; round = r.next(r.ctx) {
 		r.waited = r.waited || slices.ContainsFunc(round, func(e *entry) bool { return e.err != nil })
-		later := r.settle(round, r.record(round))
+		answers := r.guard.settlements.Take(len(round))
+		r.record(round, *answers)
+		later := r.settle(round, *answers)
+		r.guard.settlements.Give(answers)
 		r.complain()
 		if later {
 			return
@@ -67,8 +70,7 @@ func (j *journal) next(ctx context.Context) []*entry {
 }
 
 // record asks the store once.
-func (r *recorder) record(round []*entry) (settlements []store.Settlement) {
-	settlements = make([]store.Settlement, len(round))
+func (r *recorder) record(round []*entry, settlements []store.Settlement) {
 	for i, e := range round {
 		settlements[i] = store.Settlement{
 			Key: e.key, Token: e.token, End: store.Complete, Keep: e.keep, Err: protocol.ErrNoVerdict,
@@ -84,7 +86,6 @@ func (r *recorder) record(round []*entry) (settlements []store.Settlement) {
 		}
 	}()
 	r.guard.store.Settle(ctx, settlements)
-	return settlements
 }
 
 // settle takes out what is recorded and puts the rest of the round behind the others. If
@@ -93,21 +94,21 @@ func (r *recorder) settle(round []*entry, answers []store.Settlement) (later boo
 	j, recorded := r.journal, 0
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	queue := append([]*entry(nil), j.queue[len(round):]...)
+	queue := append(make([]*entry, 0, len(j.queue)), j.queue[len(round):]...)
 	now := j.guard.now()
 	for i, e := range round {
 		e.completion, e.err = answers[i].Completion, answers[i].Err
 		if e.err == nil && e.completion == 0 {
 			e.err = protocol.ErrNoVerdict
 		}
-		if e.err != nil && now < e.over {
+		if e.err != nil && now < e.since+e.keep {
 			queue = append(queue, e)
 			continue
 		}
 		if e.err == nil {
 			recorded++
 		}
-		delete(j.byKey, e.key)
+		j.byKey.remove(e)
 		if e.ended = true; e.done != nil {
 			close(e.done)
 		}

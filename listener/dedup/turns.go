@@ -48,6 +48,7 @@ func fold(ds []*Delivery, open []int) (first []int, copies []behind) {
 	if len(open) == 1 {
 		return open, nil
 	}
+	first = make([]int, 0, len(open))
 	byID := make(map[string]int, len(open))
 	for _, i := range open {
 		same := func(other int) bool { return ds[other].Key == ds[i].Key }

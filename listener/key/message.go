@@ -32,6 +32,6 @@ func (m *Message) Property(name string) string {
 //
 // The tag of the message is part of its key, unless KeyWithoutTag is set for the topic.
 // Return "" for a message without a key; the listener's MissingKey says what happens then,
-// and after an error. Do not change the message or append to its body, which shares its
-// array with the next message. Return a copy, not a string that points into the body.
+// and after an error. Do not keep or change the message, nor append to its body, which shares
+// its array with the next message. Return a copy, not a string that points into the body.
 type Func func(*Message) (string, error)

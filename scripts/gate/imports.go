@@ -69,7 +69,8 @@ func isDriver(path string) bool {
 // isCore reports whether path may link nothing but the standard library.
 func isCore(path string) bool {
 	return path == "store" || path == "metrics" || within(path,
-		"store/filter", "store/sweep", "store/reconcile", "store/report", "store/admin", "listener/dedup", "console")
+		"store/filter", "store/sweep", "store/reconcile", "store/report", "store/admin", "console",
+		"listener/dedup", "listener/internal/pool")
 }
 
 func isTestSupport(path string) bool {
@@ -85,7 +86,7 @@ func layer(path string) int {
 	switch {
 	case within(path, "store"):
 		return 0
-	case within(path, "listener/dedup"):
+	case within(path, "listener/dedup", "listener/internal/pool"):
 		return 1
 	case path == kafkaOpen:
 		return 4
