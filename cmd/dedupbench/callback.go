@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
 )
 
@@ -41,7 +42,7 @@ func open(ctx context.Context, s stage, calls *roundTrips) (guard, error) {
 	}
 	records, err := openStore(ctx, s, calls)
 	return func(s stage, handle listener.Handler) (listener.Callback, error) {
-		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
+		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{ClaimDelay: s.ClaimDelay}}
 		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
 		if err != nil {
 			return nil, err

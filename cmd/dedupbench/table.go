@@ -64,6 +64,9 @@ func (s *settings) load() string {
 	if s.Rate > 0 {
 		text += " at " + number(float64(s.Rate)) + "/s"
 	}
+	if s.ClaimDelay != 0 {
+		text += ", claim_delay " + max(s.ClaimDelay, 0).String()
+	}
 	return text
 }
 
