@@ -13,7 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/spare"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -47,8 +47,8 @@ type DedupConcurrentListener struct {
 	once    notices
 	tickets tickets
 	spare   struct {
-		items      pool.Of[item]
-		deliveries pool.Of[dedup.Delivery]
+		items      spare.Slices[item]
+		deliveries spare.Slices[dedup.Delivery]
 	}
 
 	firstSends sync.Map // by topic: a channel that is closed when the first send has returned
@@ -232,7 +232,7 @@ func (l *DedupConcurrentListener) added(r *route) Callback {
 // callback is the one entrance of the client.
 func (l *DedupConcurrentListener) callback(r *route) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		growStack(false)
+		spare.Stack()
 		if len(msgs) == 0 || !l.gate.enter() {
 			return consumer.ConsumeRetryLater, nil
 		}

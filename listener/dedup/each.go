@@ -193,19 +193,20 @@ func (c *crew) end(r *run) {
 // over tells that these are the last.
 func (c *crew) gather() (group []*run, over bool) {
 	var gathered, lonely <-chan time.Time
-	if c.alone {
-		lonely = time.After(patience)
+	begun, wait := c.begun, gatherTime
+	if c.alone { // the worker will be through in a moment, and need not wake anybody before
+		begun, lonely, wait = nil, time.After(patience), gatherTime-patience
 	}
 	for {
 		select {
 		case <-c.over:
 			return c.collect(), true
-		case <-c.begun:
-			gathered = time.After(gatherTime)
+		case <-begun:
+			gathered = time.After(wait)
 		case <-gathered:
 			return c.collect(), false
 		case <-lonely:
-			c.alone = false
+			c.alone, begun = false, c.begun
 			c.mu.Lock()
 			c.hire(c.limit)
 			c.mu.Unlock()

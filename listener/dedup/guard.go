@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/spare"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
@@ -124,8 +124,8 @@ type Guard struct {
 	reports     atomic.Pointer[report.Writer] // nil before Watch
 	watching    atomic.Bool
 
-	claims      pool.Of[store.Claim]
-	settlements pool.Of[store.Settlement]
+	claims      spare.Slices[store.Claim]
+	settlements spare.Slices[store.Settlement]
 
 	deadlines  deadlines
 	schedule   *schedule

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/spare"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -34,6 +35,7 @@ func (r *recorder) stop() {
 }
 
 func (r *recorder) work() {
+	spare.Stack()
 	for round := r.next(r.ctx); round != nil; round = r.next(r.ctx) {
 		r.waited = r.waited || slices.ContainsFunc(round, func(e *entry) bool { return e.err != nil })
 		answers := r.guard.settlements.Take(len(round))

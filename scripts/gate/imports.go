@@ -70,7 +70,7 @@ func isDriver(path string) bool {
 func isCore(path string) bool {
 	return path == "store" || path == "metrics" || within(path,
 		"store/filter", "store/sweep", "store/reconcile", "store/report", "store/admin", "console",
-		"listener/dedup", "listener/internal/pool")
+		"listener/dedup", "listener/internal/spare")
 }
 
 func isTestSupport(path string) bool {
@@ -86,7 +86,7 @@ func layer(path string) int {
 	switch {
 	case within(path, "store"):
 		return 0
-	case within(path, "listener/dedup", "listener/internal/pool"):
+	case within(path, "listener/dedup", "listener/internal/spare"):
 		return 1
 	case path == kafkaOpen:
 		return 4

@@ -40,12 +40,20 @@ func decode(value string) (r record, ok bool) {
 
 func isHex(s string) bool {
 	for i := range len(s) {
-		if c := s[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
+		if !hexDigits[s[i]] {
 			return false
 		}
 	}
 	return true
 }
+
+// hexDigits is a table because comparisons are slow on random digits.
+var hexDigits = func() (set [256]bool) {
+	for _, c := range "0123456789abcdef" {
+		set[c] = true
+	}
+	return set
+}()
 
 // shape tells for each number of a record whether it may be zero.
 func shape(kind byte) string {
