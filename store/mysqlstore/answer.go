@@ -1,6 +1,7 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
@@ -11,13 +12,47 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// answered takes the result of a statement about this call alone.
-func (c *call) answered(result sql.Result) error {
-	id, err := result.LastInsertId()
-	if err == nil {
-		c.decided(id)
+// answer gives the calls of a statement their answers, from its result if that has them.
+// Otherwise it reads their records: a trigger on the table makes the last insert id 0, and an
+// AUTO_INCREMENT column puts its own number there. Neither may be taken for a granted claim.
+func (s *Store) answer(ctx context.Context, from querier, result sql.Result, calls ...*call) error {
+	id, errID := result.LastInsertId()
+	rows, errRows := result.RowsAffected()
+	switch {
+	case errID != nil || errRows != nil:
+	case id == codeUsual<<codeShift && asUsual(calls, rows), len(calls) == 1 && calls[0].decided(id):
+		return nil
 	}
-	return err
+	if err := s.readBack(ctx, from, calls); err != nil {
+		return applied{err}
+	}
+	return nil
+}
+
+// asUsual answers the calls if so many affected rows mean that every claim has made a record
+// and every complete has changed one. It reports whether they do.
+func asUsual(calls []*call, rows int64) bool {
+	for _, c := range calls {
+		switch c.op {
+		case opClaim:
+			rows--
+		case opComplete:
+			rows -= 2
+		default:
+			return false
+		}
+	}
+	if rows != 0 {
+		return false
+	}
+	for _, c := range calls {
+		if c.op == opClaim {
+			c.verdict = store.Verdict{State: store.Claimed, Attempt: 1}
+		} else {
+			c.completion = store.Completed
+		}
+	}
+	return true
 }
 
 // failed takes the error of a statement about this call alone. A row that
@@ -30,28 +65,25 @@ func (c *call) failed(err error) {
 	c.err = err
 }
 
-// decided takes the answer of a statement about this call alone.
-func (c *call) decided(id int64) {
+// decided takes the last insert id of a statement about this call alone, and reports whether
+// it is an answer.
+func (c *call) decided(id int64) bool {
 	code, number := id>>codeShift, id&(1<<codeShift-1)
 	switch c.op {
 	case opClaim:
-		c.claimed(code, number)
+		return c.claimed(code, number)
 	case opComplete:
 		c.completion = completionOf(code)
+		return c.completion != 0
 	case opFence:
 		c.fence = id
 	}
-	if c.op != opClaim && c.op != opComplete && id == 0 {
-		c.err = store.ErrNotOwner
-	}
+	return id != 0
 }
 
-// claimed takes the decision about a claim. One that it does not know leaves the
-// zero Verdict, which means "deliver again".
-func (c *call) claimed(code, number int64) {
+// claimed takes the decision about a claim, and reports whether it is one.
+func (c *call) claimed(code, number int64) bool {
 	switch code {
-	case 0:
-		c.verdict = store.Verdict{State: store.Claimed, Attempt: 1}
 	case codeClaimed:
 		const most = 1<<22 - 1 // of each
 		c.verdict = store.Verdict{State: store.Claimed, Attempt: int(number & most), Runs: int(number >> 22)}
@@ -65,14 +97,17 @@ func (c *call) claimed(code, number int64) {
 		c.verdict = store.Verdict{State: store.Corrupt}
 	case codeNotOwner:
 		c.err = store.ErrNotOwner
+	default:
+		return false
 	}
 	c.verdict.Rearmed = code == codeBusyRearmed || code == codeDoneRearmed || code == codeParkedRearmed
+	return true
 }
 
 // completionOf is what a complete answers that met the code.
 func completionOf(code int64) store.Completion {
 	switch code {
-	case 0, codeRecreated:
+	case codeUsual, codeRecreated:
 		return store.Recreated
 	case codeCompleted, codeRepeated:
 		return store.Completed
@@ -94,15 +129,17 @@ type row struct {
 	runs     int64
 	found    int64
 	decision int64
+	fence    int64
+	absent   bool
 	left     int64 // of the lease, in milliseconds
 }
 
-// querier is a connection or a transaction.
+// querier is a pool, a connection or a transaction.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// readBack reads what became of several calls.
+// readBack reads what became of calls.
 func (s *Store) readBack(ctx context.Context, from querier, calls []*call) error {
 	rows, err := from.QueryContext(ctx, s.read(calls))
 	if err != nil {
@@ -113,11 +150,11 @@ func (s *Store) readBack(ctx context.Context, from querier, calls []*call) error
 	var key [4]sql.RawBytes
 	var state, owner sql.RawBytes
 	var r row
-	targets := make([]any, 0, 10)
+	targets := make([]any, 0, 13)
 	for i := range s.layout.keys {
 		targets = append(targets, &key[i])
 	}
-	targets = append(targets, &state, &owner, &r.attempts, &r.runs, &r.found, &r.decision, &r.left)
+	targets = append(targets, &state, &owner, &r.attempts, &r.runs, &r.found, &r.decision, &r.fence, &r.absent, &r.left)
 	for rows.Next() {
 		if err := rows.Scan(targets...); err != nil {
 			return err
@@ -156,21 +193,30 @@ func (c *call) became(r row, found bool) {
 	case opComplete:
 		switch {
 		case mine && r.state == rule.Consumed:
-			c.completion = completionOf(r.found)
+			c.completion = cmp.Or(completionOf(r.found), store.Recreated)
 		case found && r.state == rule.Consumed:
 			c.completion = store.AlreadyDone
 		default:
 			c.completion = store.Completed // and it has expired since
 		}
 	case opRelease:
-		if !mine || r.state != rule.Released {
-			c.err = store.ErrNotOwner
-		}
+		c.err = ownerIf(mine && r.state == rule.Released)
+	case opPark:
+		c.err = ownerIf(mine && r.state == rule.Parked && !r.absent)
 	case opRenew:
-		if !mine || r.state != rule.Consuming || r.left <= 0 { // it counted as absent
-			c.err = store.ErrNotOwner
+		c.err = ownerIf(mine && r.state == rule.Consuming && r.left > 0)
+	case opFence:
+		if c.err = ownerIf(mine && r.state == rule.Consuming && !r.absent); c.err == nil {
+			c.fence = r.fence
 		}
 	}
+}
+
+func ownerIf(owner bool) error {
+	if !owner {
+		return store.ErrNotOwner
+	}
+	return nil
 }
 
 func (c *call) claimBecame(r row, found bool) {

@@ -26,9 +26,9 @@
 //
 // Every step is one statement on one row, found by its primary key, so it is atomic
 // under every isolation level. A claim is one INSERT … ON DUPLICATE KEY UPDATE, which
-// also takes over lapsed records. It returns its verdict as the last insert id,
-// because affected rows depend on options of the driver. A refused claim writes
-// nothing.
+// also takes over lapsed records. It returns its verdict as the last insert id. A
+// trigger on the table or an AUTO_INCREMENT column hides that; a second statement then
+// reads the record. A refused claim writes nothing.
 //
 // Only the server measures time: clocks of clients are never used. If the reply to a
 // claim was lost, the claim is repeated, and the server recognises its token. After a
@@ -49,7 +49,8 @@
 //
 // A commit takes about as long for many rows as for one. So a single call is sent at
 // once, and calls that arrive while others are under way are collected and sent
-// together: one statement writes all their rows, a second one reads the results. A
+// together: one statement writes all their rows. A second one reads the results, unless
+// all keys were new and all completes met their own claims. A
 // call that takes longer than 50 ms, because its row is locked, does not hold up
 // others any more. If one row makes the statement fail, the statement is repeated in
 // parts, so that the other rows succeed.

@@ -123,23 +123,14 @@ const lockedLeft = 2 * time.Second
 
 // statement executes one statement and reads what became of its calls.
 func (s *Store) statement(ctx context.Context, conn *sql.Conn, calls []*call, text func([]*call) string) error {
-	switch {
-	case len(calls) == 1:
-		result, err := execute(ctx, conn, text(calls))
-		if err == nil {
-			err = calls[0].answered(result)
-		}
-		return err
-	case calls[0].op == opRelease:
+	if len(calls) > 1 && calls[0].op == opRelease {
 		return s.locked(ctx, conn, calls, text(calls))
 	}
-	if _, err := execute(ctx, conn, text(calls)); err != nil {
+	result, err := execute(ctx, conn, text(calls))
+	if err != nil {
 		return err
 	}
-	if err := s.readBack(ctx, conn, calls); err != nil {
-		return applied{err}
-	}
-	return nil
+	return s.answer(ctx, conn, result, calls...)
 }
 
 // locked executes a statement and reads its records back before anybody else can

@@ -10,7 +10,7 @@ import (
 )
 
 // The codes of a decision, in the order of sql/upsert.sql. A decision is a code
-// times 1<<codeShift plus a number. 0 means that there was no record.
+// times 1<<codeShift plus a number. 0 is no answer.
 const (
 	codeClaimed = iota + 1 // plus the attempt
 	codeBusy               // plus the milliseconds left
@@ -27,6 +27,7 @@ const (
 	codeRecreated
 	codeRepaired
 	codeRepeated // completed before by the same token
+	codeUsual    // no claim has met a record, and no complete another than its own claim
 
 	codeShift = 44
 )
@@ -41,6 +42,9 @@ var codeNames = [...]string{
 // now is the server's time in milliseconds since 1970. UTC_TIMESTAMP depends on
 // no time zone, and is the same everywhere in a statement.
 const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
+
+// firstNow is now for the first row of sql/upsert.sql.
+var firstNow = "(" + committedNow + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(codeUsual<<codeShift, 10) + "))"
 
 // slack is how much later than it can be, in milliseconds, an expiry must be to
 // be taken for lost: longer than any statement waits for its rows.
@@ -197,7 +201,7 @@ func (l *layout) texts(table string) texts {
 		pulse:   l.render("pulse", table, "{row}"),
 		post:    l.render("post", table, "{rows}"),
 		notes:   l.render("notes", table, "{boards}"),
-		beat:    l.render("beat", table, "{keys}"),
+		beat:    l.render("beat", table, "{own}", "{doubt}"),
 	}
 	release := l.render("release", table, "{owned}")
 	for ran := range t.release {

@@ -60,7 +60,7 @@ func (s *Store) alone(ctx context.Context, stmt *sql.Stmt, c *call) {
 	args := s.loneArgs(c)
 	result, err := repeated(ctx, func() (sql.Result, error) { return stmt.ExecContext(ctx, args...) })
 	if err == nil {
-		err = c.answered(result)
+		err = s.answer(ctx, s.db, result, c)
 	}
 	s.unprepared(c.op, err)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Store) loneText(op string) string {
 	for range s.layout.names {
 		text += "?,"
 	}
-	status, first := "'CONSUMING'", committedNow
+	status, first := "'CONSUMING'", firstNow
 	if op != opClaim {
 		status = "'CONSUMED'"
 	}

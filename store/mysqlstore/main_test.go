@@ -105,7 +105,9 @@ func drop(t testing.TB, db *sql.DB, what string) {
 // migrated is a store over a table of its own.
 func migrated(t testing.TB, db *sql.DB, o mysqlstore.Options) *mysqlstore.Store {
 	t.Helper()
-	o.Table = table(t, db)
+	if o.Table == "" {
+		o.Table = table(t, db)
+	}
 	s, err := mysqlstore.New(db, o)
 	if err != nil {
 		t.Fatal(err)

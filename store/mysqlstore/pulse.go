@@ -40,16 +40,16 @@ func (s *Store) beat(ctx context.Context, p store.Pulse) (b store.Beat, err erro
 	if _, err := tx.ExecContext(ctx, unchained); err != nil {
 		return b, err
 	}
-	doubt := s.sign(p.Application, "doubt")
+	own, doubt := s.sign(p.Application, p.Node.String()), s.sign(p.Application, "doubt")
 	if p.Doubt {
-		if _, err := s.note(ctx, tx, doubt, p.Number, store.DoubtKeep); err != nil {
+		if err := s.note(ctx, tx, doubt, p.Number, store.DoubtKeep); err != nil {
 			return b, err
 		}
 	}
-	if b.Before, err = s.note(ctx, tx, s.sign(p.Application, p.Node.String()), p.Number, store.PulseKeep); err != nil {
+	if err := s.note(ctx, tx, own, p.Number, store.PulseKeep); err != nil {
 		return b, err
 	}
-	if err := s.identify(ctx, tx, doubt, &b); err != nil {
+	if err := s.identify(ctx, tx, own, doubt, &b); err != nil {
 		return b, err
 	}
 	// Commit of package sql has no context.
@@ -64,30 +64,26 @@ func (s *Store) sign(application, id string) *call {
 	return c
 }
 
-// note writes a row that is no record, and returns the number of the one before.
-func (s *Store) note(ctx context.Context, tx *sql.Tx, c *call, number int64, keep time.Duration) (int64, error) {
+// note writes a row that is no record.
+func (s *Store) note(ctx context.Context, tx *sql.Tx, c *call, number int64, keep time.Duration) error {
 	cut := s.texts.pulse
 	text := s.appendNames([]byte(cut[0]), c)
 	text = append(text, ",'PULSE',"+zeroToken+",0,0,0,0,"...)
 	text = append(appendNumber(text, number), ","+now+","+now+"+"...)
 	text = append(appendNumber(text, keep.Milliseconds()), cut[1]...)
-	result, err := tx.ExecContext(ctx, string(text))
-	if err != nil {
-		return 0, err
-	}
-	const found = 1 << 62 // of sql/pulse.sql
-	id, err := result.LastInsertId()
-	return max(found, id) - found, err
+	_, err := tx.ExecContext(ctx, string(text))
+	return err
 }
 
-// identify asks who answers, and since when there is a doubt.
-func (s *Store) identify(ctx context.Context, tx *sql.Tx, doubt *call, b *store.Beat) error {
+// identify asks who answers, the number from before, and since when there is a doubt.
+func (s *Store) identify(ctx context.Context, tx *sql.Tx, own, doubt *call, b *store.Beat) error {
 	cut := s.texts.beat
-	text := append(s.appendKey([]byte(cut[0]), doubt), cut[1]...)
+	text := append(s.appendKey([]byte(cut[0]), own), cut[1]...)
+	text = append(s.appendKey(text, doubt), cut[2]...)
 	var micros int64
 	var id, host, port string
 	var since sql.NullInt64
-	if err := tx.QueryRowContext(ctx, string(text)).Scan(&micros, &id, &host, &port, &since); err != nil {
+	if err := tx.QueryRowContext(ctx, string(text)).Scan(&micros, &id, &host, &port, &b.Before, &since); err != nil {
 		return err
 	}
 	b.Time, b.Doubt = time.UnixMicro(micros), -1

@@ -108,8 +108,8 @@ func (s *Store) skewOf(c *call) int64 {
 	return 0
 }
 
-// Claim asks for the right to run each key. Every 128 keys take one statement to write
-// and one to read the results. The answer is Busy if the record's row stays locked for
+// Claim asks for the right to run each key. Every 128 keys take one statement, and a second
+// one if any of them has a record. The answer is Busy if the record's row stays locked for
 // longer than innodb_lock_wait_timeout.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
@@ -124,8 +124,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-// Settle ends each claim. Every 128 completes take one statement to write and one to
-// read the results, and so do releases. Each park takes one statement.
+// Settle ends each claim. Every 128 completes take one statement, and a second one if any
+// of their claims was lost. Releases take two in a transaction. Each park takes one.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	calls := make([]call, len(settlements))
 	for i := range settlements {

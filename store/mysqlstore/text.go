@@ -88,7 +88,7 @@ func (s *Store) appendEach(text []byte, calls []*call, appendOne func([]byte, *c
 }
 
 // appendRow appends what a claim or a complete inserts. The first row of a statement
-// has committedNow for now.
+// has firstNow for now.
 func (s *Store) appendRow(text []byte, c *call, now string) []byte {
 	text = append(text, '(')
 	text = s.appendNames(text, c)
@@ -127,7 +127,7 @@ func (s *Store) upsert(calls []*call) string {
 	cut := s.texts.upsert
 	text := make([]byte, 0, len(cut[0])+len(cut[1])+512*len(calls))
 	text = append(text, cut[0]...)
-	text = s.appendRow(text, calls[0], committedNow)
+	text = s.appendRow(text, calls[0], firstNow)
 	for _, c := range calls[1:] {
 		text = s.appendRow(append(text, ','), c, now)
 	}

@@ -176,24 +176,20 @@ func (x *transaction) complete(ctx context.Context) error {
 }
 
 // look wants the record to be there that the transaction has claimed or inserted.
-// It changes nothing: decision is 0.
 func (x *transaction) look(ctx context.Context) error {
-	text := "UPDATE " + x.store.table() + " SET decision = LAST_INSERT_ID(1) - 1 WHERE "
-	result, err := x.tx.ExecContext(ctx, string(x.store.appendOwned([]byte(text), []*call{&x.record})))
-	if err != nil {
-		return err
+	text := x.store.appendOwned([]byte("SELECT 1 FROM "+x.store.table()+" WHERE "), []*call{&x.record})
+	err := x.tx.QueryRowContext(ctx, string(text)+" FOR UPDATE").Scan(new(int))
+	if errors.Is(err, sql.ErrNoRows) {
+		return errUndone
 	}
-	if found, err := result.LastInsertId(); err != nil || found == 0 {
-		return errors.Join(errUndone, err)
-	}
-	return nil
+	return err
 }
 
 // upsert makes a claim or a complete in the transaction.
 func (x *transaction) upsert(ctx context.Context, c *call) error {
 	result, err := x.execute(ctx, c, func() string { return x.store.upsert([]*call{c}) })
 	if err == nil {
-		err = c.answered(result)
+		err = x.store.answer(ctx, x.tx, result, c)
 	}
 	if err == nil {
 		return c.err

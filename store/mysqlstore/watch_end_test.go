@@ -187,7 +187,7 @@ func TestATransactionWithoutAFailureIsNotLookedAfter(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
 		b, k := newShop(t, address, mysqlstore.Connector(lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
-			if strings.Contains(statement, "SET decision = LAST_INSERT_ID") {
+			if strings.HasPrefix(statement, "SELECT 1 FROM `") {
 				looks.Add(1)
 			}
 		}})), newKey()

@@ -1,4 +1,4 @@
--- What became of several claims, completes, releases or renewals: one row for
--- each record that is still there.
-SELECT {key}, {state}, owner, attempts, runs, found, decision, {leaseEnd} - {now}
+-- What became of calls that the result of their statement does not answer: one
+-- row for each record that is still there.
+SELECT {key}, {state}, owner, attempts, runs, found, decision, fence, {absent}, {leaseEnd} - {now}
 FROM {table} WHERE {keys}

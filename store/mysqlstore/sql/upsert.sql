@@ -12,10 +12,11 @@
 -- A statement that waits for a row has an older now than the one that wrote the
 -- row meanwhile: only an expiry that is late by more than {slack} was lost.
 --
--- Answers: a single row leaves its decision as the last insert id, which is 0
--- when there was no record. Several rows are read back by read.sql; for it, a
--- claim that gave a record its expiry back leaves the head of its token in
--- decision.
+-- Answers: the first row sets the last insert id to the code "usual". Every row that
+-- meets a record replaces it by its decision, except a complete of its own claim,
+-- which counts as two affected rows. If the id does not answer all rows, they are
+-- read back by read.sql; for it, a claim that gave a record its expiry back leaves
+-- the head of its token in decision.
 INSERT INTO {table} ({names}, status, owner, attempts, lease_ms, horizon_ms, keep_ms, found, change_time, expire_time{more})
 VALUES {rows}
 ON DUPLICATE KEY UPDATE
@@ -61,5 +62,8 @@ found = CASE
 	WHEN {code} = {repeated.code} THEN {completed.code}
 	ELSE found END,
 {decide}
-decision = IF(LAST_INSERT_ID(decision * (~0 + ({code} = 0) > 0)) >> 44 IN ({busyRearmed.code}, {doneRearmed.code}, {parkedRearmed.code}),
-	CONV(HEX(LEFT(VALUES(owner), 5)), 16, 10), 0)
+decision = CASE
+	WHEN decision = {completed} THEN 0
+	WHEN LAST_INSERT_ID(decision * (~0 + ({code} = 0) > 0)) >> 44 IN ({busyRearmed.code}, {doneRearmed.code}, {parkedRearmed.code})
+		THEN CONV(HEX(LEFT(VALUES(owner), 5)), 16, 10)
+	ELSE 0 END
