@@ -20,7 +20,7 @@ func (s *Store) answer(ctx context.Context, from querier, result sql.Result, cal
 	rows, errRows := result.RowsAffected()
 	switch {
 	case errID != nil || errRows != nil:
-	case id == codeUsual<<codeShift && asUsual(calls, rows), len(calls) == 1 && calls[0].decided(id):
+	case id == usualID && asUsual(calls, rows), len(calls) == 1 && calls[0].decided(id, rows):
 		return nil
 	}
 	if err := s.readBack(ctx, from, calls); err != nil {
@@ -65,10 +65,10 @@ func (c *call) failed(err error) {
 	c.err = err
 }
 
-// decided takes the last insert id of a statement about this call alone, and reports whether
-// it is an answer.
-func (c *call) decided(id int64) bool {
-	code, number := id>>codeShift, id&(1<<codeShift-1)
+// decided takes the result of a statement about this call alone, and reports whether it is
+// an answer.
+func (c *call) decided(id, rows int64) bool {
+	code, number := (mirror-id)>>codeShift, (mirror-id)&(1<<codeShift-1)
 	switch c.op {
 	case opClaim:
 		return c.claimed(code, number)
@@ -77,8 +77,9 @@ func (c *call) decided(id int64) bool {
 		return c.completion != 0
 	case opFence:
 		c.fence = id
+		return id != 0
 	}
-	return id != 0
+	return id != 0 || rows > 0
 }
 
 // claimed takes the decision about a claim, and reports whether it is one.

@@ -50,10 +50,9 @@
 // A commit takes about as long for many rows as for one. So a single call is sent at
 // once, and calls that arrive while others are under way are collected and sent
 // together: one statement writes all their rows. A second one reads the results, unless
-// all keys were new and all completes met their own claims. A
-// call that takes longer than 50 ms, because its row is locked, does not hold up
-// others any more. If one row makes the statement fail, the statement is repeated in
-// parts, so that the other rows succeed.
+// all keys were new and all completes met their own claims. A call that takes longer than
+// 50 ms, because its row is locked, does not hold up others any more. If one row makes the
+// statement fail, the statement is repeated in parts, so that the other rows succeed.
 //
 // Every call returns by the deadline of its context, or a quarter of a second later if
 // others were sent with it, and is not sent after it. If a

@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"embed"
+	"math"
 	"strconv"
 	"strings"
 
@@ -30,6 +31,11 @@ const (
 	codeUsual    // no claim has met a record, and no complete another than its own claim
 
 	codeShift = 44
+
+	// A decision travels as mirror minus itself. The last insert id may also be the number of an
+	// AUTO_INCREMENT column, and none gets that far.
+	mirror  = math.MaxInt64
+	usualID = mirror - codeUsual<<codeShift
 )
 
 var codeNames = [...]string{
@@ -44,7 +50,7 @@ var codeNames = [...]string{
 const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
 
 // firstNow is now for the first row of sql/upsert.sql.
-var firstNow = "(" + committedNow + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(codeUsual<<codeShift, 10) + "))"
+var firstNow = "(" + committedNow + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(usualID, 10) + "))"
 
 // slack is how much later than it can be, in milliseconds, an expiry must be to
 // be taken for lost: longer than any statement waits for its rows.
@@ -158,7 +164,7 @@ func (l *layout) fill(text, table string) string {
 
 // codeWords are {name}, the decision of a code, and {name.code}, the code alone.
 func codeWords() []string {
-	words := []string{"{code}", "(decision >> " + strconv.Itoa(codeShift) + ")"}
+	words := []string{"{code}", "(decision >> " + strconv.Itoa(codeShift) + ")", "{mirror}", strconv.FormatInt(mirror, 10)}
 	for code, name := range codeNames {
 		if name != "" {
 			words = append(words, "{"+name+"}", strconv.Itoa(code<<codeShift), "{"+name+".code}", strconv.Itoa(code))

@@ -16,7 +16,7 @@
 -- meets a record replaces it by its decision, except a complete of its own claim,
 -- which counts as two affected rows. If the id does not answer all rows, they are
 -- read back by read.sql; for it, a claim that gave a record its expiry back leaves
--- the head of its token in decision.
+-- the head of its token in decision. The id counts down from {mirror}, see layout.go.
 INSERT INTO {table} ({names}, status, owner, attempts, lease_ms, horizon_ms, keep_ms, found, change_time, expire_time{more})
 VALUES {rows}
 ON DUPLICATE KEY UPDATE
@@ -64,6 +64,6 @@ found = CASE
 {decide}
 decision = CASE
 	WHEN decision = {completed} THEN 0
-	WHEN LAST_INSERT_ID(decision * (~0 + ({code} = 0) > 0)) >> 44 IN ({busyRearmed.code}, {doneRearmed.code}, {parkedRearmed.code})
-		THEN CONV(HEX(LEFT(VALUES(owner), 5)), 16, 10)
+	WHEN ({mirror} - LAST_INSERT_ID({mirror} - decision * (~0 + ({code} = 0) > 0))) >> 44
+		IN ({busyRearmed.code}, {doneRearmed.code}, {parkedRearmed.code}) THEN CONV(HEX(LEFT(VALUES(owner), 5)), 16, 10)
 	ELSE 0 END
