@@ -7,12 +7,16 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 func TestABatchHasAVerdictPerMessage(t *testing.T) {
@@ -156,5 +160,47 @@ func TestKeysOfABatchThatShareAnIDAreKeptApart(t *testing.T) {
 		if got := ran.Load(); got != 3 {
 			t.Errorf("ran %d of 3 keys", got)
 		}
+	})
+}
+
+// crashing is a store that takes a second to record the first success, and panics at the next.
+type crashing struct {
+	store.Store
+	calls atomic.Int32
+}
+
+func (c *crashing) Settle(ctx context.Context, settlements []store.Settlement) {
+	if c.calls.Add(1) > 1 {
+		panic("broken")
+	}
+	time.Sleep(time.Second)
+	c.Store.Settle(ctx, settlements)
+}
+
+// The client recovers panics, and the next batch gets the memory of this one.
+func TestNothingOfABatchOutlivesAPanicOfTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, err := memstore.New(memstore.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := listener.Options{Key: key.Keys(), Guard: quiet()}
+		o.Guard.RecordDelay, o.Guard.CallTimeout = -1, 2*time.Second
+		l, err := listener.NewDedupConcurrentListener("billing", &crashing{Store: mem}, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		began, slow := time.Now(), delivered("orders", "slow", 0)
+		defer func() {
+			if v, took := recover(), time.Since(began); v == nil || took < time.Second {
+				t.Errorf("got %v after %v, want the panic after the first call has ended", v, took)
+			}
+		}()
+		l.Each(func(_ context.Context, m *primitive.MessageExt) error {
+			if m == slow {
+				time.Sleep(time.Second / 10)
+			}
+			return nil
+		})(t.Context(), delivered("orders", "quick", 0), slow)
 	})
 }

@@ -49,6 +49,7 @@ func (g *Guard) deliverTogether(
 		}
 	}
 	var ending sync.WaitGroup
+	defer ending.Wait() // also if the store panics: the caller may use ds again
 	ending.Go(func() { g.finish(ctx, ds, ended, results) })
 	if len(acquired) > 0 {
 		g.together(ctx, acquired, fn)
@@ -61,7 +62,6 @@ func (g *Guard) deliverTogether(
 		}
 		ending.Go(func() { g.finish(ctx, ds, []*run{r}, results) })
 	}
-	ending.Wait()
 	return results
 }
 

@@ -47,6 +47,7 @@ func (g *Guard) deliverEach(
 	held := wanting(runs, protocol.Hold) // before any of them can run
 	c.admit(runs)
 	var working sync.WaitGroup
+	defer working.Wait() // also if the store panics: the caller may use ds again
 	if len(held) > 0 {
 		working.Go(func() {
 			g.waitOut(ctx, held, g.claimRuns, func(answered []*run) {
@@ -62,12 +63,10 @@ func (g *Guard) deliverEach(
 		group, over := c.gather()
 		if over {
 			g.finish(ctx, ds, group, results)
-			break
+			return results
 		}
 		working.Go(func() { g.finish(ctx, ds, group, results) })
 	}
-	working.Wait()
-	return results
 }
 
 // patience is how long one worker is left alone with the callbacks of a batch
