@@ -78,3 +78,24 @@ func TestABatchAllocatesAFewTimesForEachMessage(t *testing.T) {
 		t.Errorf("allocations for %d copies of finished work: got %v, want at most %v", len(batch), got, most)
 	}
 }
+
+func TestASingleMessageAllocatesAFewTimes(t *testing.T) {
+	if raceDetector {
+		t.Skip("the race detector allocates by itself")
+	}
+	const runs, most = 1000, 9
+	cb, msgs := benchListener(t), make([]*primitive.MessageExt, runs+1)
+	for i := range msgs {
+		msgs[i] = delivered("orders", strconv.Itoa(i), 0)
+	}
+	ctx := primitive.WithConcurrentlyCtx(context.Background(), primitive.NewConsumeConcurrentlyContext())
+	got := testing.AllocsPerRun(runs, func() {
+		if result, _ := cb(ctx, msgs[:1]...); result != success {
+			t.Fatal(result)
+		}
+		msgs = msgs[1:]
+	})
+	if got > most {
+		t.Errorf("allocations for a new message: got %v, want at most %v", got, most)
+	}
+}

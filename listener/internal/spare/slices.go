@@ -1,5 +1,5 @@
-// Package spare has memory ready for a delivery. Use this on the path of every message, where
-// a profile shows that getting memory takes long.
+// Package spare has memory ready for a delivery. Use this when a profile shows that every
+// message waits for memory.
 package spare
 
 import (
