@@ -179,7 +179,7 @@ func (s *scene) inNamespace(namespace string) *scene {
 func TestBrokerSiblingsWithOneUniqKeyAllRun(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
-		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 8}, failingFirst(&s.ledger, 1))
+		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 8}, failingFirst(1))
 		keys := ids("sibling", 6)
 		var batch []*primitive.Message
 		for _, body := range keys {
@@ -199,10 +199,11 @@ func TestBrokerEqualMessagesOfAJavaBatchAllRun(t *testing.T) {
 		if output, err := javatest.Command(t, s.NameServer, s.Topic, s.Group, "5", "tick").Output(); err != nil {
 			t.Fatalf("%v\n%s", err, output)
 		}
-		s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(&s.ledger, 3))
+		s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(3))
 		eventually(t, "all are acknowledged", func() bool { return s.count(acknowledged) >= 5 })
 		if runs := s.runs("tick"); runs != 3+5 {
-			t.Errorf("got %d runs of 5 messages after 3 failures, want 8", runs)
+			t.Errorf("got %d runs, %d failed and %d skipped; want 8, 3 and 0",
+				runs, s.count(outcome(dedup.Failed)), s.count(outcome(dedup.Skipped)))
 		}
 	})
 }
@@ -222,7 +223,7 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRefused(t *testing.T) {
 			}
 			s.deliver(batch...)
 			s.rmq.RefuseSendBack(-1)
-			s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(&s.ledger, 5))
+			s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(5))
 			eventually(t, "all are acknowledged", func() bool { return s.count(acknowledged) >= 5 })
 			if runs := s.runs("tick"); runs != 10 {
 				t.Errorf("got %d runs of 5 messages after 5 failures, want 10", runs)

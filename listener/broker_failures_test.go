@@ -133,13 +133,14 @@ func (s *scene) mixed(other string) bool {
 func TestBrokerAWrappedCallbackAnswersForItsBatch(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
+		failing := failingFirst(1)
 		keys := ids("order", 4)
 		s.sendTogether(keys...)
 		s.joinWith(listener.Options{BatchSize: 4}, func(m *member) error {
 			callback := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 				var err error
 				for _, msg := range msgs {
-					err = s.counted(m.name, failingFirst(&s.ledger, 1))(ctx, msg)
+					err = s.counted(m.name, failing)(ctx, msg)
 				}
 				return consumer.ConsumeSuccess, err // the client alone would acknowledge this
 			}

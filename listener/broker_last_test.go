@@ -66,7 +66,7 @@ func (i interlude) Subscribe(topic string, selector consumer.MessageSelector, f 
 func TestBrokerTheBrokerBuriesWithTheMaximum(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
-		s.join(listener.Options{MaxReconsumeTimes: 2}, failingFirst(&s.ledger, 100))
+		s.join(listener.Options{MaxReconsumeTimes: 2}, failingFirst(100))
 		s.send("order")
 		eventually(t, "it is buried", func() bool { return s.dead() > 0 })
 		if runs := s.runs("order"); runs < 3 {
@@ -109,7 +109,7 @@ func TestBrokerABusyCopyOnItsLastDeliveriesIsNotBuried(t *testing.T) {
 						}
 					}}
 					return m.Subscribe(watched{before, &s.ledger, m.name}, s.Topic, consumer.MessageSelector{},
-						s.counted(m.name, failingFirst(&s.ledger, c.failures)))
+						s.counted(m.name, failingFirst(c.failures)))
 				})
 				s.send("order")
 				eventually(t, "the copy is busy", func() bool { return s.count(because(dedup.ErrBusy)) > 0 })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -132,9 +133,13 @@ func (m *member) drain(limit time.Duration) error {
 func succeed(context.Context, *primitive.MessageExt) error { return nil }
 
 // failingFirst fails the first runs of every message.
-func failingFirst(l *ledger, times int) listener.Handler {
+func failingFirst(times int) listener.Handler {
+	var mu sync.Mutex
+	runs := map[string]int{} // its own count: the ledger may be ahead when equal bodies run at once
 	return func(_ context.Context, m *primitive.MessageExt) error {
-		if l.runs(string(m.Body)) <= times {
+		mu.Lock()
+		defer mu.Unlock()
+		if runs[string(m.Body)]++; runs[string(m.Body)] <= times {
 			return errBoom
 		}
 		return nil
