@@ -28,12 +28,12 @@ const (
 	codeRecreated
 	codeRepaired
 	codeRepeated // completed before by the same token
-	codeUsual    // no claim has met a record, and no complete another than its own claim
+	codeUsual    // every row was new, or completed its own claim
 
 	codeShift = 44
 
-	// A decision travels as mirror minus itself. The last insert id may also be the number of an
-	// AUTO_INCREMENT column, and none gets that far.
+	// The last insert id is mirror minus the decision, so that it cannot be mistaken for the
+	// number of an AUTO_INCREMENT column: those are far smaller.
 	mirror  = math.MaxInt64
 	usualID = mirror - codeUsual<<codeShift
 )
@@ -49,7 +49,8 @@ var codeNames = [...]string{
 // no time zone, and is the same everywhere in a statement.
 const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
 
-// firstNow is now for the first row of sql/upsert.sql.
+// firstNow is the time in the first row of sql/upsert.sql. It also sets the last insert id
+// to usualID.
 var firstNow = "(" + committedNow + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(usualID, 10) + "))"
 
 // slack is how much later than it can be, in milliseconds, an expiry must be to
