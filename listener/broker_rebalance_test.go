@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 )
 
 func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {

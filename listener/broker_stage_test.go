@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
 )
 
 // stage is the broker on which a test plays its scenes.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 // fleet are consumers of one group, each a process of its own. Its methods are

@@ -1,6 +1,6 @@
 // Package listener makes the callbacks of a RocketMQ push consumer run once per
 // business key. Use this when you consume with rocketmq-client-go/v2; for other
-// consumers package listener/dedup has the engine alone.
+// consumers package dedup has the engine alone.
 //
 // Start with [NewDedupConcurrentListener], then wrap an existing callback with
 // [DedupConcurrentListener.Wrap] or write a [Handler] per message and use

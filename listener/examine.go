@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
 // Examine checks that the group can read the topics of Options.Topics and its retry topic on every broker, that

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // ErrDraining is the cause of a cancelled context when Shutdown ran out of time and the

@@ -15,10 +15,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/health"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/spare"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -51,8 +51,8 @@ type DedupConcurrentListener struct {
 	once    notices
 	tickets tickets
 	spare   struct {
-		items      spare.Slices[item]
-		deliveries spare.Slices[dedup.Delivery]
+		items      pool.Slices[item]
+		deliveries pool.Slices[dedup.Delivery]
 	}
 
 	health *health.Reporter
@@ -278,7 +278,7 @@ func (l *DedupConcurrentListener) added(r *route) Callback {
 // callback is the one entrance of the client.
 func (l *DedupConcurrentListener) callback(r *route) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		spare.Stack()
+		pool.Stack()
 		if len(msgs) == 0 || !l.gate.enter() {
 			return consumer.ConsumeRetryLater, nil
 		}

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
 var _ admin.GroupChecker = (*Broker)(nil)

@@ -3,7 +3,7 @@ package listener
 import (
 	"log/slog"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/notice"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/notice"
 )
 
 // notices says once for each topic what would otherwise go unnoticed, such as that

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
 
 // A queue without an offset is either new, or was left out by a first start that was interrupted or is still

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
 // problem is a reason why a consumer cannot get messages. The same text is the error of Start, a line in the

@@ -14,7 +14,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
 // Broker is what operators need of RocketMQ for one consumer group. It is safe for concurrent use and

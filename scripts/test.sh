@@ -25,7 +25,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 is_raced='/store(/|$)'
 is_scripts='/scripts/'
 # The engine needs no server, and its simulation and model keep every core busy.
-is_busy='/listener/dedup(/|$)'
+is_busy='/dedup(/|$)'
 # These tests mostly wait, and they have their brokers to themselves.
 is_waiting='/brokertest/rocketmqtest$'
 waiting_module=./listener/kafkalistener

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
 )
 
 // settings are the flags of consume. The stage in them is the same for all contenders.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 func commandOf(t *testing.T, line string) *command {

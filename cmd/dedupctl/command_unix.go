@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 const shell = "/bin/sh"

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/quickstart/demo"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 )
 
 func (t *tool) doctor() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
 var errNoRecord = errors.New("no record: a message with this key would run")

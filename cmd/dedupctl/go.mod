@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.10.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/rocketmq-dedup/rocketmq-dedup-go v0.0.0
-	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.0.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go v0.1.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/spf13/cobra v1.10.2
 	github.com/twmb/franz-go v1.22.4
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c
@@ -48,7 +48,8 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.34
 	github.com/pkg/errors v0.8.1 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
-	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.0.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka v0.1.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.1.0
 	github.com/sagikazarmark/locafero v0.11.0 // indirect
 	github.com/sirupsen/logrus v1.10.2 // indirect
 	github.com/sourcegraph/conc v0.3.1-0.20240121214520-5f936abd7ae8 // indirect
@@ -71,10 +72,3 @@ require (
 	modernc.org/memory v1.12.1 // indirect
 	stathat.com/c/consistent v1.0.0 // indirect
 )
-
-replace (
-	github.com/rocketmq-dedup/rocketmq-dedup-go => ../..
-	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener => ../../listener/kafkalistener
-)
-
-replace github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics => ../../metrics/prommetrics

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -47,7 +47,7 @@ func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.St
 func kafkaConsumer(
 	c config.Config, records store.Store, guard dedup.Options, h kafkalistener.Handler,
 ) (*kafkalistener.Listener, []kgo.Opt, error) {
-	l, kafka, err := open.Listener(c, records, open.Options{Guard: guard})
+	l, kafka, err := openkafka.Listener(c, records, openkafka.Options{Guard: guard})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -61,7 +61,7 @@ func kafkaConsumer(
 
 // kafkaClient returns a client that consumes nothing.
 func kafkaClient(c config.Config) (*kgo.Client, error) {
-	o, err := open.Client(c)
+	o, err := openkafka.Client(c)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (s *desk) openKafka(records store.Store) error {
 	if records == nil {
 		records = struct{ store.Store }{} // the listener then only computes keys
 	}
-	l, _, err := open.Listener(s.config, records, open.Options{})
+	l, _, err := openkafka.Listener(s.config, records, openkafka.Options{})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 )
 
 // site is the flags of serve.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
 func (t *tool) stats() *cobra.Command {

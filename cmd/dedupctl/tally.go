@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // tally counts outcomes, and the runs whose end is not recorded yet.

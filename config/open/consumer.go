@@ -41,7 +41,7 @@ func forRocketMQ(c config.Config) error {
 		return err
 	}
 	if c.UsesKafka() {
-		return errors.New("open: the configuration is for Kafka: use package listener/kafkalistener/open")
+		return errors.New("open: the configuration is for Kafka: use package config/openkafka")
 	}
 	return nil
 }

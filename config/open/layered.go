@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
 
 // recentTimeout is how long a start may wait for the layer in front.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
 // Broker is what operators need of Kafka for one consumer group. It is safe for concurrent use.

@@ -13,10 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -40,7 +38,7 @@ type driver struct {
 	t     *testing.T
 	group string
 	seeds kgo.Opt
-	kafka []kgo.Opt // of consumers: those of a configuration file
+	kafka []kgo.Opt // the client options of consumers
 	admin *kadm.Client
 	order kafkalistener.Order
 
@@ -48,15 +46,15 @@ type driver struct {
 }
 
 func newDriver(t *testing.T) *driver {
-	c := config.Default()
-	c.Kafka.Brokers = []string{storetest.Server(t, "DEDUP_TEST_KAFKA")}
+	seeds := kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA"))
 	d := &driver{
-		t: t, group: "billing-" + store.NewToken().String(), seeds: kgo.SeedBrokers(c.Kafka.Brokers...),
+		t: t, group: "billing-" + store.NewToken().String(), seeds: seeds,
+		kafka: []kgo.Opt{
+			seeds, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()),
+			kgo.SessionTimeout(45 * time.Second), kgo.HeartbeatInterval(3 * time.Second),
+		},
 		order: kafkalistener.OrderNone,
 	}
-	var err error
-	d.kafka, err = open.Client(c)
-	d.must(err)
 	d.admin = kadm.NewClient(d.client(kgo.MetadataMinAge(10 * time.Millisecond)))
 	t.Cleanup(func() {
 		_, err := d.admin.DeleteTopics(context.Background(),

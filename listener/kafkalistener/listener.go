@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/health"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/notice"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/notice"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
 // Record is what key functions find in key.Message.Source.

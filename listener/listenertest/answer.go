@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // Fate says where a message goes after its delivery. Zero is Unanswered, which acknowledges

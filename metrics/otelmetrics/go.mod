@@ -3,7 +3,7 @@ module github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/otelmetrics
 go 1.26.0
 
 require (
-	github.com/rocketmq-dedup/rocketmq-dedup-go v0.0.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go v0.1.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
@@ -20,5 +20,3 @@ require (
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 )
-
-replace github.com/rocketmq-dedup/rocketmq-dedup-go => ../..

@@ -2,7 +2,7 @@ module github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics
 
 go 1.26.0
 
-require github.com/rocketmq-dedup/rocketmq-dedup-go v0.0.0
+require github.com/rocketmq-dedup/rocketmq-dedup-go v0.1.0
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
@@ -15,5 +15,3 @@ require (
 	golang.org/x/sys v0.50.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
-
-replace github.com/rocketmq-dedup/rocketmq-dedup-go => ../..

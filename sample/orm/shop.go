@@ -10,7 +10,7 @@ import (
 	"github.com/jmoiron/sqlx"
 	"gorm.io/gorm"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // Shop books orders and takes their item out of stock, in two tables of the database

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/quickstart/demo"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 )
 
 var seeds = flag.Int("seeds", 1, "how often TestEverySeed runs the quickstart; also give -parallel 8")

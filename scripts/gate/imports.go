@@ -22,7 +22,7 @@ func checkImports(m *module) ([]string, error) {
 			case to == "" && isCore(from) && !m.standard(path):
 				findings = append(findings, fmt.Sprintf(
 					"%s imports %s; it may import only the standard library and store", from, path))
-			case from == "listener/key" && path != "github.com/tidwall/gjson" && !m.standard(path):
+			case from == "dedup/key" && path != "github.com/tidwall/gjson" && !m.standard(path):
 				findings = append(findings, fmt.Sprintf(
 					"%s imports %s; it knows no broker, only the standard library and gjson", from, path))
 			case to != "" && layer(to) > layer(from):
@@ -39,7 +39,7 @@ func checkImports(m *module) ([]string, error) {
 
 // The packages that only decide, and what they may import beside store.
 var (
-	pure     = []string{"listener/dedup/internal", "store/internal/rule"}
+	pure     = []string{"dedup/internal", "store/internal/rule"}
 	harmless = []string{"crypto/sha256", "encoding/binary", "errors", "fmt", "math", "slices", "time"}
 )
 
@@ -69,8 +69,8 @@ func isDriver(path string) bool {
 // isCore reports whether path may link nothing but the standard library.
 func isCore(path string) bool {
 	return path == "store" || path == "metrics" || within(path,
-		"store/filter", "store/sweep", "store/reconcile", "store/report", "store/admin", "console",
-		"listener/dedup", "listener/internal/spare")
+		"store/filter", "store/sweep", "store/reconcile", "internal/report", "admin", "console",
+		"dedup", "internal/pool")
 }
 
 func isTestSupport(path string) bool {
@@ -78,7 +78,7 @@ func isTestSupport(path string) bool {
 }
 
 // kafkaOpen is config/open for Kafka, in the module that has the client.
-const kafkaOpen = "listener/kafkalistener/open"
+const kafkaOpen = "config/openkafka"
 
 // layer orders the packages from the inside out. A package imports its own
 // layer and those below.
@@ -86,7 +86,7 @@ func layer(path string) int {
 	switch {
 	case within(path, "store"):
 		return 0
-	case within(path, "listener/dedup", "listener/internal/spare"):
+	case within(path, "dedup", "internal/pool"):
 		return 1
 	case path == kafkaOpen:
 		return 4

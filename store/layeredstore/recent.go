@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 const (
@@ -36,7 +36,7 @@ type recent struct {
 
 	asked, known, failures atomic.Uint64 // for Stats
 
-	background line.Activity
+	background batcher.Activity
 	mu         sync.Mutex // guards what follows
 	news       []news
 	telling    bool // a goroutine takes the news

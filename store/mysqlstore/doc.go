@@ -91,7 +91,7 @@
 // RocketMQDedupListener for Java, the original, and its MySQL store. Consumers of both
 // kinds can then share a topic, during a migration or for good: each skips what the
 // other has done. Give both the same application name and the same key: the original's
-// default key is MessageID of package listener/key.
+// default key is MessageID of package dedup/key.
 //
 // [Store.Migrate] upgrades the original's table in place. The columns of the key
 // become VARBINARY, because the original's collation takes A for a. New columns have

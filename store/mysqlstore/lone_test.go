@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
 )
 
 // A server has only so many prepared statements, for all its users together, and

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -22,8 +22,8 @@ type Store struct {
 	options    Options
 	layout     *layout
 	texts      texts
-	line       *line.Line[[sha256.Size]byte, *call]
-	background line.Activity
+	line       *batcher.Line[[sha256.Size]byte, *call]
+	background batcher.Activity
 	gate       gate
 	lone       [3]lone // by loneOf
 
@@ -62,7 +62,7 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
 	s := &Store{db: db, options: o, layout: l, texts: l.texts("`" + o.Table + "`"), gate: make(gate, batches)}
-	s.line = line.New(travel, &s.background, (*call).record, s.exchange)
+	s.line = batcher.New(travel, &s.background, (*call).record, s.exchange)
 	return s, nil
 }
 
@@ -72,7 +72,7 @@ const overdue = 50 * time.Millisecond
 // travel is how calls of different callers share statements. A commit takes
 // about as long for many rows as for one. Calls about one record are kept apart:
 // beside each other they would wait for its row, each on a connection.
-var travel = line.Limits{
+var travel = batcher.Limits{
 	MaxBusy: 2, Enough: 8,
 	Overdue: overdue, MaxLate: 8,
 	Grace: time.Second,

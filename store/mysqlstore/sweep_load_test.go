@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 

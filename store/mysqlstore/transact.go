@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // Transact runs do in a transaction that also writes the record. Your tables must be
@@ -118,7 +118,7 @@ func (x *transaction) begin(ctx context.Context) (v store.Verdict, err error) {
 		if unfit(err) {
 			x.store.refit(ctx)
 		}
-		if !deadlock(err) && !unfit(err) || try >= deadlocks || !line.Pause(ctx, try, leastPause, mostPause) {
+		if !deadlock(err) && !unfit(err) || try >= deadlocks || !batcher.Pause(ctx, try, leastPause, mostPause) {
 			return v, err
 		}
 	}
@@ -240,7 +240,7 @@ func (x *transaction) commit(ctx context.Context) error {
 			return x.store.transactFailed(err, store.NotApplied)
 		}
 		x.store.reconnect(errRead)
-		if !line.Pause(ctx, try, leastPause, mostPause) {
+		if !batcher.Pause(ctx, try, leastPause, mostPause) {
 			return x.store.transactFailed(err, store.Unknown)
 		}
 	}

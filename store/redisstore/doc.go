@@ -125,7 +125,7 @@
 // RocketMQDedupListener for Java, the original, and its Redis store. Consumers of
 // both kinds can then share a topic, during a migration or for good: each skips what
 // the other has done. Give both the same application name and the same key: the
-// original's default key is MessageID of package listener/key. Run the
+// original's default key is MessageID of package dedup/key. Run the
 // original with UTF-8 as default charset and with the string serialisers that it
 // comes with.
 //

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 func connectSentinels(t testing.TB, addrs, master string) *redis.Client {

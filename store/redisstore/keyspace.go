@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // mostBegun is how often a scan begins anew. Behind a proxy to several servers
@@ -56,7 +56,7 @@ func (s *Store) step(ctx context.Context, p *place, beginning string) (run strin
 			return parseInfo(info.Val())["run_id"], names, next, nil
 		}
 		if _, again := classify(err); !again || try == s.limits.retries ||
-			!line.Pause(ctx, try, s.limits.minPause, s.limits.maxPause) {
+			!batcher.Pause(ctx, try, s.limits.minPause, s.limits.maxPause) {
 			return "", nil, 0, failedScan(err)
 		}
 	}

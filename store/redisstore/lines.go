@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // lineTo carries the calls of concurrent callers to one server, a group as one
@@ -16,15 +16,15 @@ import (
 // AutoPipeline of go-redis 9.23 is as fast for many callers and half as fast for
 // one, who waits for two goroutines. It is not used, because it is experimental,
 // cannot take back what has not been sent, and is shared with everybody else who uses the client.
-type lineTo = line.Line[string, redis.Cmder]
+type lineTo = batcher.Line[string, redis.Cmder]
 
 func (s *Store) newLine() *lineTo {
-	limits := line.Limits{
+	limits := batcher.Limits{
 		MaxBusy: 2, Enough: 16,
 		Overdue: 20 * time.Millisecond, MaxLate: 8, // another connection may be fine
 		Grace: s.limits.read,
 	}
-	return line.New[string](limits, &s.background, nil, s.execute)
+	return batcher.New[string](limits, &s.background, nil, s.execute)
 }
 
 // lines are those to the servers: one, or one for each master of a cluster, so

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // masters is a cluster client.
@@ -83,7 +83,7 @@ func (s *Store) readSlots(ctx context.Context, cluster masters, left []*slotRead
 			}
 		}
 		s.reload(ctx)
-		if try == s.limits.retries || !line.Pause(ctx, try+patience, s.limits.minPause, s.limits.maxPause) {
+		if try == s.limits.retries || !batcher.Pause(ctx, try+patience, s.limits.minPause, s.limits.maxPause) {
 			return failedScan(left[0].err)
 		}
 	}

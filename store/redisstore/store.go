@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/line"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // Store keeps the records in Redis. Make one with [New]. It is safe for concurrent
@@ -32,7 +32,7 @@ type Store struct {
 	rooms      sync.Pool // of empty *[]call
 	lines      lines
 	left       leftClaims
-	background line.Activity
+	background batcher.Activity
 }
 
 var (

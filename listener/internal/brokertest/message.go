@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
 // messageScenarios send messages at the limits of the broker through retries, dead letters and a replay.

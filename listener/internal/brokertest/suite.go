@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
 )
 
 // scenario is one test of the suite.

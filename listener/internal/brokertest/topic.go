@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 )
 
 // topicScenarios are about the life of the subscribed topic.

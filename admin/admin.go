@@ -1,0 +1,122 @@
+// Package admin answers the questions of the person on call, and changes records for them. Use this when
+// you build a tool; dedupctl and package console are built on it.
+//
+// Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to
+// the person, then pass them to [Admin.Apply].
+//
+// Owners, classes of errors and counts come from consumers that run Watch; without it they are missing.
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Options tune an [Admin]. The zero value works.
+type Options struct {
+	Application string       // only keys and counts of this application; "" for all
+	Topics      []string     // optional: where Find looks for a key that only a cache has, besides the reported topics
+	Broker      Broker       // needed for Replay only
+	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
+}
+
+// Admin reads and changes the records of one store. It is safe for concurrent use.
+type Admin struct {
+	store   store.Store
+	getter  store.Getter
+	scanner store.Scanner
+	noter   store.Noter
+	options Options
+}
+
+// callTime bounds one call to the store.
+const callTime = 20 * time.Second
+
+// New returns an Admin for s, which must be a [store.Getter], [store.Scanner] and [store.Noter], as all
+// stores of this module are. It does no I/O.
+func New(s store.Store, o Options) (*Admin, error) {
+	if o.Audit == nil {
+		o.Audit = slog.Default()
+	}
+	getter, gets := store.As[store.Getter](s)
+	scanner, scans := store.As[store.Scanner](s)
+	noter, notes := store.As[store.Noter](s)
+	if !gets || !scans || !notes {
+		return nil, fmt.Errorf("admin: the store must be a Getter, a Scanner and a Noter: %w", errors.ErrUnsupported)
+	}
+	return &Admin{s, getter, scanner, noter, o}, nil
+}
+
+// Application returns Options.Application.
+func (a *Admin) Application() string { return a.options.Application }
+
+// Get returns the entry of k; its Status is Absent if there is no record. A key of another application
+// than Options.Application is [store.ErrInvalid].
+func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
+	r, err := a.record(ctx, k)
+	if err != nil {
+		return Entry{}, err
+	}
+	nodes, err := a.nodes(ctx)
+	if err != nil {
+		return Entry{}, err
+	}
+	entries := []Entry{entryOf(k, r, nodes)}
+	if entries[0].Status != Done && entries[0].Status != Parked {
+		entries[0].Cached, _ = a.askCache(ctx, k) // Cached tells of the error
+	}
+	err = a.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
+	return entries[0], err
+}
+
+// record returns the zero Record if k has none.
+func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
+	if !a.covers(k.Application) {
+		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, a.Application())
+	}
+	if java, ok := store.As[store.JavaSharer](a.store); ok && java.SharesWithJava() {
+		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= store.MaxPart {
+			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
+				"whole id: the Java library stores records under it")
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	r, err := a.getter.Get(ctx, k)
+	if errors.Is(err, store.ErrNoRecord) {
+		return store.Record{}, nil
+	}
+	return r, err
+}
+
+func (a *Admin) covers(application string) bool {
+	return a.options.Application == "" || a.options.Application == application
+}
+
+// nodes returns the latest report of each process, by its node.
+func (a *Admin) nodes(ctx context.Context) (map[string]*report.Report, error) {
+	all, err := a.reports(ctx)
+	return latest(all), err
+}
+
+func (a *Admin) reports(ctx context.Context) ([]report.Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	all, err := report.Read(ctx, a.noter)
+	return slices.DeleteFunc(all, func(r report.Report) bool { return !a.covers(r.Application) }), err
+}
+
+func latest(all []report.Report) map[string]*report.Report {
+	nodes := map[string]*report.Report{}
+	for i := range all {
+		nodes[all[i].Node] = &all[i]
+	}
+	return nodes
+}

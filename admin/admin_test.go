@@ -1,0 +1,431 @@
+package admin_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
+)
+
+func key(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
+
+func Example() {
+	ctx := context.Background()
+	records, _ := memstore.New(memstore.Options{})
+	a, _ := admin.New(records, admin.Options{})
+
+	e, _ := a.Get(ctx, key("A42"))
+	fmt.Println("The next copy", e.Status.NextCopy())
+	change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "charged by hand"}
+	_ = a.Apply(ctx, change, []admin.Entry{e}, func(admin.Result) {})
+	e, _ = a.Get(ctx, key("A42"))
+	fmt.Println("The next copy", e.Status.NextCopy())
+	// Output:
+	// The next copy will run
+	// The next copy will be skipped
+}
+
+// shop is a consumer that watches, a broker that remembers its messages, and an Admin, under fake time.
+type shop struct {
+	*testing.T
+	*admin.Admin
+	records store.Store
+	guard   *dedup.Guard
+	audit   strings.Builder
+
+	mu       sync.Mutex // guards what follows
+	messages []admin.Message
+	sent     []uint64
+	down     error // of the broker
+}
+
+func inShop(t *testing.T, test func(*shop)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &shop{T: t}
+		s.records, _ = memstore.New(memstore.Options{})
+		s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		s.use(s.records)
+		go s.guard.Watch(t.Context(), "billing")
+		synctest.Wait()
+		test(s)
+	})
+}
+
+func (s *shop) use(records store.Store) {
+	s.Admin, _ = admin.New(records, admin.Options{
+		Application: "billing", Broker: s, Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
+	})
+}
+
+func (s *shop) Search(_ context.Context, _ admin.Search, found func(admin.Message) bool) error {
+	for _, m := range s.messages {
+		if !found(m) {
+			break
+		}
+	}
+	return nil
+}
+
+// deliver delivers a message whose handler returns err, and waits for the next report.
+func (s *shop) deliver(id string, number uint64, err error) dedup.Outcome {
+	defer time.Sleep(1001 * time.Millisecond)
+	s.messages = append(s.messages, admin.Message{
+		Key: key(id), Number: number, ID: fmt.Sprint("m", number), Sent: time.Now(), Send: func(context.Context) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.sent = append(s.sent, number)
+			return s.down
+		},
+	})
+	d := dedup.Delivery{Key: key(id), Message: number, Policy: dedup.Policy{MaxAttempts: 2}}
+	return s.guard.Deliver(s.Context(), d, func(context.Context) error { return err }).Outcome
+}
+
+func (s *shop) selected(selection admin.Selection) []admin.Entry {
+	s.Helper()
+	entries, _, err := s.Select(s.Context(), selection)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return entries
+}
+
+func (s *shop) apply(c admin.Change, entries []admin.Entry) (all error) {
+	c.Who, c.Reason, c.Wait = "ann", "mended", cmp.Or(c.Wait, -1)
+	err := s.Apply(s.Context(), c, entries, func(r admin.Result) {
+		if c.Wait >= 0 || !errors.Is(r.Err, admin.ErrNotRun) {
+			all = errors.Join(all, r.Err)
+		}
+	})
+	return errors.Join(all, err)
+}
+
+var (
+	errBug     = dedup.WithClass("bug", errors.New("secret"))
+	everything admin.Selection
+	replay     = admin.Change{Action: admin.Replay}
+)
+
+func TestSelectionsAndTheSurvey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("old", 1, dedup.Permanent(errBug))
+		go s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("hangs")}, func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		time.Sleep(6 * time.Minute)
+		s.deliver("new", 2, dedup.Permanent(errBug))
+		s.deliver("failed", 3, errors.New("secret"))
+		s.deliver("done", 4, nil)
+		store.One(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewToken(), time.Hour)
+		for want, selection := range map[string]admin.Selection{
+			"done failed hangs new old ": {}, "new old ": {Error: "bug"}, "hangs old ": {OlderThan: 5 * time.Minute},
+			"new ": {Status: admin.Parked, NewerThan: time.Minute}, "done ": {ID: "done"}, "": {Topic: "refunds"},
+		} {
+			got := ""
+			for _, e := range s.selected(selection) {
+				if got += e.Key.ID + " "; e.Owner == "" || e.OwnerGone || strings.Contains(e.Error, "secret") {
+					s.Errorf("got %+v, want a live owner and no text of an error", e)
+				}
+			}
+			if got != want {
+				s.Errorf("%+v: got %q, want %q", selection, got, want)
+			}
+		}
+		v, err := s.Survey(s.Context(), "", 5*time.Minute)
+		if err != nil || v.Running.Count != 1 || v.Unfinished.Count != 0 || len(v.Parked) != 1 || v.Parked[0].Oldest[0].Key.ID != "old" {
+			s.Errorf("got %+v, %v, want one key that hangs and one group, the oldest first", v, err)
+		}
+	})
+}
+
+func TestAMessageThatUsedUpItsAttemptsGetsThemBack(t *testing.T) {
+	for _, action := range []admin.Action{admin.Forget, admin.Replay} {
+		inShop(t, func(s *shop) {
+			long := strings.Repeat("x", 300) // a scan knows only its digest
+			for range 3 {
+				s.deliver(long, 1, errBug)
+			}
+			err := s.apply(admin.Change{Action: action}, s.selected(admin.Selection{Status: admin.Parked}))
+			if err != nil || s.deliver(long, 1, errBug) != dedup.Failed || s.deliver(long, 1, nil) != dedup.Ran {
+				s.Errorf("%s: got %v, want two more runs", action, err)
+			}
+			if !strings.Contains(s.audit.String(), "was=parked who=ann reason=mended") {
+				s.Errorf("got %q, want an audit line", &s.audit)
+			}
+		})
+	}
+}
+
+func TestAKeyThatWasFinishedSinceItsSelectionIsLeftAlone(t *testing.T) {
+	for _, action := range []admin.Action{admin.Forget, admin.Replay} {
+		inShop(t, func(s *shop) {
+			s.deliver("1", 1, dedup.Permanent(errBug))
+			parked := s.selected(everything)
+			s.deliver("1", 2, nil)
+			if err := s.apply(admin.Change{Action: action}, parked); !errors.Is(err, admin.ErrChanged) || s.deliver("1", 1, nil) != dedup.Skipped {
+				s.Errorf("%s: got %v, want the key to stay done", action, err)
+			}
+		})
+	}
+}
+
+func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		_, broken := io.Pipe()
+		broken.Close()
+		s.Admin, _ = admin.New(s.records, admin.Options{Audit: slog.New(slog.NewTextHandler(broken, nil))})
+		err := s.apply(admin.Change{Action: admin.Forget}, s.selected(everything))
+		if got := s.deliver("1", 1, nil); !errors.Is(err, io.ErrClosedPipe) || got != dedup.Skipped {
+			s.Errorf("got %v and %v, want an error and a key that is still done", err, got)
+		}
+	})
+}
+
+func TestOfTwoOperatorsOnlyOneReplaysAKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		done := s.selected(everything)
+		s.use(slow{s.records.(*memstore.Store)})
+		first := make(chan error)
+		go func() { first <- s.apply(replay, done) }()
+		time.Sleep(50 * time.Millisecond) // the second reads before the first writes
+		second := s.apply(replay, done)
+		if err := <-first; err != nil || !errors.Is(second, admin.ErrChanged) || len(s.sent) != 1 {
+			s.Errorf("got %v, %v and %d messages, want one replay and one refusal", err, second, len(s.sent))
+		}
+	})
+}
+
+// cache is a layer in front that can fail to forget.
+type cache struct {
+	*memstore.Store
+	down error
+}
+
+func (c *cache) Forget(ctx context.Context, k store.Key) error {
+	if c.down != nil {
+		return c.down
+	}
+	return c.Store.Forget(ctx, k)
+}
+
+func TestAChangeThatStopsBetweenTwoLayersCanBeFoundAndRepeated(t *testing.T) {
+	inShop(t, func(s *shop) {
+		recent := &cache{down: errors.New("down")}
+		recent.Store, _ = memstore.New(memstore.Options{})
+		index := struct {
+			*memstore.Store
+			store.Transactor // unused
+		}{Store: s.records.(*memstore.Store)}
+		layers, err := layeredstore.New(index, recent, layeredstore.Options{})
+		if err != nil {
+			s.Fatal(err)
+		}
+		s.guard, _ = dedup.New(layers, dedup.Options{})
+		s.use(layers)
+		s.deliver("1", 1, nil)
+		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, recent.down) || len(s.sent) > 0 {
+			s.Errorf("got %v and %v, want an error, and no message that would be skipped", err, s.sent)
+		}
+		recent.down = nil
+		err = s.apply(replay, s.selected(admin.Selection{Status: admin.Done}))
+		if got := s.deliver("1", 1, nil); err != nil || len(s.sent) != 1 || got != dedup.Ran {
+			s.Errorf("got %v, %v and %v, want the message to be sent and run", err, s.sent, got)
+		}
+		forget, done := admin.Change{Action: admin.Forget}, admin.Selection{Status: admin.Done}
+		recent.down = errors.New("down")
+		if err := s.apply(forget, s.selected(done)); !errors.Is(err, recent.down) {
+			s.Errorf("got %v, want the error of the cache", err)
+		}
+		recent.down = nil
+		err = s.apply(forget, s.selected(done))
+		if got := s.deliver("1", 1, nil); err != nil || got != dedup.Ran {
+			s.Errorf("got %v and %v, want the second forget to let the message run", err, got)
+		}
+	})
+}
+
+func TestAKeyWithoutATagHidesNoneWithOne(t *testing.T) {
+	inShop(t, func(s *shop) {
+		paid := key("1")
+		paid.Tag = "paid"
+		s.guard.Deliver(s.Context(), dedup.Delivery{Key: paid}, func(context.Context) error { return errBug })
+		s.deliver("1", 1, nil)
+		if got, err := s.Find(s.Context(), "orders", "1"); err != nil || len(got) != 2 {
+			s.Errorf("got %v, %v, want both", got, err)
+		}
+	})
+}
+
+func TestReplayNeverGuessesAmongTheMessagesOfAKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, dedup.Permanent(errBug))
+		s.deliver("1", 2, nil)
+		s.deliver("1", 3, nil)
+		if err := s.apply(replay, s.selected(everything)); err != nil {
+			s.Error(err)
+		}
+		s.messages = s.messages[2:]
+		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, admin.ErrNoMessage) || !strings.Contains(err.Error(), "m3") {
+			s.Errorf("got %v, want to be told of the other message", err)
+		}
+		err := s.apply(admin.Change{Action: admin.Replay, MessageID: "m3"}, s.selected(everything))
+		if err != nil || fmt.Sprint(s.sent) != "[2 3]" {
+			s.Errorf("got %v, %v, want the message that ran, then the one that was named", s.sent, err)
+		}
+	})
+}
+
+func TestReplayStopsWithTheBrokerAndLosesSightOfNoKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		for i := range uint64(10) {
+			s.deliver(fmt.Sprint(i), i+1, dedup.Permanent(errBug))
+		}
+		if err := s.apply(admin.Change{Action: admin.Replay, DryRun: true}, s.selected(everything)); err != nil || s.audit.Len()+len(s.sent) > 0 {
+			s.Errorf("a dry run: got %v, %v, %q, want nothing", err, s.sent, &s.audit)
+		}
+		s.down = errors.New("down")
+		err := s.apply(replay, s.selected(everything))
+		if dead := s.selected(admin.Selection{Status: admin.Parked}); !errors.Is(err, s.down) || len(dead) != 10 {
+			s.Errorf("got %v and %v, want all keys to stay parked", err, dead)
+		}
+		began := time.Now()
+		s.down, s.sent = nil, nil
+		err = s.apply(admin.Change{Action: admin.Replay, Rate: 2}, s.selected(admin.Selection{Error: "bug"}))
+		if err != nil || len(s.sent) != 10 || time.Since(began) != 5*time.Second {
+			s.Errorf("got %v, %v in %v, want all ten in 5s", s.sent, err, time.Since(began))
+		}
+	})
+}
+
+func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
+	runs := func(err error, takes time.Duration) func(*shop) {
+		return func(s *shop) {
+			s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1"), Message: 1}, func(context.Context) error {
+				time.Sleep(takes)
+				return err
+			})
+		}
+	}
+	for name, c := range map[string]struct {
+		consume func(*shop)
+		want    error
+		text    string
+	}{
+		"it succeeds":       {runs(nil, time.Second), nil, ""},
+		"it fails":          {runs(errBug, 0), admin.ErrRunFailed, "retried"},
+		"it fails for good": {runs(dedup.Permanent(errBug), 0), admin.ErrRunFailed, "dead letter"},
+		"it takes longer":   {runs(nil, 2*time.Minute), admin.ErrNotRun, "running it"},
+		"nobody gets it":    {func(*shop) {}, admin.ErrNotRun, "sent, not yet run"},
+		"it is rolled back": {func(s *shop) {
+			note := store.Note{Board: report.KeyBoard(key("1")), Name: report.NoteError, Text: "bug", Keep: time.Hour}
+			s.records.(store.Noter).Post(s.Context(), []store.Note{note})
+		}, admin.ErrRunFailed, "retried"},
+	} {
+		inShop(t, func(s *shop) {
+			s.deliver("1", 1, errBug)
+			time.AfterFunc(5*time.Second, func() { c.consume(s) })
+			err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Minute}, s.selected(everything))
+			if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.text) {
+				s.Errorf("%s: got %v, want %v with %q", name, err, c.want, c.text)
+			}
+			time.Sleep(2 * time.Minute)
+		})
+	}
+}
+
+func TestAReplayStopsWhenNoneOfAThousandMessagesRuns(t *testing.T) {
+	inShop(t, func(s *shop) {
+		for i := range uint64(1001) {
+			s.deliver(fmt.Sprint(i), i+1, nil)
+		}
+		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second}, s.selected(everything))
+		if done := s.selected(admin.Selection{Status: admin.Done}); err == nil || len(done) != 1 {
+			s.Errorf("got %d done keys and %.100v, want the last key to stay done", len(done), err)
+		}
+	})
+}
+
+func TestADoneKeyStaysDoneIfItsMessageCannotBeSent(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		s.down = errors.New("down")
+		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, s.down) || s.deliver("1", 1, nil) != dedup.Skipped {
+			s.Errorf("got %v, want the error of the broker and a key that is still done", err)
+		}
+	})
+}
+
+func TestADeadLetterIsStillShownAfterAReconcilerHasLooked(t *testing.T) {
+	inShop(t, func(s *shop) {
+		d := dedup.Delivery{Key: key("1"), Message: 1}
+		s.guard.MarkDead(s.Context(), d, s.guard.Deliver(s.Context(), d, func(context.Context) error { return errBug }))
+		time.Sleep(20 * time.Minute)
+		asked := make(chan struct{}, 1000)
+		r, err := reconcile.New(s.records, reconcile.Options{
+			Verifier: func(context.Context, store.Key) (store.Finding, error) {
+				asked <- struct{}{}
+				return store.FindingUnknown, nil
+			},
+			Retry: func(context.Context, store.Key) error { return nil },
+		})
+		if err != nil {
+			s.Fatal(err)
+		}
+		go r.Run(s.Context())
+		<-asked
+		synctest.Wait()
+		if got := s.selected(admin.Selection{Status: admin.Parked, Error: "bug"}); len(got) != 1 {
+			s.Errorf("got %v, want the dead letter", got)
+		}
+	})
+}
+
+func TestTodayBeginsAtMidnight(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		s.deliver("1", 2, nil)
+		time.Sleep(time.Hour)
+		midnight := time.Now()
+		s.deliver("1", 3, nil)
+		got, err := s.Stats(s.Context(), midnight)
+		if err != nil || got.Total.Stopped != 1 || got.Total.Ran != 0 || got.Minutes[59].Stopped != 1 || len(got.Consumers) != 1 {
+			s.Errorf("got %+v of %v, %v, want one duplicate of one consumer, in this minute", got.Total, got.Consumers, err)
+		}
+	})
+}
+
+type slow struct{ *memstore.Store }
+
+func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	defer time.Sleep(100 * time.Millisecond)
+	return s.Store.Get(ctx, k)
+}
+
+func TestLatencyIsJudgedByTheLease(t *testing.T) {
+	inShop(t, func(s *shop) {
+		a, _ := admin.New(slow{s.records.(*memstore.Store)}, admin.Options{})
+		for lease, want := range map[time.Duration]admin.Level{time.Second: admin.Warning, time.Minute: admin.Fine} {
+			if got := a.Examine(s.Context(), lease)[0]; got.Level != want {
+				s.Errorf("lease %v: got %+v, want %s", lease, got, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,175 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Cached tells what the consumers' cache of done keys says about a key that is not done; see package layeredstore.
+// It is "" if there is no cache, or the cache does not know the key.
+type Cached string
+
+// What a cache can say.
+const (
+	CachedDone        Cached = "done"        // a change was interrupted, and the cache still calls the key done
+	CachedUnreachable Cached = "unreachable" // the cache does not answer
+	CachedInMemory    Cached = "memory"      // the key was forgotten, but running consumers may remember it
+)
+
+// NextCopy completes the sentence "The next copy …" like [Status.NextCopy]. It is "" for the zero Cached.
+func (c Cached) NextCopy() string {
+	return map[Cached]string{
+		CachedDone:        "will be skipped, because the cache still calls the key done: forget or replay it again",
+		CachedUnreachable: "may be skipped: the key is not done, but the cache does not answer",
+		CachedInMemory:    "may be skipped until the consumers are restarted, or store.layered.keep is over",
+	}[c]
+}
+
+var (
+	errLacksLayer = errors.New("the consumers have a cache in Redis that would go on skipping it: " +
+		"run dedupctl with their store.layered and store.redis")
+	errInMemory = errors.New("the consumers keep done keys in memory and would skip it: " +
+		"forget the key, restart the consumers, then replay it by its whole key")
+	errRemembered = errors.New("its record is removed, but running consumers can still skip it: " +
+		"restart them, or wait for store.layered.keep")
+)
+
+// layered is a store with a cache of done keys in front of its index, as in package layeredstore.
+type layered interface {
+	Cached(context.Context, store.Key) (bool, error)
+	Evict(context.Context, store.Key) error
+}
+
+// index returns the store without its cache.
+func (a *Admin) index() store.Store {
+	type index interface {
+		store.Store
+		store.Forgetter
+	}
+	type layers interface {
+		report.Cacher
+		Unwrap() store.Store
+	}
+	if l, ok := a.store.(layers); ok {
+		if s, ok := store.As[index](l.Unwrap()); ok {
+			return s
+		}
+	}
+	return a.store
+}
+
+// cacheTime bounds a question to the cache.
+const cacheTime = 3 * time.Second
+
+// askCache returns what the cache that this Admin can reach says about k.
+func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
+	l, ok := a.store.(layered)
+	if !ok {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cacheTime)
+	defer cancel()
+	switch done, err := l.Cached(ctx, k); {
+	case err != nil:
+		return CachedUnreachable, err
+	case done:
+		return CachedDone, nil
+	}
+	return "", nil
+}
+
+// evict removes a key from the cache. It returns store.ErrNoRecord if there is none, or it did not know the key.
+func (a *Admin) evict(ctx context.Context, e Entry) error {
+	l, ok := a.store.(layered)
+	if !ok || e.Status == Parked { // it has run since it was last done
+		return store.ErrNoRecord
+	}
+	err := l.Evict(ctx, e.Key)
+	if failed, ok := errors.AsType[*store.Error](err); ok { // its own text is advice for callers of Forget
+		return fmt.Errorf("%w: %w", errCache, cmp.Or(errors.Unwrap(failed.Err), err))
+	}
+	return err
+}
+
+// foreignCaches are the caches of an application's consumers that an Admin cannot clear.
+type foreignCaches struct {
+	shared   bool          // they have one in Redis
+	memories []string      // see report.Cache.Memory
+	keep     time.Duration // the longest of the memories
+}
+
+// anyMemory stands for the memories of consumers that do not report.
+const anyMemory = "*"
+
+// foreignCaches compares the Admin's own cache with those that the consumers report.
+func (a *Admin) foreignCaches(nodes map[string]*report.Report, application string) (f foreignCaches) {
+	var own report.Cache
+	if c, ok := store.As[report.Cacher](a.store); ok {
+		own = c.Cache()
+	}
+	var reported, alive, sharedNow, sharedLately bool
+	for _, r := range nodes {
+		if r.Application != application {
+			continue
+		}
+		reported, alive = true, alive || r.Alive()
+		switch c := r.Cache; {
+		case c.Shared():
+			sharedNow, sharedLately = sharedNow || r.Alive(), sharedLately || r.Age < c.Keep
+		case c.Memory != "" && c.Memory != own.Memory && r.Alive():
+			f.memories, f.keep = append(f.memories, c.Memory), max(f.keep, c.Keep)
+		}
+	}
+	f.shared = !own.Shared() && (sharedNow || !alive && sharedLately)
+	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
+		f.memories, f.keep = []string{anyMemory}, own.Keep
+	}
+	return f
+}
+
+// refusal tells why an action would change the record of e, but not what consumers do with its message.
+func (f foreignCaches) refusal(action Action, e Entry) error {
+	switch {
+	case action != Forget && action != Replay:
+		return nil
+	case e.Cached == CachedInMemory && (action == Replay || e.Status == Absent):
+		return errRemembered
+	case e.Status == Done && f.shared:
+		return errLacksLayer
+	case e.Status == Done && action == Replay && len(f.memories) > 0:
+		return errInMemory
+	}
+	return nil
+}
+
+// noteMemories saves which consumers may remember a done key that is about to be forgotten.
+func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) error {
+	text := strings.Join(f.memories, " ")
+	if len(text) > store.MaxNote {
+		text = anyMemory
+	}
+	note := store.Note{Board: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Keep: f.keep + cacheTime}
+	if err := a.noter.Post(ctx, []store.Note{note}); err != nil {
+		return fmt.Errorf("the key is unchanged: %w", err)
+	}
+	return nil
+}
+
+// remembered reports whether one of the consumers in such a note may still be running.
+func remembered(note string, nodes map[string]*report.Report) bool {
+	memories := strings.Fields(note)
+	for _, r := range nodes {
+		if r.Alive() && slices.Contains(memories, r.Cache.Memory) {
+			return true
+		}
+	}
+	return note == anyMemory
+}

@@ -1,0 +1,195 @@
+// Package console is a live page for the person on call. Use this when you want the page inside your own
+// service; "dedupctl serve" shows it without code.
+//
+// [New] returns an http.Handler. It shows business keys to everybody who can reach it, so put it behind
+// your login. It changes nothing unless you set [Options].Authorize. It loads nothing from other sites.
+package console
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"html/template"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Options tune the page. The zero value gives a page that only reads.
+type Options struct {
+	// Authorize returns the name of the person who sends r, if they may change records, and "" if not. The
+	// name goes into the audit line. Requests from other sites are refused before it is called.
+	Authorize func(r *http.Request) (who string)
+
+	// Configuration is shown as it is. The String of a config.Config has no secrets.
+	Configuration string
+
+	// Keep is how long a key counts as done that is marked so here; 0 means admin.DefaultKeep.
+	Keep time.Duration
+}
+
+//go:embed static pages
+var files embed.FS
+
+type console struct {
+	admin   *admin.Admin
+	options Options
+	pages   map[language]*template.Template
+	stats   *cache[admin.Stats]
+	survey  *cache[admin.Survey]
+	census  *cache[admin.Census]
+	work    chan struct{} // a place for each request that may list the store
+}
+
+// Bounds of one request.
+const (
+	maxInput = 8 << 10 // bytes of a query or a form
+	readTime = time.Minute
+)
+
+// New returns the page for a. Mount it at a path that ends in a slash, with http.StripPrefix. It is safe for
+// concurrent use, and asks the store only while somebody is looking.
+func New(a *admin.Admin, o Options) http.Handler {
+	c := &console{
+		admin: a, options: o, pages: map[language]*template.Template{}, work: make(chan struct{}, 4),
+		stats:  newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, admin.Today()) }),
+		survey: newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
+		census: newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
+	}
+	for _, l := range []language{english, chinese} {
+		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /static/{file}", http.FileServerFS(files))
+	mux.HandleFunc("GET /events", c.events)
+	mux.Handle("GET /{$}", c.page("home", c.home))
+	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
+	mux.Handle("GET /room", c.page("room", c.room))
+	mux.Handle("GET /find", c.page("find", c.queued(c.find)))
+	mux.Handle("GET /keys", c.page("keys", c.queued(c.keys)))
+	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
+	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
+	return guarded(http.NewCrossOriginProtection().Handler(mux))
+}
+
+// guarded bounds the input, and tells browsers to run no script but ours and to show the page in no frame.
+func guarded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "same-origin")
+		h.Set("Cache-Control", "no-store")
+		r.Body = http.MaxBytesReader(w, r.Body, maxInput)
+		if len(r.URL.RawQuery) > maxInput || r.ParseForm() != nil {
+			http.Error(w, "The request is too long or damaged.", http.StatusBadRequest)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// view is one request, and what its page shows.
+type view struct {
+	request *http.Request
+	admin   *admin.Admin
+
+	Language      language
+	Application   string
+	Configuration string
+	Who           string // "" if the visitor may only read
+	Form          url.Values
+	Err           error
+
+	Stats   admin.Stats
+	Survey  admin.Survey
+	Census  admin.Census
+	Entries []admin.Entry
+	More    bool // than Entries
+	Change  change
+}
+
+func (c *console) view(r *http.Request) *view {
+	v := &view{
+		request: r, admin: c.admin, Language: languageOf(r), Application: c.admin.Application(),
+		Configuration: c.options.Configuration, Form: r.Form,
+	}
+	if c.options.Authorize != nil {
+		v.Who = c.options.Authorize(r)
+	}
+	return v
+}
+
+// Actions returns what the visitor can do with a key in this status.
+func (v *view) Actions(s admin.Status) []admin.Action {
+	if v.Who == "" {
+		return nil
+	}
+	return v.admin.Actions(s)
+}
+
+// Translation is the address of this page in the other language.
+func (v *view) Translation() string {
+	q := v.request.URL.Query()
+	q.Set("lang", string(v.Language.other()))
+	if v.request.Method == http.MethodPost {
+		return "./?" + q.Encode()
+	}
+	return "?" + q.Encode()
+}
+
+// page shows the template with this name, or the error of fill.
+func (c *console) page(name string, fill func(*view) error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		v, name, status := c.view(r), name, http.StatusOK
+		if err := fill(v); err != nil {
+			v.Err, name, status = err, "error", statusOf(err)
+		}
+		text, err := c.render(name, v)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, text) // or the visitor has gone
+	})
+}
+
+func (c *console) render(name string, v *view) (string, error) {
+	var b strings.Builder
+	err := c.pages[v.Language].ExecuteTemplate(&b, name, v)
+	return b.String(), err
+}
+
+func statusOf(err error) int {
+	switch {
+	case errors.Is(err, store.ErrInvalid), errors.Is(err, errors.ErrUnsupported):
+		return http.StatusBadRequest
+	case errors.Is(err, errReadOnly):
+		return http.StatusForbidden
+	case errors.Is(err, errStale):
+		return http.StatusConflict
+	}
+	return http.StatusBadGateway
+}
+
+// queued keeps many visitors from slowing down the store for the consumers.
+func (c *console) queued(fill func(context.Context, *view) error) func(*view) error {
+	return func(v *view) error {
+		ctx, cancel := context.WithTimeout(v.request.Context(), readTime)
+		defer cancel()
+		select {
+		case c.work <- struct{}{}:
+			defer func() { <-c.work }()
+			return fill(ctx, v)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

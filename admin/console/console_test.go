@@ -1,0 +1,186 @@
+package console_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+func Example() {
+	records, _ := memstore.New(memstore.Options{})
+	a, _ := admin.New(records, admin.Options{Application: "billing"})
+	mux := http.NewServeMux()
+	mux.Handle("/dedup/", http.StripPrefix("/dedup", console.New(a, console.Options{})))
+
+	page := httptest.NewRecorder()
+	mux.ServeHTTP(page, httptest.NewRequest("GET", "/dedup/find?q=billing:orders::A42", nil))
+	fmt.Println(regexp.MustCompile(`The next copy .*?\.`).FindString(page.Body.String()))
+	// Output: The next copy <b>will run</b>.
+}
+
+const hostile = `"'><evil onload=alert(1)>{{.}}%s`
+
+var parked = store.Key{Application: "billing", Topic: hostile, ID: hostile}
+
+// site is a page over one parked key. Every text that comes from the store is hostile.
+type site struct {
+	*memstore.Store
+	handler http.Handler
+	scans   atomic.Int64
+}
+
+func newSite(t testing.TB, who string) *site {
+	s, ctx, token := &site{}, context.Background(), store.NewToken()
+	s.Store, _ = memstore.New(memstore.Options{})
+	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: parked, Token: token, Lease: time.Hour, Horizon: time.Hour})
+	w := report.NewWriter(s, "billing", token)
+	w.Count(store.Key{Topic: hostile}, report.Counts{Stopped: 18204})
+	w.Note(parked, report.NoteError, hostile, time.Hour)
+	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
+	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
+	if err = errors.Join(err, errClaim, store.One(s).Park(ctx, parked, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+		t.Fatal(err)
+	}
+	o := console.Options{Configuration: hostile}
+	if who != "" {
+		o.Authorize = func(*http.Request) string { return who }
+	}
+	s.handler = console.New(a, o)
+	return s
+}
+
+func (s *site) Scan(ctx context.Context, q store.Query) (store.Page, error) {
+	s.scans.Add(1)
+	return s.Store.Scan(ctx, q)
+}
+
+func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
+	r, w := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form)), httptest.NewRecorder()
+	if r.Header.Set("Content-Type", "application/x-www-form-urlencoded"); method == "GET" {
+		r.URL.RawQuery = form
+	}
+	if header != nil {
+		r.Header.Set(header[0], header[1])
+	}
+	s.handler.ServeHTTP(w, r)
+	return w.Code, w.Body.String()
+}
+
+func (s *site) untouched() bool {
+	r, _ := s.Get(context.Background(), parked)
+	return r.Status == store.StatusParked
+}
+
+var forget = url.Values{"action": {"forget"}, "error": {hostile}, "q": {hostile}}.Encode()
+
+func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, hostile)
+		for path, wants := range map[string][2]string{
+			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "已搁置"},
+			"/room":   {"parked<dd>1", "已搁置<dd>1"},
+			"/change": {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
+		} {
+			for i, language := range []string{"en-GB", "zh-CN"} {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				code, body := s.ask(ctx, "GET", path, forget, "Accept-Language", language)
+				if cancel(); code != 200 || !strings.Contains(body, wants[i]) || regexp.MustCompile(`(<|u003c)evil|%!|template:`).MatchString(body) {
+					t.Errorf("%s in %s: got %d, want %q and nothing raw in\n%s", path, language, code, wants[i], body)
+				}
+			}
+		}
+	})
+}
+
+func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		for minute, want := range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
+			_, body := s.ask(ctx, "GET", "/events", "")
+			cancel()
+			if got := strings.Contains(body, ",18204]"); got != want {
+				t.Errorf("minute %d: the count is in the chart: got %v, want %v", minute, got, want)
+			}
+		}
+	})
+}
+
+func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
+	s := newSite(t, "ann")
+	_, page := s.ask(t.Context(), "GET", "/change", forget)
+	seen := forget + "&seen=" + regexp.MustCompile(`name="seen" value="(\w+)"`).FindStringSubmatch(page)[1]
+	whole := seen + "&reason=mended"
+	for name, c := range map[string]struct {
+		site         *site
+		method, form string
+		header       []string
+		want         int
+	}{
+		"read only":         {newSite(t, ""), "POST", whole, nil, 403},
+		"another site":      {s, "POST", whole, []string{"Sec-Fetch-Site", "cross-site"}, 403},
+		"an old browser":    {s, "POST", whole, []string{"Origin", "https://evil.example"}, 403},
+		"a link":            {s, "GET", whole, nil, 200},
+		"no reason":         {s, "POST", seen, nil, 400},
+		"a forged log line": {s, "POST", whole + "%0Alevel=INFO", nil, 400},
+		"not confirmed":     {s, "POST", forget + "&reason=mended", nil, 409},
+		"too long":          {s, "POST", whole + "&x=" + strings.Repeat("x", 1<<20), nil, 400},
+		"another's key":     {s, "GET", "action=forget&key=shipping:orders::1", nil, 400},
+	} {
+		if code, _ := c.site.ask(t.Context(), c.method, "/change", c.form, c.header...); code != c.want || !c.site.untouched() {
+			t.Errorf("%s: got %d, want %d and no change", name, code, c.want)
+		}
+	}
+	for _, want := range []int{200, 409} { // a form that is sent twice counts once
+		if code, _ := s.ask(t.Context(), "POST", "/change", whole); code != want || s.untouched() {
+			t.Errorf("got %d, want %d and the record gone", code, want)
+		}
+	}
+}
+
+func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
+		defer cancel()
+		var visitors sync.WaitGroup
+		for range 20 {
+			visitors.Go(func() { s.ask(ctx, "GET", "/events", "") })
+		}
+		visitors.Wait()
+		if time.Sleep(time.Hour); s.scans.Load() != 5*3 {
+			t.Errorf("got %d scans, want 5 surveys of 3, and none after the visitors have left", s.scans.Load())
+		}
+	})
+}
+
+func FuzzQueries(f *testing.F) {
+	for _, seed := range []string{forget, "status=<evil", "q=%zz", "q=a:b:c:%00&lang=<evil", "action=replay&key=billing:t::1&reason=r"} {
+		f.Add(seed)
+	}
+	s := newSite(f, "ann")
+	f.Fuzz(func(t *testing.T, query string) {
+		for _, call := range [][2]string{{"GET", "/find"}, {"GET", "/keys"}, {"GET", "/change"}, {"POST", "/change"}} {
+			if code, body := s.ask(t.Context(), call[0], call[1], query); code >= 500 || strings.Contains(body, "<evil") || !s.untouched() {
+				t.Errorf("%v: got %d\n%s", call, code, body)
+			}
+		}
+	})
+}

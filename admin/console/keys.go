@@ -1,0 +1,115 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// maxShown is how many keys a page lists.
+const maxShown = 500
+
+// find takes a key as the log prints it, or a business key.
+func (c *console) find(ctx context.Context, v *view) (err error) {
+	text := strings.TrimSpace(v.Form.Get("q"))
+	if _, notKey := store.ParseKey(text); notKey == nil {
+		v.Entries, err = c.one(ctx, text)
+	} else if text != "" {
+		v.Entries, err = c.admin.Find(ctx, "", text)
+	}
+	return err
+}
+
+func (c *console) one(ctx context.Context, name string) ([]admin.Entry, error) {
+	k, err := store.ParseKey(name)
+	if err != nil {
+		return nil, err
+	}
+	e, err := c.admin.Get(ctx, k)
+	return []admin.Entry{e}, err
+}
+
+func (v *view) selection() admin.Selection {
+	f := v.Form
+	return admin.Selection{Status: admin.Status(f.Get("status")), Topic: f.Get("topic"), Error: f.Get("error")}
+}
+
+func (c *console) keys(ctx context.Context, v *view) error {
+	for e, err := range c.admin.List(ctx, v.selection()) {
+		if v.More = len(v.Entries) == maxShown; err != nil || v.More {
+			return err
+		}
+		v.Entries = append(v.Entries, e)
+	}
+	return nil
+}
+
+var (
+	errReadOnly = errors.New("you may only read")
+	errStale    = errors.New("nothing was changed, because these keys have changed since you looked: look again")
+)
+
+// change is what the pages before and after a change show.
+type change struct {
+	Action      admin.Action
+	Count, Made int
+	Seen        string         // a digest of the records that the visitor confirms
+	Failed      []admin.Result // the first ones
+}
+
+// choose returns one key, or the parked keys of one class.
+func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
+	if v.Who == "" {
+		return nil, errReadOnly
+	}
+	action := admin.Action(v.Form.Get("action"))
+	if err := (admin.Change{Action: action, DryRun: true}).Validate(); err != nil {
+		return nil, err
+	}
+	if class := v.Form.Get("error"); class != "" {
+		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Parked, Error: class})
+	} else {
+		entries, err = c.one(ctx, v.Form.Get("key"))
+	}
+	seen := sha256.New()
+	for _, e := range entries {
+		fmt.Fprintln(seen, e.Key, e.Status, e.Record.Token)
+	}
+	v.Change = change{Action: action, Count: len(entries), Seen: fmt.Sprintf("%x", seen.Sum(nil))}
+	return entries, err
+}
+
+func (c *console) confirm(ctx context.Context, v *view) error {
+	entries, err := c.choose(ctx, v)
+	v.Entries, v.More = entries[:min(len(entries), maxShown)], len(entries) > maxShown
+	return err
+}
+
+// change refuses a form that is sent twice, too: the records differ by then.
+func (c *console) change(ctx context.Context, v *view) error {
+	entries, err := c.choose(ctx, v)
+	if err != nil {
+		return err
+	}
+	if v.request.PostFormValue("seen") != v.Change.Seen {
+		return errStale
+	}
+	wanted := admin.Change{Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Keep: c.options.Keep}
+	if err := wanted.Validate(); err != nil {
+		return err
+	}
+	defer c.survey.expire()
+	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) { // for as long as it takes
+		if r.Err == nil {
+			v.Change.Made++
+		} else if len(v.Change.Failed) < maxShown {
+			v.Change.Failed = append(v.Change.Failed, r)
+		}
+	})
+	return nil
+}

@@ -1,0 +1,126 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+)
+
+type language string
+
+const (
+	english language = "en"
+	chinese language = "zh"
+)
+
+func languageOf(r *http.Request) language {
+	if strings.HasPrefix(cmp.Or(r.Form.Get("lang"), r.Header.Get("Accept-Language")), string(chinese)) {
+		return chinese
+	}
+	return english
+}
+
+func (l language) other() language {
+	if l == english {
+		return chinese
+	}
+	return english
+}
+
+func (l language) funcs() template.FuncMap {
+	return template.FuncMap{
+		"t": l.text, "word": l.word, "span": l.span, "until": l.until, "number": number,
+		"lang":      func() language { return l },
+		"percent":   func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
+		"megabytes": func(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) },
+		"has":       func(gauges map[string]float64, name string) bool { _, ok := gauges[name]; return ok },
+		"full":      func(ratio float64) bool { return ratio >= admin.FilterAlarm },
+		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
+		"statuses":  admin.Statuses,
+	}
+}
+
+// text formats one of two texts. They stand side by side in the pages, so that neither is forgotten.
+func (l language) text(en, zh string, args ...any) string {
+	if l == chinese {
+		return fmt.Sprintf(zh, args...)
+	}
+	return fmt.Sprintf(en, args...)
+}
+
+// word translates a text that comes from Go code. Errors of servers stay as they are.
+func (l language) word(v any) string {
+	en := fmt.Sprint(v)
+	if zh, ok := words[en]; ok && l == chinese {
+		return zh
+	}
+	return en
+}
+
+func (l language) span(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return l.text("%d s", "%d 秒", d/time.Second)
+	case d < 2*time.Hour:
+		return l.text("%d min", "%d 分钟", d/time.Minute)
+	}
+	return l.text("%d h", "%d 小时", d/time.Hour)
+}
+
+// until is the local time after d.
+func (l language) until(d time.Duration) string {
+	at, today := time.Now().Add(d), admin.Today()
+	switch clock := at.Format("15:04 MST"); {
+	case at.Before(today.AddDate(0, 0, 1)):
+		return l.text("today %s", "今天 %s", clock)
+	case at.Before(today.AddDate(0, 0, 2)):
+		return l.text("tomorrow %s", "明天 %s", clock)
+	}
+	return at.Format("2006-01-02 15:04 MST")
+}
+
+// number writes a count with commas.
+func number(n any) string {
+	if f, ok := n.(float64); ok {
+		n = int64(f)
+	}
+	text := fmt.Sprint(n)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+var buttons = map[admin.Action]string{
+	admin.Replay: "Run again", admin.Release: "Release", admin.MarkDone: "Mark as done", admin.Forget: "Forget",
+}
+
+var words = map[string]string{
+	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录",
+	"absent": "没有记录", "running": "处理中", "unfinished": "未完成", "done": "已完成", "parked": "已搁置", "corrupt": "已损坏",
+
+	admin.Absent.NextCopy():  "会执行",
+	admin.Running.NextCopy(): "会等到这次处理结束",
+	admin.Done.NextCopy():    "会被跳过",
+	admin.Parked.NextCopy():  "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
+	admin.Corrupt.NextCopy(): "不会执行，除非你删除这条记录",
+
+	admin.CachedDone.NextCopy():        "会被跳过，因为缓存仍认为这个键已完成：请再次删除记录或重新执行",
+	admin.CachedUnreachable.NextCopy(): "可能被跳过：这个键未完成，但缓存没有响应",
+	admin.CachedInMemory.NextCopy():    "在消费者重启或 store.layered.keep 到期之前可能被跳过",
+
+	admin.Forget.Effect():   "记录会被删除。即使业务已经完成，下一条消息也会执行。",
+	admin.Release.Effect():  "下一条消息可以立即执行。仍在运行的处理函数会被取消，但两者可能短暂重叠。",
+	admin.MarkDone.Effect(): "这些键会被视为已完成。即使业务从未执行，它们的消息也会被跳过。",
+	admin.Replay.Effect():   "消息会重新发给这个消费者组并执行，即使业务已经完成。",
+
+	admin.ErrNotRun.Error():  "已发送，尚未执行",
+	errReadOnly.Error():      "你只有查看权限",
+	errStale.Error():         "这些键在你查看之后发生了变化，因此没有做任何修改，请重新查看",
+	admin.ErrChanged.Error(): "它的记录刚刚发生了变化，请重新查看",
+}

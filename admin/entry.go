@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Status is the state of a key in a word that people type.
+type Status string
+
+// The statuses of a key.
+const (
+	Absent     Status = "absent"     // there is no record
+	Running    Status = "running"    // a consumer holds its claim
+	Unfinished Status = "unfinished" // its run failed or was interrupted
+	Done       Status = "done"
+	Parked     Status = "parked"  // its message is a dead letter
+	Corrupt    Status = "corrupt" // the record cannot be read
+)
+
+// statuses are in the order of store.Status.
+var statuses = []Status{Absent, Running, Unfinished, Done, Parked, Corrupt}
+
+// Statuses returns those that a record can have: all but Absent.
+func Statuses() []Status { return slices.Clone(statuses[1:]) }
+
+// NextCopy completes the sentence "The next copy …" for a message with a key in this status.
+func (s Status) NextCopy() string {
+	switch s {
+	case Running:
+		return "will wait until this run has ended"
+	case Done:
+		return "will be skipped"
+	case Parked:
+		return "will not come by itself, because the message is a dead letter: replay it or send it again"
+	case Corrupt:
+		return "will not run until you forget the record"
+	}
+	return "will run"
+}
+
+// UnknownError is the Error of a parked key whose consumer left no class.
+const UnknownError = "unknown"
+
+// Entry is what is known about one key.
+type Entry struct {
+	Key    store.Key
+	Status Status
+	Record store.Record // zero if Absent
+	Cached Cached       // lists have only CachedInMemory
+
+	// Age is how long the key has had its status. Of running keys this is known for the ten oldest of each
+	// process; the others have the time since their lease was renewed.
+	Age time.Duration
+
+	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
+	OwnerGone bool   // it has stopped, or has been silent for 20 seconds
+	Error     string // class of the last error, "" if none is known
+	Operator  string // the last change by a person, with the reason
+}
+
+func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry {
+	e := Entry{Key: k, Status: statuses[r.Status], Record: r, Age: r.Age()}
+	if e.Status == Unfinished && r.Token.IsDead() {
+		e.Status = Parked
+	}
+	if n := nodes[r.Token.Node()]; n != nil {
+		e.Owner, e.OwnerGone = n.Process, !n.Alive()
+		if e.Status == Running && n.Longest[k.String()] > 0 {
+			e.Age = n.Longest[k.String()] + n.Age
+		}
+	}
+	return e
+}
+
+// NextCopy completes the sentence "The next copy …" for a message with this key.
+func (e Entry) NextCopy() string { return cmp.Or(e.Cached.NextCopy(), e.Status.NextCopy()) }
+
+// MarshalJSON writes the entry as dedupctl prints it, with durations in seconds.
+func (e Entry) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		Key         string  `json:"key"`
+		Status      Status  `json:"status"`
+		Age         float64 `json:"age_seconds"`
+		Attempts    int     `json:"attempts,omitempty"`
+		Owner       string  `json:"owner,omitempty"`
+		OwnerGone   bool    `json:"owner_gone,omitempty"`
+		Error       string  `json:"error,omitempty"`
+		Operator    string  `json:"operator,omitempty"`
+		LeaseLeft   float64 `json:"lease_left_seconds,omitempty"`
+		ForgottenIn float64 `json:"forgotten_in_seconds,omitempty"`
+		NextCopy    string  `json:"next_copy"`
+	}{
+		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.Operator,
+		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextCopy(),
+	})
+}
+
+// annotate adds the notes about their keys to the wanted entries.
+func (a *Admin) annotate(
+	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
+) error {
+	byBoard := map[string]*Entry{}
+	for i := range entries {
+		if e := &entries[i]; wanted(e) {
+			byBoard[report.KeyBoard(e.Key)] = e
+		}
+	}
+	if len(byBoard) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	notes, err := a.noter.Notes(ctx, slices.Collect(maps.Keys(byBoard)))
+	for _, n := range notes {
+		switch e := byBoard[n.Board]; n.Name {
+		case report.NoteError:
+			e.Error = n.Text
+		case report.NoteParked:
+			e.Error = cmp.Or(e.Error, n.Text)
+		case report.NoteOperator:
+			e.Operator = n.Text
+		case report.NoteMemories:
+			if e.Status != Done && remembered(n.Text, nodes) {
+				e.Cached = CachedInMemory
+			}
+		}
+	}
+	for _, e := range byBoard {
+		if e.Status == Parked {
+			e.Error = cmp.Or(e.Error, UnknownError)
+		}
+	}
+	return err
+}

@@ -1,0 +1,194 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Selection says which keys to list. All fields that are set must match.
+type Selection struct {
+	Status    Status
+	Topic     string
+	ID        string        // the business key, with any tag
+	Error     string        // class of the last error; done keys never match
+	OlderThan time.Duration // see Entry.Age
+	NewerThan time.Duration
+}
+
+// Validate reports a field that is out of bounds. Its errors wrap [store.ErrInvalid].
+func (s Selection) Validate() error {
+	switch {
+	case s.Status != "" && slices.Index(statuses, s.Status) < 1:
+		return fmt.Errorf("%w: the status is %.20q, want one of %v", store.ErrInvalid, s.Status, statuses[1:])
+	case s.OlderThan < 0 || s.NewerThan < 0:
+		return fmt.Errorf("%w: an age is below zero, want one such as 10m", store.ErrInvalid)
+	}
+	return nil
+}
+
+// matches leaves out Error, which costs another call.
+func (s Selection) matches(e *Entry) bool {
+	return (s.Status == "" || s.Status == e.Status) && (s.Topic == "" || s.Topic == e.Key.Topic) &&
+		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
+		e.Age >= s.OlderThan && (s.NewerThan == 0 || e.Age < s.NewerThan)
+}
+
+const pageSize = 1000
+
+// List yields the selected entries in no particular order, and ends after an error. It holds a thousand
+// at a time. Redis can yield one twice, and reads all its names whatever the selection is. Done entries
+// come without Error and Operator.
+func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if err := a.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	stored := []store.Status{store.Status(max(slices.Index(statuses, s.Status), 0))}
+	if s.Status == Parked { // a message that has used up its retries has a lapsed record
+		stored = append(stored, store.StatusLapsed)
+	}
+	return a.scan(ctx, s, visit, stored...)
+}
+
+// scan lists the store once for each status, and visits the selected entries until visit returns false.
+func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
+	nodes, err := a.nodes(ctx)
+	if err != nil {
+		return err
+	}
+	for after := ""; len(stored) > 0; {
+		q := store.Query{Application: a.options.Application, Status: stored[0], After: after, Limit: pageSize}
+		entries, next, err := a.page(ctx, q, s, nodes)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
+				return nil
+			}
+		}
+		if after = next; next == "" {
+			stored = stored[1:]
+		}
+	}
+	return nil
+}
+
+func (a *Admin) page(
+	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
+) (entries []Entry, next string, _ error) {
+	call, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	page, err := a.scanner.Scan(call, q)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, r := range page.Records {
+		if e := entryOf(r.Locator(), r, nodes); !ours(r.Key) && s.matches(&e) {
+			entries = append(entries, e)
+		}
+	}
+	return entries, page.Next, a.annotate(ctx, entries, nodes, func(e *Entry) bool { return e.Status != Done })
+}
+
+// ours reports whether this module keeps the record of k for itself: no message has that key.
+func ours(k store.Key) bool {
+	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
+		k.Application == "dedup-filter" || k.Application == "dedup-check"
+}
+
+// MaxSelected is how many entries [Admin.Select] returns at most.
+const MaxSelected = 100_000
+
+// Select collects the selected entries, each once, in the order of their keys. If there are more than
+// MaxSelected, it returns the first that it found, and more is true.
+func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
+	byName := map[string]Entry{}
+	err := a.walk(ctx, s, func(e Entry) bool {
+		if more = len(byName) == MaxSelected; !more {
+			byName[e.Key.String()] = e
+		}
+		return !more
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		entries = append(entries, byName[name])
+	}
+	return entries, more, nil
+}
+
+// Find returns the entries with a business key; topic may be "". It answers at once if the key has a record
+// and the consumers report that they use no tags. Otherwise it lists the whole store. A key without a record
+// is found if a cache may still call it done.
+func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
+	reports, err := a.reports(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keys, complete := a.guess(reports, topic, id)
+	for _, k := range keys {
+		if e, err := a.Get(ctx, k); err != nil {
+			return nil, err
+		} else if e.Status != Absent || e.Cached != "" {
+			found = append(found, e)
+		}
+	}
+	if !slices.ContainsFunc(found, hasRecord) || !complete {
+		listed, _, err := a.Select(ctx, Selection{Topic: topic, ID: id})
+		switch {
+		case err == nil:
+			found = append(listed, slices.DeleteFunc(found, hasRecord)...)
+		case len(found) == 0 || !errors.Is(err, errors.ErrUnsupported):
+			return nil, err
+		}
+	}
+	if slices.ContainsFunc(found, hasRecord) { // the other keys are only guesses
+		found = slices.DeleteFunc(found, func(e Entry) bool { return !hasRecord(e) && e.Cached == CachedUnreachable })
+	}
+	for i := 0; i < len(found) && err == nil; i++ {
+		found[i], err = a.Get(ctx, found[i].Key)
+	}
+	return found, err
+}
+
+func hasRecord(e Entry) bool { return e.Status != Absent }
+
+// guess returns the keys without a tag that id can have, and whether the reports rule out others.
+func (a *Admin) guess(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
+	add := func(application, name string) {
+		k := store.Key{Application: application, Topic: name, ID: id}
+		if application != "" && name != "" && (topic == "" || topic == name) && !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+	}
+	add(a.Application(), topic)
+	for _, name := range a.options.Topics {
+		add(a.Application(), name)
+	}
+	complete = len(reports) > 0
+	for _, r := range reports {
+		for _, name := range slices.Sorted(maps.Keys(r.Topics)) {
+			add(r.Application, name)
+			complete = complete && !r.Tagged && name != report.OtherTopics
+		}
+	}
+	return keys, complete
+}

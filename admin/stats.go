@@ -1,0 +1,117 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+)
+
+// Stats are the counts of all consumers together.
+type Stats struct {
+	Since     time.Time     `json:"since"`
+	Total     report.Counts `json:"total"`
+	Topics    []Topic       `json:"topics"`    // by application and name
+	Consumers []Consumer    `json:"consumers"` // that are alive, by name
+
+	// Gauges has those of all Consumers: the highest of ratios, seconds and filter_keys, the sum of the others.
+	Gauges map[string]float64 `json:"gauges"`
+
+	Minutes [60]Minute `json:"-"` // the last hour; the last one is not over yet
+}
+
+// Topic has the counts of one topic of one application.
+type Topic struct {
+	Application string        `json:"application"`
+	Name        string        `json:"name"`
+	Total       report.Counts `json:"total"`
+	LastMinute  report.Counts `json:"last_minute"`
+}
+
+// Consumer is one process.
+type Consumer struct {
+	Application string             `json:"application"`
+	Process     string             `json:"process"` // host name and process id
+	Gauges      map[string]float64 `json:"gauges"`
+}
+
+// Minute has the counts of one minute, without Skipped.
+type Minute struct {
+	Start time.Time
+	report.Counts
+}
+
+// Today returns when this day began in the local time zone.
+func Today() time.Time {
+	y, m, d := time.Now().Date()
+	return time.Date(y, m, d, 0, 0, 0, 0, time.Local)
+}
+
+// Stats adds up what consumers have counted since the start of the hour in which since lies, 24 hours back
+// at most. It takes one call to the store.
+func (a *Admin) Stats(ctx context.Context, since time.Time) (Stats, error) {
+	all, err := a.reports(ctx)
+	if err != nil {
+		return Stats{}, err
+	}
+	s, now := Stats{Since: since.Truncate(time.Hour), Gauges: map[string]float64{}}, time.Now().Truncate(time.Minute)
+	for i := range s.Minutes {
+		s.Minutes[i].Start = now.Add(time.Duration(i+1-len(s.Minutes)) * time.Minute)
+	}
+	for i := range all {
+		s.count(&all[i])
+	}
+	for _, r := range latest(all) {
+		if r.Alive() {
+			s.gauge(r)
+		}
+	}
+	slices.SortFunc(s.Consumers, func(a, b Consumer) int { return cmp.Compare(a.Process, b.Process) })
+	return s, nil
+}
+
+func (s *Stats) count(r *report.Report) {
+	first := int(r.Hour.Sub(s.Minutes[0].Start) / time.Minute)
+	for i, n := range r.Minutes {
+		if at := first + i; at >= 0 && at < len(s.Minutes) {
+			s.Minutes[at].Counts = s.Minutes[at].Plus(report.Counts{Ran: n[0], Stopped: n[1], Deferred: n[2], Failed: n[3]})
+		}
+	}
+	if r.Hour.Before(s.Since) {
+		return
+	}
+	for name, c := range r.Topics {
+		t := s.topic(r.Application, name)
+		s.Total, t.Total = s.Total.Plus(c), t.Total.Plus(c)
+	}
+}
+
+func (s *Stats) gauge(r *report.Report) {
+	s.Consumers = append(s.Consumers, Consumer{r.Application, r.Process, r.Gauges})
+	for name, c := range r.LastMinute {
+		t := s.topic(r.Application, name)
+		t.LastMinute = t.LastMinute.Plus(c)
+	}
+	for name, v := range r.Gauges {
+		if strings.HasSuffix(name, "_ratio") || strings.HasSuffix(name, "_seconds") || name == "filter_keys" {
+			s.Gauges[name] = max(s.Gauges[name], v)
+		} else {
+			s.Gauges[name] += v
+		}
+	}
+}
+
+// topic finds a topic, or adds it.
+func (s *Stats) topic(application, name string) *Topic {
+	t := Topic{Application: application, Name: name}
+	at, found := slices.BinarySearchFunc(s.Topics, t, func(a, b Topic) int {
+		return cmp.Or(cmp.Compare(a.Application, b.Application), cmp.Compare(a.Name, b.Name))
+	})
+	if !found {
+		s.Topics = slices.Insert(s.Topics, at, t)
+	}
+	return &s.Topics[at]
+}

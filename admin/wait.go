@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// A [Result] of a Replay wraps one of these if its message was sent, and the key is not done.
+var (
+	ErrNotRun    = errors.New("sent, not yet run")
+	ErrRunFailed = errors.New("sent, but its run failed")
+)
+
+var errNoneRan = errors.New("none of the messages has run so far, so no more were sent")
+
+// lookEvery is how often a replay polls the store to see whether its messages have run.
+const lookEvery = 250 * time.Millisecond
+
+// await tells how the run of each message has ended, as soon as its record shows that. It reports whether any has.
+func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Result)) (ended bool) {
+	end := time.Now().Add(cmp.Or(c.Wait, DefaultWait))
+	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
+		select {
+		case <-time.After(min(lookEvery, time.Until(end))):
+		case <-ctx.Done():
+		}
+		sent = slices.DeleteFunc(sent, func(s *step) bool {
+			if ctx.Err() != nil || time.Since(end) > callTime || !a.look(ctx, s) {
+				return false
+			}
+			ended = true
+			tell(s.Result)
+			return true
+		})
+	}
+	for _, s := range sent {
+		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && a.failedSince(ctx, s) {
+			s.Err, ended = errRetried, true
+		}
+		tell(s.Result)
+	}
+	return ended
+}
+
+var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
+
+// look sets the error of s by the record of its key, and reports whether a run has ended.
+func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
+	r, err := a.record(ctx, s.Entry.Key)
+	switch status := entryOf(s.Entry.Key, r, nil).Status; {
+	case err != nil:
+		s.Err = fmt.Errorf("%w as far as is known: %v", ErrNotRun, err)
+	case status == Done:
+		s.Err = nil
+	case status == Parked:
+		s.Err = fmt.Errorf("%w, and it is a dead letter", ErrRunFailed)
+	case status == Running:
+		s.Err = fmt.Errorf("%w to its end: a consumer is running it", ErrNotRun)
+	case r.Status == store.StatusLapsed && r.Runs > s.runs:
+		s.Err = errRetried
+	default:
+		s.Err = ErrNotRun
+	}
+	return !errors.Is(s.Err, ErrNotRun)
+}
+
+// failedSince reports whether a consumer has noted an error since the message of s was sent. A transaction that
+// fails leaves nothing else.
+func (a *Admin) failedSince(ctx context.Context, s *step) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	if s.Err != ErrNotRun { // it is running, or the store does not answer
+		return false
+	}
+	since := time.Since(s.sent)
+	notes, _ := a.noter.Notes(ctx, []string{report.KeyBoard(s.Entry.Key)}) // without them it has not run
+	return slices.ContainsFunc(notes, func(n store.Note) bool { return n.Name == report.NoteError && n.Age < since })
+}

@@ -1,0 +1,234 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ErrChanged says that a key was left alone, because its record has changed since it was selected.
+var ErrChanged = errors.New("its record has changed meanwhile: look at it again")
+
+// These end a change, because the next key would fare no better.
+var (
+	errUnsent    = errors.New("its message may not have been sent")
+	errCache     = errors.New("the cache in front of the store does not answer")
+	errUnaudited = errors.New("the key is unchanged, because its audit line cannot be written")
+)
+
+// write changes one key. The audit line comes first, so that no change lacks one.
+func (a *Admin) write(ctx context.Context, c Change, s *step) error {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	e := s.Entry
+	unlock, err := a.lock(ctx, e.Key)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	switch now, err := a.record(ctx, e.Key); {
+	case err != nil:
+		return err
+	case now.Status != e.Record.Status || now.Token != e.Record.Token:
+		return ErrChanged
+	}
+	if (c.Action == Forget || c.Action == Replay) && e.Status != Parked {
+		if _, err := a.askCache(ctx, e.Key); err != nil {
+			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
+		}
+	}
+	audit := a.options.Audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
+		"who", c.Who, "reason", c.Reason)
+	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
+		return fmt.Errorf("%w: %w", errUnaudited, err)
+	}
+	if err := a.act(ctx, c, s); err != nil {
+		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
+		return err
+	}
+	s.Changed = true
+	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
+	_ = a.noter.Post(ctx, []store.Note{{ // the audit line says the same
+		Board: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Keep: max(DefaultKeep, c.Keep, e.Record.Keep),
+	}})
+	switch {
+	case c.Action == Replay:
+		return ErrNotRun // until await knows more
+	case c.Action == Forget && s.remembered():
+		return errRemembered
+	}
+	return nil
+}
+
+// lease is that of an Admin's own claims. It outlasts the change of a key.
+const lease = callTime + 10*time.Second
+
+// lock keeps other operators away from k, by a claim on a record beside it.
+func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
+	one := store.One(a.index())
+	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Token: store.NewToken(), Lease: lease, Horizon: time.Second}
+	v, err := one.Claim(ctx, c)
+	if err == nil && v.State != store.Claimed {
+		err = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
+	}
+	return func() { _ = one.Release(ctx, c.Key, c.Token, false) }, err // else it lapses
+}
+
+func (a *Admin) act(ctx context.Context, c Change, s *step) error {
+	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Token
+	switch c.Action {
+	case Release:
+		if owner.IsZero() {
+			return errors.New("a consumer in Java holds it: wait until its claim expires")
+		}
+		return one.Release(ctx, k, owner, true) // as a run, so that a Verifier is asked
+	case MarkDone:
+		_, err := one.Complete(ctx, k, store.NewToken().For(owner.Message()), cmp.Or(c.Keep, DefaultKeep))
+		return err
+	case Forget:
+		return a.forget(ctx, s)
+	}
+	return a.replay(ctx, s)
+}
+
+// remembered reports whether running consumers may call the key done, whatever its record says.
+func (s *step) remembered() bool {
+	return s.Entry.Status == Done && len(s.caches.memories) > 0 || s.Entry.Cached == CachedInMemory
+}
+
+// forget removes a key from the index, then from the cache.
+func (a *Admin) forget(ctx context.Context, s *step) error {
+	e := s.Entry
+	if e.Status == Done && s.remembered() {
+		if err := a.noteMemories(ctx, e.Key, s.caches); err != nil {
+			return err
+		}
+	}
+	if err := a.resetRuns(ctx, e.Key, e.Record.Token.Message()); err != nil {
+		return err
+	}
+	errIndex := forget(ctx, a.index(), e.Key)
+	if errIndex != nil && !errors.Is(errIndex, store.ErrNoRecord) {
+		return errIndex
+	}
+	switch err := a.evict(ctx, e); {
+	case errors.Is(err, store.ErrNoRecord):
+		return errIndex
+	case err != nil:
+		return a.restore(ctx, e, err)
+	}
+	return nil
+}
+
+// replay lets a key run again and sends its message. Evicting takes a second, so it comes after reopen: a replay
+// that is killed meanwhile leaves its key in sight.
+func (a *Admin) replay(ctx context.Context, s *step) error {
+	if err := a.resetRuns(ctx, s.Entry.Key, s.message.Number); err != nil {
+		return err
+	}
+	switch err := a.reopen(ctx, s); {
+	case errors.Is(err, ErrChanged):
+		return err
+	case err != nil:
+		return a.restore(ctx, s.Entry, err)
+	}
+	if err := a.evict(ctx, s.Entry); err != nil && !errors.Is(err, store.ErrNoRecord) {
+		return a.restore(ctx, s.Entry, err)
+	}
+	began := time.Now()
+	if err := s.message.Send(ctx); err != nil {
+		return a.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
+	}
+	s.sent = began
+	return nil
+}
+
+// restore makes a key done or parked again after its change has failed half way, so that no done record is lost
+// for nothing and the same selection finds the key again. It returns cause with what the person should do.
+func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTime)
+	defer cancel()
+	token, left := e.Record.Token, cmp.Or(e.Record.ExpiresIn, DefaultKeep)
+	var err error
+	switch e.Status {
+	case Done:
+		_, err = store.One(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewToken()), left)
+	case Parked:
+		_, err = a.touch(ctx, e.Key, store.NewToken().For(token.Message()).AsDead(), left)
+	default:
+		return fmt.Errorf("%w; repeat the command with the whole key", cause)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; the key may no longer be %s: get it, and repeat the command with the whole key: %w",
+			cause, e.Status, err)
+	}
+	if errors.Is(cause, errUnsent) {
+		return fmt.Errorf("%w; the key was made %s again: repeat the command, unless the message has run after all",
+			cause, e.Status)
+	}
+	return fmt.Errorf("%w; the key was made %s again: repeat the command", cause, e.Status)
+}
+
+func forget(ctx context.Context, s store.Store, k store.Key) error {
+	f, ok := s.(store.Forgetter)
+	if !ok {
+		return fmt.Errorf("this store cannot forget records: %w", errors.ErrUnsupported)
+	}
+	return f.Forget(ctx, k)
+}
+
+// resetRuns gives a message all its attempts again, or MaxAttempts would park it without a run.
+func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
+	f, ok := a.getter.(store.Forgetter) // behind all layers: they never know of this record
+	if !ok {
+		return nil
+	}
+	if err := f.Forget(ctx, k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
+		return err
+	}
+	return nil
+}
+
+// reopen makes a key unfinished, and has its record name the message. If the message then gets lost, the
+// key is listed as stuck. A key that was not done is claimed rather than forgotten: a claim cannot undo a
+// success that came in between.
+func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
+	e, horizon := s.Entry, max(DefaultKeep, s.Entry.Record.ExpiresIn)
+	switch parkedFor, parked := e.Record.Token.Message(), e.Record.Status == store.StatusParked; {
+	case e.Status == Done, e.Status == Corrupt, parked && parkedFor == 0:
+		err = forget(ctx, a.index(), e.Key)
+	case parked:
+		_, err = a.touch(ctx, e.Key, store.NewToken().For(parkedFor+1), horizon) // any other message may claim it
+	}
+	switch {
+	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
+		return ErrChanged
+	case err != nil:
+		return err
+	}
+	s.runs, err = a.touch(ctx, e.Key, store.NewToken().For(s.message.Number), horizon)
+	if errors.Is(err, ErrChanged) && e.Status == Done {
+		return fmt.Errorf("%w: its done record is removed, and a duplicate is running it now", err)
+	}
+	return err
+}
+
+// touch claims a key and gives it back. It returns how many runs of the key have failed.
+func (a *Admin) touch(ctx context.Context, k store.Key, t store.Token, horizon time.Duration) (runs int, _ error) {
+	one := store.One(a.index())
+	v, err := one.Claim(ctx, store.Claim{Key: k, Token: t, Lease: lease, Horizon: horizon})
+	switch {
+	case err != nil:
+		return 0, err
+	case v.State != store.Claimed:
+		return 0, ErrChanged
+	}
+	return v.Runs, one.Release(ctx, k, t, false)
+}

@@ -1,0 +1,115 @@
+// Package openkafka makes a Kafka consumer from a configuration file. Use this when settings should not
+// be code. Package config/open opens the store:
+//
+//	c, err := config.Load("consumer.yaml")
+//	…
+//	records, closeRecords, err := open.Store(ctx, c) // of config/open
+//	…
+//	l, kafka, err := openkafka.Listener(c, records, openkafka.Options{})
+//	…
+//	err = l.Subscribe("orders", charge) // for each topic
+//	…
+//	err = l.Run(ctx, kafka...)
+package openkafka
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Options are settings that a file cannot hold. The zero value works.
+type Options struct {
+	Verifiers map[string]dedup.Verifier // by topic
+	Guard     dedup.Options             // observer, logger and timeouts of the engine
+}
+
+// Listener returns the listener that c describes, and the options to pass to its Run. It contacts
+// neither s nor Kafka.
+func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listener, []kgo.Opt, error) {
+	if err := c.Validate(); err != nil {
+		return nil, nil, err
+	}
+	if !c.UsesKafka() {
+		return nil, nil, errors.New("open: the configuration has no section kafka; for RocketMQ use package config/open")
+	}
+	options, err := options(c, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := Client(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	l, err := kafkalistener.New(c.Kafka.Group, s, options)
+	return l, client, err
+}
+
+func options(c config.Config, o Options) (kafkalistener.Options, error) {
+	k := c.Kafka
+	out := kafkalistener.Options{
+		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: open.Guard(c, o.Guard),
+		Parallel: k.Parallel, Window: k.Window, Retries: k.Retries,
+		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic, DrainTimeout: c.DrainTimeout,
+	}
+	for order := kafkalistener.OrderKey; order <= kafkalistener.OrderNone; order++ {
+		if order.String() == k.Order {
+			out.Order = order
+		}
+	}
+	out.Policy.MaxAttempts = 0 // a topic's own 0 lifts the limit
+	rules, err := open.Rules(c, kafkalistener.DefaultKey(), o.Verifiers)
+	for _, r := range rules {
+		out.Topics = append(out.Topics, kafkalistener.Topic{
+			Name: r.Topic.Name, Key: r.Key, MissingKey: r.Missing, Policy: r.Policy, SameKeyAs: r.Topic.SameKeyAs,
+		})
+	}
+	return out, err
+}
+
+// Client returns the options of a client for the Kafka of c. Use it for a producer, too.
+func Client(c config.Config) ([]kgo.Opt, error) {
+	k := c.Kafka
+	from := kgo.NewOffset().AtEnd()
+	if k.ConsumeFrom == "first" {
+		from = kgo.NewOffset().AtStart()
+	}
+	o := []kgo.Opt{
+		kgo.SeedBrokers(k.Brokers...), kgo.ConsumeStartOffset(from), kgo.SessionTimeout(k.SessionTimeout),
+		kgo.HeartbeatInterval(k.SessionTimeout / 15),
+	}
+	secure, err := k.TLS.Config()
+	if err != nil {
+		return nil, fmt.Errorf("kafka.tls: %w", err)
+	}
+	if secure != nil {
+		o = append(o, kgo.DialTLSConfig(secure))
+	}
+	if m := mechanism(k.SASL); m != nil {
+		o = append(o, kgo.SASL(m))
+	}
+	return o, nil
+}
+
+func mechanism(s config.SASL) sasl.Mechanism {
+	user, password := s.Username, s.Password.Reveal()
+	switch s.Mechanism {
+	case "plain":
+		return plain.Auth{User: user, Pass: password}.AsMechanism()
+	case "scram-sha-256":
+		return scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
+	case "scram-sha-512":
+		return scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+	}
+	return nil
+}

@@ -1,0 +1,231 @@
+package dedup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Defaults of [Policy].
+const (
+	DefaultLease      = 30 * time.Second
+	DefaultMaxConsume = 10 * time.Minute
+	DefaultKeep       = 24 * time.Hour
+	DefaultHorizon    = 3 * time.Hour
+	DefaultHoldLimit  = 100 * time.Second
+)
+
+// MinLease is the shortest lease that is accepted. With a shorter one a busy machine would
+// lose claims.
+const MinLease = 10 * time.Millisecond
+
+// Outage says what happens to messages while the store is down. Zero means OutageHold.
+type Outage uint8
+
+const (
+	// OutageHold lets messages wait until the store answers, up to HoldLimit. An outage
+	// shorter than that uses up no retry.
+	OutageHold Outage = iota + 1
+	// OutageRetry sends messages back to be retried. Each delivery during the outage uses
+	// up one retry.
+	OutageRetry
+	// OutageRun runs messages without protection and tries to record them afterwards. Only
+	// for callbacks that may run twice.
+	OutageRun
+)
+
+// String is the policy's name in configuration files.
+func (o Outage) String() string {
+	switch o {
+	case OutageHold:
+		return "hold"
+	case OutageRetry:
+		return "retry"
+	case OutageRun:
+		return "run"
+	}
+	return fmt.Sprintf("Outage(%d)", uint8(o))
+}
+
+// Mode says whether duplicates are skipped or only counted. Zero means Enforce.
+type Mode uint8
+
+const (
+	// Enforce skips duplicates.
+	Enforce Mode = iota + 1
+	// Shadow is for a first deployment: every message runs, and [Stats].Duplicates counts
+	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsume, Keep and
+	// Horizon count. When the store fails, the calls that are under way wait for CallTimeout.
+	// Later messages do not ask it until it is back. Transactions are not supported.
+	Shadow
+)
+
+// String is the mode's name in configuration files.
+func (m Mode) String() string {
+	switch m {
+	case Enforce:
+		return "enforce"
+	case Shadow:
+		return "shadow"
+	}
+	return fmt.Sprintf("Mode(%d)", uint8(m))
+}
+
+// Verifier looks up whether the work of a key is done, for example in your payment service.
+// It is asked before an interrupted key runs again: the earlier run may have finished its
+// work and died before recording it. After a [Loss] it is asked before every run. You can
+// use the same function in a reconcile.Reconciler.
+type Verifier = store.Verifier
+
+// Finding is a Verifier's answer. The zero Finding is Unknown.
+type Finding = store.Finding
+
+// The answers of a Verifier.
+const (
+	Unknown     = store.FindingUnknown // cannot tell; the message is deferred
+	Happened    = store.Happened       // the work is done; the key is recorded as done without a run
+	NotHappened = store.NotHappened    // the work is not done; the callback runs
+)
+
+// Policy says how the messages of one topic are treated. Zero fields take the
+// Default constants.
+type Policy struct {
+	Lease      time.Duration // how long a key stays blocked when its consumer dies; renewed every third of it
+	MaxConsume time.Duration // longest time from the claim to the callback's end; then its context is cancelled
+	Keep       time.Duration // how long a finished key is remembered
+	Horizon    time.Duration // how long attempts of an unfinished key are remembered; ≥ longest delay + lease
+
+	MaxAttempts int           // runs before an unfinished message goes to the dead-letter queue; 0: no limit
+	Mode        Mode          // whether duplicates are skipped or only counted
+	Outage      Outage        // what happens to messages while the store is down
+	HoldLimit   time.Duration // how long a success waits for the store, and with OutageHold a new message
+	BusyWait    time.Duration // how long a message waits while another consumer has its key; 0: it is deferred at once
+	Verifier    Verifier      // optional: asked before an interrupted key runs again, and after a Loss before any run
+}
+
+// FixedLease returns the policy of the Java library: a claim lasts maxConsume and is never
+// renewed. A crash blocks the key for that long, and a callback that takes longer can run
+// twice.
+func FixedLease(maxConsume time.Duration) Policy {
+	return Policy{Lease: maxConsume, MaxConsume: maxConsume}
+}
+
+// WithDefaults returns p with every zero field filled in. If MaxConsume is shorter than the
+// default lease, the lease is shortened to it.
+func (p Policy) WithDefaults() Policy {
+	if p.MaxConsume == 0 {
+		p.MaxConsume = max(DefaultMaxConsume, p.Lease)
+	}
+	if p.Lease == 0 {
+		p.Lease = min(DefaultLease, p.MaxConsume)
+	}
+	if p.Keep == 0 {
+		p.Keep = DefaultKeep
+	}
+	if p.Horizon == 0 {
+		p.Horizon = max(DefaultHorizon, p.Lease)
+	}
+	if p.Mode == 0 {
+		p.Mode = Enforce
+	}
+	if p.Outage == 0 {
+		p.Outage = OutageHold
+	}
+	if p.HoldLimit == 0 {
+		p.HoldLimit = DefaultHoldLimit
+	}
+	return p
+}
+
+// Over returns p with every zero field taken from base. It puts the settings of a topic over
+// those of its listener.
+func (p Policy) Over(base Policy) Policy {
+	p.Lease = cmp.Or(p.Lease, base.Lease)
+	p.MaxConsume = cmp.Or(p.MaxConsume, base.MaxConsume)
+	p.Keep = cmp.Or(p.Keep, base.Keep)
+	p.Horizon = cmp.Or(p.Horizon, base.Horizon)
+	p.MaxAttempts = cmp.Or(p.MaxAttempts, base.MaxAttempts)
+	p.Mode = cmp.Or(p.Mode, base.Mode)
+	p.Outage = cmp.Or(p.Outage, base.Outage)
+	p.HoldLimit = cmp.Or(p.HoldLimit, base.HoldLimit)
+	p.BusyWait = cmp.Or(p.BusyWait, base.BusyWait)
+	if p.Verifier == nil {
+		p.Verifier = base.Verifier
+	}
+	return p
+}
+
+// Validate fills in the defaults, then reports every field that is out of bounds and what is
+// allowed. Its errors wrap [store.ErrInvalid].
+func (p Policy) Validate() error {
+	p = p.WithDefaults()
+	if p.sound() {
+		return nil
+	}
+	var errs []error
+	bad := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%w: Policy."+format, append([]any{store.ErrInvalid}, args...)...))
+	}
+	for _, f := range []struct {
+		name string
+		got  time.Duration
+		low  time.Duration
+	}{
+		{"Lease", p.Lease, MinLease}, {"MaxConsume", p.MaxConsume, MinLease},
+		{"Keep", p.Keep, store.MinDuration}, {"Horizon", p.Horizon, store.MinDuration},
+		{"HoldLimit", p.HoldLimit, store.MinDuration}, {"BusyWait", p.BusyWait, 0},
+	} {
+		if f.got < f.low || f.got > store.MaxDuration {
+			bad("%s is %v, want %v to %v", f.name, f.got, f.low, store.MaxDuration)
+		}
+	}
+	if p.MaxConsume < p.Lease {
+		bad("MaxConsume (%v) is shorter than Lease (%v): raise MaxConsume or shorten Lease", p.MaxConsume, p.Lease)
+	}
+	if p.MaxAttempts < 0 {
+		bad("MaxAttempts is %d, want 0 (no limit) or more", p.MaxAttempts)
+	}
+	if p.Mode < Enforce || p.Mode > Shadow {
+		bad("Mode is %v, want Enforce or Shadow", p.Mode)
+	}
+	if p.Outage < OutageHold || p.Outage > OutageRun {
+		bad("Outage is %v, want OutageHold, OutageRetry or OutageRun", p.Outage)
+	}
+	return errors.Join(errs...)
+}
+
+// sound is Validate without its messages, for the path of every message.
+func (p *Policy) sound() bool {
+	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
+	return within(p.Lease, MinLease) && within(p.MaxConsume, p.Lease) && p.MaxAttempts >= 0 &&
+		within(p.Keep, store.MinDuration) && within(p.Horizon, store.MinDuration) &&
+		within(p.HoldLimit, store.MinDuration) && within(p.BusyWait, 0) && p.Outage >= OutageHold && p.Outage <= OutageRun &&
+		p.Mode >= Enforce && p.Mode <= Shadow
+}
+
+// terms are what the protocol needs of p and o.
+func (p *Policy) terms(o *Options, transacts bool) protocol.Terms {
+	t := protocol.Terms{
+		Lease: p.Lease, MaxConsume: p.MaxConsume, Horizon: p.Horizon, Keep: p.Keep,
+		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordLimit: p.HoldLimit,
+		Bare: p.Outage == OutageRun, MaxAttempts: p.MaxAttempts, Verifies: p.Verifier != nil, Transacts: transacts,
+	}
+	switch p.Outage {
+	case OutageHold:
+		t.Hold = p.HoldLimit
+	case OutageRun:
+		t.RecordLimit = o.SettleTimeout
+	}
+	if transacts { // its lease is a row lock, and a rollback leaves no attempt behind
+		t.Lease, t.Bare, t.MaxAttempts = p.MaxConsume, false, 0
+	}
+	if p.Mode == Shadow {
+		t.Shadow, t.Bare, t.Hold, t.MaxAttempts, t.Verifies, t.ClaimTimeout = true, true, 0, 0, false, 0
+		t.SettleTimeout, t.RecordLimit = 0, 0
+	}
+	return t
+}

@@ -1,0 +1,502 @@
+package dedup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+)
+
+// deliverAll delivers keys in one of the ways that there are, and calls run for
+// each that is acquired.
+type deliverAll func(context.Context, *dedup.Guard, []dedup.Delivery, func(id string) error) []dedup.Result
+
+var ways = map[string]deliverAll{
+	"one by one": func(ctx context.Context, g *dedup.Guard, ds []dedup.Delivery, run func(string) error) []dedup.Result {
+		results := make([]dedup.Result, len(ds))
+		var all sync.WaitGroup
+		for i, d := range ds {
+			all.Go(func() {
+				results[i] = g.Deliver(ctx, d, func(context.Context) error { return run(d.Key.ID) })
+			})
+		}
+		all.Wait()
+		return results
+	},
+	"each of a batch": func(ctx context.Context, g *dedup.Guard, ds []dedup.Delivery, run func(string) error) []dedup.Result {
+		return g.DeliverEach(ctx, ds, len(ds), func(_ context.Context, i int) error { return run(ds[i].Key.ID) })
+	},
+	"together": func(ctx context.Context, g *dedup.Guard, ds []dedup.Delivery, run func(string) error) []dedup.Result {
+		return g.DeliverTogether(ctx, ds, func(_ context.Context, acquired []int) error {
+			ids := ""
+			for _, i := range acquired {
+				ids += ds[i].Key.ID
+			}
+			return run(ids)
+		})
+	},
+}
+
+// abandon claims the keys and never says what became of that, as a process does
+// that another message of the batch has killed, maybe when their own callbacks had
+// begun. It returns when the leases are over.
+func abandon(t *testing.T, s store.Store, ds []dedup.Delivery, begun bool) {
+	t.Helper()
+	for _, d := range ds {
+		claims := []store.Claim{{Key: d.Key, Token: store.NewToken(), Lease: time.Second, Horizon: time.Hour}}
+		if begun {
+			claims = append(claims, store.Claim{
+				Key: d.Key.OfMessage(d.Message), Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Hour,
+			})
+		}
+		s.Claim(t.Context(), claims)
+		for _, c := range claims {
+			if c.Err != nil || c.Verdict.State != store.Claimed {
+				t.Fatalf("claim: got %+v, %v", c.Verdict, c.Err)
+			}
+		}
+	}
+	time.Sleep(time.Second)
+}
+
+func limited(n int, most int) (ds []dedup.Delivery) {
+	for i := range n {
+		p := short()
+		p.MaxAttempts = most
+		ds = append(ds, dedup.Delivery{Key: key(fmt.Sprint(i)), Policy: p})
+	}
+	return ds
+}
+
+func TestNeighboursOfWhatKillsTheProcessAreNotParkedUnrun(t *testing.T) {
+	for name, deliver := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, ds := newBench(t, nil), limited(8, 2)
+				for n := range 5 {
+					abandon(t, b.store, ds, n == 3)
+				}
+				var running, most atomic.Int32
+				ran := map[string]int{}
+				for i, r := range deliver(t.Context(), b.Guard, ds, func(id string) error {
+					most.Store(max(most.Load(), running.Add(1)))
+					defer running.Add(-1)
+					ran[id]++ // no other runs beside it
+					time.Sleep(100 * time.Millisecond)
+					return nil
+				}) {
+					want(t, r, dedup.Ran, nil)
+					if id := ds[i].Key.ID; ran[id] != 1 || r.Attempt != 6 {
+						t.Errorf("key %s: got %d runs of its own, and attempt %d; want 1 and 6", id, ran[id], r.Attempt)
+					}
+				}
+				if most.Load() != 1 {
+					t.Errorf("%d suspects ran at once, want 1", most.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestRetriesAfterAFailureOrAFirstCrashRunSideBySide(t *testing.T) {
+	for name, deliver := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, ds := newBench(t, nil), limited(8, 5)
+				deliver(t.Context(), b.Guard, ds[:4], func(string) error { return errBoom })
+				abandon(t, b.store, ds[4:], false)
+				began := time.Now()
+				for _, r := range deliver(t.Context(), b.Guard, ds, func(string) error { time.Sleep(time.Second); return nil }) {
+					want(t, r, dedup.Ran, nil)
+				}
+				if took := time.Since(began); took > 1500*time.Millisecond {
+					t.Errorf("8 retries of a second took %v, want them side by side", took)
+				}
+			})
+		})
+	}
+}
+
+// dying is a store that the process cannot reach any more once it is dead.
+type dying struct {
+	store.Store
+	dead *atomic.Bool
+}
+
+func (d dying) Claim(ctx context.Context, claims []store.Claim) {
+	if d.dead.Load() {
+		answer(claims, store.Verdict{}, &store.Error{Class: store.NotApplied, Err: errBoom})
+		return
+	}
+	d.Store.Claim(ctx, claims)
+}
+
+func (d dying) Settle(ctx context.Context, settlements []store.Settlement) {
+	if d.dead.Load() {
+		settleBut(ctx, d.Store, settlements, store.Release, &store.Error{Class: store.NotApplied, Err: errBoom})
+		return
+	}
+	d.Store.Settle(ctx, settlements)
+}
+
+func TestWhatKillsTheProcessIsParkedAfterItHasRunThatOften(t *testing.T) {
+	for most := 1; most <= 3; most++ {
+		synctest.Test(t, func(t *testing.T) {
+			var dead atomic.Bool
+			b := newBench(t, func(s store.Store) store.Store { return dying{s, &dead} })
+			d, runs := limited(1, most)[0], 0
+			for d.Message = 1; ; time.Sleep(time.Minute) {
+				dead.Store(false)
+				r := b.Deliver(t.Context(), d, func(context.Context) error {
+					runs++
+					dead.Store(true)
+					return errBoom
+				})
+				if r.Outcome == dedup.Deferred {
+					want(t, r, dedup.Deferred, dedup.ErrParked)
+					break
+				}
+			}
+			if runs != most+2 { // the first is not counted, and one more may have been the fault of others
+				t.Errorf("got %d runs, want MaxAttempts (%d) and two", runs, most)
+			}
+		})
+	}
+}
+
+func TestWhatIsSentAnewAfterParkingRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, nil)
+		d := limited(1, 2)[0]
+		for _, c := range []struct {
+			message uint64
+			fail    error
+		}{{1, dedup.Permanent(errBoom)}, {2, errBoom}} {
+			d.Message = c.message
+			want(t, b.Deliver(t.Context(), d, func(context.Context) error { return c.fail }), dedup.Failed, errBoom)
+			if c.message == 2 {
+				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
+			}
+			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+		}
+		d.Message = 3
+		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+	})
+}
+
+func TestWhatCouldNotStartCountsAsNoAttempt(t *testing.T) {
+	for name, deliver := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, ds := newBench(t, nil), limited(3, 1)
+				abandon(t, b.store, ds[:1], false) // a suspect, whose start is on record before it is known that there is none
+				for range 5 {
+					for _, r := range deliver(t.Context(), b.Guard, ds, func(string) error { return dedup.NotStarted(errBoom) }) {
+						want(t, r, dedup.Deferred, errBoom)
+					}
+				}
+				for _, r := range deliver(t.Context(), b.Guard, ds, func(string) error { return nil }) {
+					want(t, r, dedup.Ran, nil)
+				}
+			})
+		})
+	}
+}
+
+func TestASuspectMayDeliverAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ds := newBench(t, nil), limited(2, 3)
+		abandon(t, b.store, ds, true)
+		want(t, b.Deliver(t.Context(), ds[0], func(ctx context.Context) error {
+			return b.Deliver(ctx, ds[1], succeed).Err
+		}), dedup.Ran, nil)
+	})
+}
+
+func TestASuspectThatGoesOnForEverHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ds := newBench(t, nil), limited(2, 3)
+		abandon(t, b.store, ds, true)
+		over := make(chan struct{})
+		var first sync.WaitGroup
+		first.Go(func() {
+			b.Deliver(t.Context(), ds[0], func(context.Context) error { <-over; return nil })
+		})
+		time.Sleep(15 * time.Second)
+		want(t, b.Deliver(t.Context(), ds[1], succeed), dedup.Ran, nil) // when max consume of the first is over
+		close(over)
+		first.Wait()
+	})
+}
+
+// sent is a delivery of the message of that number, all with one key.
+func sent(message uint64, most int) dedup.Delivery {
+	d := limited(1, most)[0]
+	d.Message = message
+	return d
+}
+
+func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
+	for most := 1; most <= 3; most++ {
+		for name, before := range map[string]func(*bench, dedup.Delivery){
+			"it was busy before": func(b *bench, corrected dedup.Delivery) {
+				b.Deliver(t.Context(), sent(1, most), func(ctx context.Context) error {
+					want(t, b.Deliver(context.WithoutCancel(t.Context()), corrected, mustNotRun(t)), dedup.Deferred, dedup.ErrBusy)
+					return errBoom
+				})
+			},
+			"a process has died before": func(b *bench, _ dedup.Delivery) {
+				abandon(t, b.store, []dedup.Delivery{sent(1, most)}, false)
+			},
+			"others were given up before": func(b *bench, _ dedup.Delivery) {
+				want(t, b.Deliver(t.Context(), sent(3, most), func(context.Context) error {
+					return dedup.Permanent(errBoom)
+				}), dedup.Failed, errBoom)
+				want(t, b.Deliver(t.Context(), sent(4, most), fail), dedup.Failed, errBoom)
+			},
+		} {
+			t.Run(fmt.Sprint(name, most), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					b, wrong, corrected := newBench(t, nil), sent(1, most), sent(2, most)
+					before(b, corrected)
+					for r := (dedup.Result{}); r.Outcome != dedup.Deferred; {
+						r = b.Deliver(t.Context(), wrong, fail)
+					}
+					for range most - 1 {
+						want(t, b.Deliver(t.Context(), corrected, fail), dedup.Failed, errBoom)
+						want(t, b.Deliver(t.Context(), wrong, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+					}
+					want(t, b.Deliver(t.Context(), corrected, succeed), dedup.Ran, nil)
+				})
+			})
+		}
+	}
+}
+
+func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dead atomic.Bool
+		b := newBench(t, func(s store.Store) store.Store { return dying{s, &dead} })
+		runs, parked := map[uint64]int{}, map[uint64]bool{}
+		for n := uint64(0); n < 100 && len(parked) < 2; n++ {
+			d := sent(1+n%2, 3)
+			r := b.Deliver(t.Context(), d, func(context.Context) error {
+				runs[d.Message]++
+				dead.Store(true)
+				return errBoom
+			})
+			dead.Store(false)
+			if errors.Is(r.Err, dedup.ErrParked) {
+				parked[d.Message] = true
+			}
+			time.Sleep(time.Minute)
+		}
+		if len(parked) != 2 || runs[1]+runs[2] > 9 {
+			t.Errorf("got %v runs and parked %v, want both parked after four each and the first", runs, parked)
+		}
+	})
+}
+
+func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, d := newBench(t, nil), sent(1, 2)
+		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
+		for range 5 {
+			ctx, stop := context.WithCancel(t.Context())
+			want(t, b.Deliver(ctx, d, func(context.Context) error { stop(); return errBoom }), dedup.Failed, errBoom)
+		}
+		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+	})
+}
+
+func TestAnOutageThatEndsARunCountsAsNoAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, l := newLossy(t, &storetest.Faults{Before: 1})
+		d := sent(1, 2)
+		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
+		for range 5 {
+			r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
+				l.goAway(10 * time.Second)
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			want(t, r, dedup.Failed, context.Canceled)
+		}
+		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+	})
+}
+
+func TestACountThatIsNotGivenBackCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, fault := range []storetest.Fault{storetest.CutBefore, storetest.CutAfter} {
+			b, f := newFlaky(t)
+			d := sent(1, 1)
+			abandon(t, b.store, []dedup.Delivery{d}, false)
+			f.Next(storetest.Release, fault)
+			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+			b.wantCounts(t, d, 1)
+		}
+	})
+}
+
+func TestWhoWaitsForItsTurnIsNotCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ds := newBench(t, nil), limited(4, 2)
+		abandon(t, b.store, ds, true)
+		b.DeliverTogether(t.Context(), ds, func(_ context.Context, acquired []int) error {
+			for i, d := range ds {
+				if i == acquired[0] || b.counts(t, d) < 2 {
+					continue
+				}
+				if r, err := b.store.Get(t.Context(), d.Key); err != nil || r.Status != store.StatusDone {
+					t.Errorf("key %d is counted while key %d runs", i, acquired[0])
+				}
+			}
+			return nil
+		})
+	})
+}
+
+func (b *bench) wantCounts(t *testing.T, d dedup.Delivery, want int) {
+	t.Helper()
+	if got := b.counts(t, d); got != want {
+		t.Errorf("%d runs are on record, want %d", got, want)
+	}
+}
+
+// counts is how many runs of the message of d are on record.
+func (b *bench) counts(t *testing.T, d dedup.Delivery) int {
+	r, err := b.store.Get(t.Context(), d.Key.OfMessage(d.Message))
+	if err != nil {
+		t.Error(err)
+	}
+	return r.Attempt
+}
+
+func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ds := newBench(t, nil), limited(3, 1)
+		run := func(ctx context.Context, _ int) error { return holdFor(8 * time.Second)(ctx) } // of 20 for all
+		results := b.DeliverEach(t.Context(), ds, 1, run)
+		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Failed)
+		wantOutcomes(t, b.DeliverEach(t.Context(), ds[2:], 1, run), dedup.Ran)
+	})
+}
+
+func TestAFailureOfAWholeBatchCountsForNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ds := newBench(t, nil), limited(3, 1)
+		wantOutcomes(t, b.DeliverTogether(t.Context(), ds, func(context.Context, []int) error { return errBoom }),
+			dedup.Failed, dedup.Failed, dedup.Failed)
+		for _, d := range ds {
+			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+		}
+	})
+}
+
+// halfSettled loses the first settlement of a count that is given back.
+type halfSettled struct {
+	*memstore.Store
+	lost bool
+}
+
+func (h *halfSettled) Settle(ctx context.Context, settlements []store.Settlement) {
+	for i := range settlements {
+		if s := &settlements[i]; s.Key.CountsRuns() && !s.Ran && !h.lost {
+			h.lost, s.Err = true, &store.Error{Class: store.NotApplied, Err: errBoom}
+			continue
+		}
+		h.Store.Settle(ctx, settlements[i:i+1])
+	}
+}
+
+func TestACountIsGivenBackAlthoughItsNodeFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &halfSettled{}
+		b, d := newBench(t, func(s store.Store) store.Store { h.Store = s.(*memstore.Store); return h }), sent(1, 1)
+		want(t, b.Deliver(t.Context(), sent(2, 1), fail), dedup.Failed, errBoom)
+		want(t, b.Deliver(t.Context(), d, func(context.Context) error { return dedup.NotStarted(errBoom) }), dedup.Deferred, errBoom)
+		b.wantCounts(t, d, 0)
+		if !h.lost {
+			t.Error("nothing was lost")
+		}
+	})
+}
+
+// goneWhenCounted loses the answer to the first count, and every call for some time after it.
+type goneWhenCounted struct {
+	*memstore.Store
+	back time.Time
+}
+
+func (g *goneWhenCounted) gone() bool { return time.Now().Before(g.back) }
+
+func (g *goneWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
+	if !g.gone() {
+		g.Store.Claim(ctx, claims)
+	}
+	if g.back.IsZero() && claims[0].Key.CountsRuns() {
+		g.back = time.Now().Add(4 * time.Second)
+	}
+	if g.gone() {
+		answer(claims, store.Verdict{}, &store.Error{Class: store.Unknown, Err: errBoom})
+	}
+}
+
+func (g *goneWhenCounted) Settle(ctx context.Context, settlements []store.Settlement) {
+	if !g.gone() {
+		g.Store.Settle(ctx, settlements)
+	}
+}
+
+func (g *goneWhenCounted) Renew(ctx context.Context, renewals []store.Renewal) {
+	if !g.gone() {
+		g.Store.Renew(ctx, renewals)
+	}
+}
+
+func TestACountIsGivenBackWhenItsLeaseIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &goneWhenCounted{}
+		b := newBench(t, func(s store.Store) store.Store { g.Store = s.(*memstore.Store); return g })
+		d := sent(1, 1)
+		d.Policy.Lease = 2 * time.Second
+		abandon(t, b.store, []dedup.Delivery{d}, false)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrLeaseLost)
+		b.wantCounts(t, d, 0)
+		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+	})
+}
+
+// stolenWhenCounted has another consumer finish the key while a run is being counted.
+type stolenWhenCounted struct {
+	*memstore.Store
+	key store.Key
+}
+
+func (y stolenWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
+	if y.Store.Claim(ctx, claims); claims[0].Key.CountsRuns() {
+		_, _ = store.One(y.Store).Complete(ctx, y.key, store.NewToken(), time.Hour) // seen by what follows
+		time.Sleep(2 * time.Second)                                                 // a renewal finds out
+	}
+}
+
+func TestACountIsGivenBackWhenAnotherConsumerHasFinished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := sent(1, 2)
+		b := newBench(t, func(s store.Store) store.Store { return stolenWhenCounted{s.(*memstore.Store), d.Key} })
+		abandon(t, b.store, []dedup.Delivery{d}, false)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrLeaseLost)
+		b.wantCounts(t, d, 0)
+	})
+}

@@ -1,0 +1,149 @@
+// Package metrics counts deliveries for monitoring. Use this when you write an adapter for a system other
+// than Prometheus or OpenTelemetry; packages prommetrics and otelmetrics are those two, each in a module of
+// its own. They show the same numbers, because both count with a [Table].
+//
+// The files alerts.yml and dashboard.json in this folder are for Prometheus and Grafana.
+package metrics
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Prefix begins the name of every metric.
+const Prefix = "dedup_"
+
+// Counter is one number that is counted for each topic.
+type Counter struct {
+	Name, Help string
+	Outcome    string // the label outcome; "" if it has none
+}
+
+// Where a counter is in counters.
+const (
+	ran = iota
+	skipped
+	deferred
+	failed
+	stopped
+	dead
+	storeErrors
+	unprotected
+	unrecorded
+	cancelled
+	keyless
+)
+
+const deliveries, deliveriesHelp = "deliveries_total", "Deliveries that have ended."
+
+var counters = [...]Counter{
+	ran:         {deliveries, deliveriesHelp, "ran"},
+	skipped:     {deliveries, deliveriesHelp, "skipped"},
+	deferred:    {deliveries, deliveriesHelp, "deferred"},
+	failed:      {deliveries, deliveriesHelp, "failed"},
+	stopped:     {"duplicates_stopped_total", "Duplicates that would have run without this library.", ""},
+	dead:        {"given_up_total", "Deliveries that are parked, failed for good, or waited in vain.", ""},
+	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
+	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},
+	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the hold limit.", ""},
+	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than max consume.", ""},
+	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
+}
+
+// Counters returns what a [Table] counts. Counters with the same name are neighbours.
+func Counters() []Counter { return slices.Clone(counters[:]) }
+
+// The two histograms that adapters keep for each topic.
+const (
+	ClaimTime, ClaimTimeHelp = "claim_duration", "Time to claim a key, retries and outages included."
+	RunTime, RunTimeHelp     = "run_duration", "Time in the handler and the Verifier."
+)
+
+// Buckets returns the upper bounds of both histograms, in seconds.
+func Buckets() []float64 {
+	return []float64{.0005, .001, .0025, .005, .01, .025, .1, .25, 1, 2.5, 10, 60, 600}
+}
+
+// MaxTopics is how many topics a [Table] tells apart. Further ones count as "(others)".
+const MaxTopics = 1000
+
+// Table counts events by topic. T is what an adapter keeps for each topic. It is safe for concurrent use.
+type Table[T any] struct {
+	prepare func(topic string) T
+	adding  sync.Mutex                         // guards changes of rows
+	rows    atomic.Pointer[map[string]*row[T]] // a map is never changed, so counting needs no lock
+}
+
+type row[T any] struct {
+	counts [len(counters)]atomic.Int64
+	own    T
+}
+
+// NewTable returns a table that has rows of zeros for these topics. It calls prepare once for each topic.
+func NewTable[T any](prepare func(topic string) T, topics ...string) *Table[T] {
+	t := &Table[T]{prepare: prepare}
+	t.rows.Store(&map[string]*row[T]{})
+	for _, topic := range topics {
+		t.add(topic)
+	}
+	return t
+}
+
+// Count counts e, and returns what prepare made for its topic. For a known topic it allocates nothing.
+func (t *Table[T]) Count(e *dedup.Event) *T {
+	r := (*t.rows.Load())[e.Key.Topic]
+	if r == nil {
+		r = t.add(e.Key.Topic)
+	}
+	count := func(counter int, when bool) {
+		if when {
+			r.counts[counter].Add(1)
+		}
+	}
+	count(ran, e.Outcome == dedup.Ran)
+	count(skipped, e.Outcome == dedup.Skipped)
+	count(deferred, e.Outcome == dedup.Deferred)
+	count(failed, e.Outcome == dedup.Failed)
+	count(stopped, e.Stopped)
+	count(unprotected, e.Unprotected && !e.Shadow)
+	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
+	count(cancelled, e.Cancelled)
+	count(keyless, e.Fallback || e.Key.ID == "")
+	if e.Err != nil {
+		_, ofStore := errors.AsType[*store.Error](e.Err)
+		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
+		count(dead, e.Dead() || errors.Is(e.Err, dedup.ErrExhausted))
+	}
+	return &r.own
+}
+
+func (t *Table[T]) add(topic string) *row[T] {
+	t.adding.Lock()
+	defer t.adding.Unlock()
+	rows := *t.rows.Load()
+	if topic = strings.ToValidUTF8(topic, "?"); rows[topic] == nil && len(rows) >= MaxTopics {
+		topic = "(others)"
+	}
+	if rows[topic] == nil {
+		rows = maps.Clone(rows)
+		rows[topic] = &row[T]{own: t.prepare(topic)}
+		t.rows.Store(&rows)
+	}
+	return rows[topic]
+}
+
+// Each calls visit with every count.
+func (t *Table[T]) Each(visit func(topic string, c Counter, n int64)) {
+	for topic, r := range *t.rows.Load() {
+		for i, c := range counters {
+			visit(topic, c, r.counts[i].Load())
+		}
+	}
+}
