@@ -69,7 +69,7 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 		return Entry{}, err
 	}
 	entries := []Entry{entryOf(k, r, nodes)}
-	if entries[0].Status != Done && entries[0].Status != Parked {
+	if entries[0].Status != Done && entries[0].Status != Dead {
 		entries[0].Cached, _ = a.askCache(ctx, k) // Cached tells of the error
 	}
 	err = a.annotate(ctx, entries, nodes, func(*Entry) bool { return true })

@@ -132,10 +132,10 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 		s.deliver("new", 2, dedup.Permanent(errBug))
 		s.deliver("failed", 3, errors.New("secret"))
 		s.deliver("done", 4, nil)
-		store.One(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewToken(), time.Hour)
+		store.One(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
 		for want, selection := range map[string]admin.Selection{
 			"done failed hangs new old ": {}, "new old ": {Error: "bug"}, "hangs old ": {OlderThan: 5 * time.Minute},
-			"new ": {Status: admin.Parked, NewerThan: time.Minute}, "done ": {ID: "done"}, "": {Topic: "refunds"},
+			"new ": {Status: admin.Dead, NewerThan: time.Minute}, "done ": {ID: "done"}, "": {Topic: "refunds"},
 		} {
 			got := ""
 			for _, e := range s.selected(selection) {
@@ -148,7 +148,7 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 			}
 		}
 		v, err := s.Survey(s.Context(), "", 5*time.Minute)
-		if err != nil || v.Running.Count != 1 || v.Unfinished.Count != 0 || len(v.Parked) != 1 || v.Parked[0].Oldest[0].Key.ID != "old" {
+		if err != nil || v.Running.Count != 1 || v.Retrying.Count != 0 || len(v.Dead) != 1 || v.Dead[0].Oldest[0].Key.ID != "old" {
 			s.Errorf("got %+v, %v, want one key that hangs and one group, the oldest first", v, err)
 		}
 	})
@@ -161,7 +161,7 @@ func TestAMessageThatUsedUpItsAttemptsGetsThemBack(t *testing.T) {
 			for range 3 {
 				s.deliver(long, 1, errBug)
 			}
-			err := s.apply(admin.Change{Action: action}, s.selected(admin.Selection{Status: admin.Parked}))
+			err := s.apply(admin.Change{Action: action}, s.selected(admin.Selection{Status: admin.Dead}))
 			if err != nil || s.deliver(long, 1, errBug) != dedup.Failed || s.deliver(long, 1, nil) != dedup.Ran {
 				s.Errorf("%s: got %v, want two more runs", action, err)
 			}
@@ -303,7 +303,7 @@ func TestReplayStopsWithTheBrokerAndLosesSightOfNoKey(t *testing.T) {
 		}
 		s.down = errors.New("down")
 		err := s.apply(replay, s.selected(everything))
-		if dead := s.selected(admin.Selection{Status: admin.Parked}); !errors.Is(err, s.down) || len(dead) != 10 {
+		if dead := s.selected(admin.Selection{Status: admin.Dead}); !errors.Is(err, s.down) || len(dead) != 10 {
 			s.Errorf("got %v and %v, want all keys to stay parked", err, dead)
 		}
 		began := time.Now()
@@ -335,8 +335,8 @@ func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
 		"it takes longer":   {runs(nil, 2*time.Minute), admin.ErrNotRun, "running it"},
 		"nobody gets it":    {func(*shop) {}, admin.ErrNotRun, "sent, not yet run"},
 		"it is rolled back": {func(s *shop) {
-			note := store.Note{Board: report.KeyBoard(key("1")), Name: report.NoteError, Text: "bug", Keep: time.Hour}
-			s.records.(store.Noter).Post(s.Context(), []store.Note{note})
+			note := store.Metadata{Group: report.KeyBoard(key("1")), Name: report.NoteError, Text: "bug", Retention: time.Hour}
+			s.records.(store.Noter).PutMetadata(s.Context(), []store.Metadata{note})
 		}, admin.ErrRunFailed, "retried"},
 	} {
 		inShop(t, func(s *shop) {
@@ -392,7 +392,7 @@ func TestADeadLetterIsStillShownAfterAReconcilerHasLooked(t *testing.T) {
 		go r.Run(s.Context())
 		<-asked
 		synctest.Wait()
-		if got := s.selected(admin.Selection{Status: admin.Parked, Error: "bug"}); len(got) != 1 {
+		if got := s.selected(admin.Selection{Status: admin.Dead, Error: "bug"}); len(got) != 1 {
 			s.Errorf("got %v, want the dead letter", got)
 		}
 	})
@@ -406,7 +406,7 @@ func TestTodayBeginsAtMidnight(t *testing.T) {
 		midnight := time.Now()
 		s.deliver("1", 3, nil)
 		got, err := s.Stats(s.Context(), midnight)
-		if err != nil || got.Total.Stopped != 1 || got.Total.Ran != 0 || got.Minutes[59].Stopped != 1 || len(got.Consumers) != 1 {
+		if err != nil || got.Total.Prevented != 1 || got.Total.Ran != 0 || got.Minutes[59].Prevented != 1 || len(got.Consumers) != 1 {
 			s.Errorf("got %+v of %v, %v, want one duplicate of one consumer, in this minute", got.Total, got.Consumers, err)
 		}
 	})

@@ -66,7 +66,7 @@ func (s Search) Topics() (topics []string) {
 // Message is one that a [Broker] has found.
 type Message struct {
 	Key    store.Key // as consumers compute it
-	Number uint64    // see store.Token.For
+	Number uint64    // see store.Owner.For
 	ID     string    // RocketMQ's message id, or partition@offset
 	Sent   time.Time
 
@@ -110,7 +110,7 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 		case s.message == nil:
 			s.Err = fmt.Errorf("%w among the latest %d of each queue: use dedupctl replay with --depth or --message-id",
 				ErrNoMessage, search.Depth)
-		case c.MessageID != "" || s.Entry.Record.Token.Message() != 0:
+		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
 			s.Err = fmt.Errorf("%w, only another one with this key: to send that, use dedupctl replay with --message-id %q",
 				ErrNoMessage, s.MessageID)
 		}
@@ -125,7 +125,7 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 func (s *step) offer(m Message, id string) (exact bool) {
 	exact = m.ID == id
 	if id == "" {
-		exact = m.Number == s.Entry.Record.Token.Message()
+		exact = m.Number == s.Entry.Record.Owner.Message()
 	}
 	if exact || s.message == nil || m.Sent.After(s.message.Sent) {
 		s.message, s.MessageID = &m, m.ID

@@ -89,7 +89,7 @@ func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 // evict removes a key from the cache. It returns store.ErrNoRecord if there is none, or it did not know the key.
 func (a *Admin) evict(ctx context.Context, e Entry) error {
 	l, ok := a.store.(layered)
-	if !ok || e.Status == Parked { // it has run since it was last done
+	if !ok || e.Status == Dead { // it has run since it was last done
 		return store.ErrNoRecord
 	}
 	err := l.Evict(ctx, e.Key)
@@ -123,14 +123,14 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 		reported, alive = true, alive || r.Alive()
 		switch c := r.Cache; {
 		case c.Shared():
-			sharedNow, sharedLately = sharedNow || r.Alive(), sharedLately || r.Age < c.Keep
+			sharedNow, sharedLately = sharedNow || r.Alive(), sharedLately || r.Age < c.Retention
 		case c.Memory != "" && c.Memory != own.Memory && r.Alive():
-			f.memories, f.keep = append(f.memories, c.Memory), max(f.keep, c.Keep)
+			f.memories, f.keep = append(f.memories, c.Memory), max(f.keep, c.Retention)
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || !alive && sharedLately)
 	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
-		f.memories, f.keep = []string{anyMemory}, own.Keep
+		f.memories, f.keep = []string{anyMemory}, own.Retention
 	}
 	return f
 }
@@ -153,11 +153,11 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 // noteMemories saves which consumers may remember a done key that is about to be forgotten.
 func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
-	if len(text) > store.MaxNote {
+	if len(text) > store.MaxMetadata {
 		text = anyMemory
 	}
-	note := store.Note{Board: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Keep: f.keep + cacheTime}
-	if err := a.noter.Post(ctx, []store.Note{note}); err != nil {
+	note := store.Metadata{Group: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Retention: f.keep + cacheTime}
+	if err := a.noter.PutMetadata(ctx, []store.Metadata{note}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}
 	return nil

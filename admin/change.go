@@ -43,7 +43,7 @@ type Change struct {
 	DryRun bool   // only check, and look for the messages of a Replay; Who and Reason may be empty
 
 	Rate      int           // keys a second; 0 means DefaultRate
-	Keep      time.Duration // MarkDone: for how long; 0 means DefaultKeep
+	Retention time.Duration // MarkDone: for how long; 0 means DefaultRetention
 	MessageID string        // Replay: send this message, not the one that the record names
 	Depth     int           // Replay: see Search; 0 means DefaultDepth
 	Wait      time.Duration // Replay: how long to wait for the runs; 0 means DefaultWait, below zero not at all
@@ -51,10 +51,10 @@ type Change struct {
 
 // The defaults of a [Change].
 const (
-	DefaultRate  = 100
-	DefaultKeep  = 24 * time.Hour
-	DefaultDepth = 100_000
-	DefaultWait  = 45 * time.Second // proxies in front of the page often give up after a minute
+	DefaultRate      = 100
+	DefaultRetention = 24 * time.Hour
+	DefaultDepth     = 100_000
+	DefaultWait      = 45 * time.Second // proxies in front of the page often give up after a minute
 )
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [store.ErrInvalid].
@@ -69,7 +69,7 @@ func (c Change) Validate() error {
 		wrong = "the name of the person is missing"
 	case len([]rune(c.Reason)) > 200 || len(c.Who) > 200 || strings.ContainsFunc(c.Who+c.Reason, unicode.IsControl):
 		wrong = "the reason and the name must be one line of up to 200 characters"
-	case c.Rate < 0 || c.Depth < 0 || c.Keep < 0:
+	case c.Rate < 0 || c.Depth < 0 || c.Retention < 0:
 		wrong = "rate, depth and keep must not be below zero"
 	default:
 		return nil

@@ -17,16 +17,16 @@ type Status string
 
 // The statuses of a key.
 const (
-	Absent     Status = "absent"     // there is no record
-	Running    Status = "running"    // a consumer holds its claim
-	Unfinished Status = "unfinished" // its run failed or was interrupted
-	Done       Status = "done"
-	Parked     Status = "parked"  // its message is a dead letter
-	Corrupt    Status = "corrupt" // the record cannot be read
+	Absent   Status = "absent"     // there is no record
+	Running  Status = "running"    // a consumer holds its claim
+	Retrying Status = "unfinished" // its run failed or was interrupted
+	Done     Status = "done"
+	Dead     Status = "parked"  // its message is a dead letter
+	Corrupt  Status = "corrupt" // the record cannot be read
 )
 
 // statuses are in the order of store.Status.
-var statuses = []Status{Absent, Running, Unfinished, Done, Parked, Corrupt}
+var statuses = []Status{Absent, Running, Retrying, Done, Dead, Corrupt}
 
 // Statuses returns those that a record can have: all but Absent.
 func Statuses() []Status { return slices.Clone(statuses[1:]) }
@@ -38,7 +38,7 @@ func (s Status) NextCopy() string {
 		return "will wait until this run has ended"
 	case Done:
 		return "will be skipped"
-	case Parked:
+	case Dead:
 		return "will not come by itself, because the message is a dead letter: replay it or send it again"
 	case Corrupt:
 		return "will not run until you forget the record"
@@ -68,10 +68,10 @@ type Entry struct {
 
 func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry {
 	e := Entry{Key: k, Status: statuses[r.Status], Record: r, Age: r.Age()}
-	if e.Status == Unfinished && r.Token.IsDead() {
-		e.Status = Parked
+	if e.Status == Retrying && r.Owner.IsDead() {
+		e.Status = Dead
 	}
-	if n := nodes[r.Token.Node()]; n != nil {
+	if n := nodes[r.Owner.Node()]; n != nil {
 		e.Owner, e.OwnerGone = n.Process, !n.Alive()
 		if e.Status == Running && n.Longest[k.String()] > 0 {
 			e.Age = n.Longest[k.String()] + n.Age
@@ -118,12 +118,12 @@ func (a *Admin) annotate(
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	notes, err := a.noter.Notes(ctx, slices.Collect(maps.Keys(byBoard)))
+	notes, err := a.noter.GetMetadata(ctx, slices.Collect(maps.Keys(byBoard)))
 	for _, n := range notes {
-		switch e := byBoard[n.Board]; n.Name {
+		switch e := byBoard[n.Group]; n.Name {
 		case report.NoteError:
 			e.Error = n.Text
-		case report.NoteParked:
+		case report.NoteDead:
 			e.Error = cmp.Or(e.Error, n.Text)
 		case report.NoteOperator:
 			e.Operator = n.Text
@@ -134,7 +134,7 @@ func (a *Admin) annotate(
 		}
 	}
 	for _, e := range byBoard {
-		if e.Status == Parked {
+		if e.Status == Dead {
 			e.Error = cmp.Or(e.Error, UnknownError)
 		}
 	}

@@ -81,7 +81,7 @@ func (a *Admin) resets(ctx context.Context) (all []Finding) {
 func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 	times := make([]time.Duration, 9)
 	for i := range times {
-		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewToken().String()}
+		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
 		began := time.Now()
 		if _, err := a.record(ctx, k); err != nil {
 			return Unchecked("latency", err)

@@ -60,8 +60,8 @@ func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) e
 		return err
 	}
 	stored := []store.Status{store.Status(max(slices.Index(statuses, s.Status), 0))}
-	if s.Status == Parked { // a message that has used up its retries has a lapsed record
-		stored = append(stored, store.StatusLapsed)
+	if s.Status == Dead { // a message that has used up its retries has a lapsed record
+		stored = append(stored, store.StatusRetrying)
 	}
 	return a.scan(ctx, s, visit, stored...)
 }

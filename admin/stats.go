@@ -77,7 +77,7 @@ func (s *Stats) count(r *report.Report) {
 	first := int(r.Hour.Sub(s.Minutes[0].Start) / time.Minute)
 	for i, n := range r.Minutes {
 		if at := first + i; at >= 0 && at < len(s.Minutes) {
-			s.Minutes[at].Counts = s.Minutes[at].Plus(report.Counts{Ran: n[0], Stopped: n[1], Deferred: n[2], Failed: n[3]})
+			s.Minutes[at].Counts = s.Minutes[at].Plus(report.Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
 		}
 	}
 	if r.Hour.Before(s.Since) {

@@ -11,10 +11,10 @@ import (
 
 // Survey has the keys that are not done.
 type Survey struct {
-	Began      time.Time `json:"began"` // a survey of a million records in Redis takes half a minute
-	Running    Group     `json:"running"`
-	Unfinished Group     `json:"unfinished"`
-	Parked     []Group   `json:"parked"` // by the class of their error, the largest first; the first 100 classes
+	Began    time.Time `json:"began"` // a survey of a million records in Redis takes half a minute
+	Running  Group     `json:"running"`
+	Retrying Group     `json:"unfinished"`
+	Dead     []Group   `json:"parked"` // by the class of their error, the largest first; the first 100 classes
 }
 
 // Group is a number of keys.
@@ -32,32 +32,32 @@ const (
 // Survey lists the store three times. It leaves out running and unfinished keys that are younger than
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
-	s := Survey{Began: time.Now(), Parked: []Group{}}
+	s := Survey{Began: time.Now(), Dead: []Group{}}
 	err := a.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
 		switch {
-		case e.Status == Parked:
+		case e.Status == Dead:
 			s.park(e)
 		case e.Status == Running && (e.Age >= olderThan || e.OwnerGone):
 			s.Running.add(e)
-		case e.Status == Unfinished && e.Age >= olderThan:
-			s.Unfinished.add(e)
+		case e.Status == Retrying && e.Age >= olderThan:
+			s.Retrying.add(e)
 		}
 		return true
-	}, store.StatusConsuming, store.StatusLapsed, store.StatusParked)
+	}, store.StatusRunning, store.StatusRetrying, store.StatusDead)
 	if err != nil {
 		return Survey{}, err
 	}
-	slices.SortFunc(s.Parked, func(a, b Group) int { return cmp.Or(b.Count-a.Count, cmp.Compare(a.Error, b.Error)) })
+	slices.SortFunc(s.Dead, func(a, b Group) int { return cmp.Or(b.Count-a.Count, cmp.Compare(a.Error, b.Error)) })
 	return s, nil
 }
 
 func (s *Survey) park(e Entry) {
-	i := slices.IndexFunc(s.Parked, func(g Group) bool { return g.Error == e.Error })
+	i := slices.IndexFunc(s.Dead, func(g Group) bool { return g.Error == e.Error })
 	switch {
 	case i >= 0:
-		s.Parked[i].add(e)
-	case len(s.Parked) < maxGroups:
-		s.Parked = append(s.Parked, Group{Error: e.Error, Count: 1, Oldest: []Entry{e}})
+		s.Dead[i].add(e)
+	case len(s.Dead) < maxGroups:
+		s.Dead = append(s.Dead, Group{Error: e.Error, Count: 1, Oldest: []Entry{e}})
 	}
 }
 

@@ -59,11 +59,11 @@ func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
 		s.Err = fmt.Errorf("%w as far as is known: %v", ErrNotRun, err)
 	case status == Done:
 		s.Err = nil
-	case status == Parked:
+	case status == Dead:
 		s.Err = fmt.Errorf("%w, and it is a dead letter", ErrRunFailed)
 	case status == Running:
 		s.Err = fmt.Errorf("%w to its end: a consumer is running it", ErrNotRun)
-	case r.Status == store.StatusLapsed && r.Runs > s.runs:
+	case r.Status == store.StatusRetrying && r.Runs > s.runs:
 		s.Err = errRetried
 	default:
 		s.Err = ErrNotRun
@@ -80,6 +80,6 @@ func (a *Admin) failedSince(ctx context.Context, s *step) bool {
 		return false
 	}
 	since := time.Since(s.sent)
-	notes, _ := a.noter.Notes(ctx, []string{report.KeyBoard(s.Entry.Key)}) // without them it has not run
-	return slices.ContainsFunc(notes, func(n store.Note) bool { return n.Name == report.NoteError && n.Age < since })
+	notes, _ := a.noter.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // without them it has not run
+	return slices.ContainsFunc(notes, func(n store.Metadata) bool { return n.Name == report.NoteError && n.Age < since })
 }

@@ -36,10 +36,10 @@ func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	switch now, err := a.record(ctx, e.Key); {
 	case err != nil:
 		return err
-	case now.Status != e.Record.Status || now.Token != e.Record.Token:
+	case now.Status != e.Record.Status || now.Owner != e.Record.Owner:
 		return ErrChanged
 	}
-	if (c.Action == Forget || c.Action == Replay) && e.Status != Parked {
+	if (c.Action == Forget || c.Action == Replay) && e.Status != Dead {
 		if _, err := a.askCache(ctx, e.Key); err != nil {
 			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
 		}
@@ -55,8 +55,8 @@ func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	}
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
-	_ = a.noter.Post(ctx, []store.Note{{ // the audit line says the same
-		Board: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Keep: max(DefaultKeep, c.Keep, e.Record.Keep),
+	_ = a.noter.PutMetadata(ctx, []store.Metadata{{ // the audit line says the same
+		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(DefaultRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
@@ -73,16 +73,16 @@ const lease = callTime + 10*time.Second
 // lock keeps other operators away from k, by a claim on a record beside it.
 func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
 	one := store.One(a.index())
-	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Token: store.NewToken(), Lease: lease, Horizon: time.Second}
+	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State != store.Claimed {
 		err = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
 	}
-	return func() { _ = one.Release(ctx, c.Key, c.Token, false) }, err // else it lapses
+	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // else it lapses
 }
 
 func (a *Admin) act(ctx context.Context, c Change, s *step) error {
-	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Token
+	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Owner
 	switch c.Action {
 	case Release:
 		if owner.IsZero() {
@@ -90,7 +90,7 @@ func (a *Admin) act(ctx context.Context, c Change, s *step) error {
 		}
 		return one.Release(ctx, k, owner, true) // as a run, so that a Verifier is asked
 	case MarkDone:
-		_, err := one.Complete(ctx, k, store.NewToken().For(owner.Message()), cmp.Or(c.Keep, DefaultKeep))
+		_, err := one.Complete(ctx, k, store.NewOwner().For(owner.Message()), cmp.Or(c.Retention, DefaultRetention))
 		return err
 	case Forget:
 		return a.forget(ctx, s)
@@ -111,7 +111,7 @@ func (a *Admin) forget(ctx context.Context, s *step) error {
 			return err
 		}
 	}
-	if err := a.resetRuns(ctx, e.Key, e.Record.Token.Message()); err != nil {
+	if err := a.resetRuns(ctx, e.Key, e.Record.Owner.Message()); err != nil {
 		return err
 	}
 	errIndex := forget(ctx, a.index(), e.Key)
@@ -155,13 +155,13 @@ func (a *Admin) replay(ctx context.Context, s *step) error {
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTime)
 	defer cancel()
-	token, left := e.Record.Token, cmp.Or(e.Record.ExpiresIn, DefaultKeep)
+	token, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, DefaultRetention)
 	var err error
 	switch e.Status {
 	case Done:
-		_, err = store.One(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewToken()), left)
-	case Parked:
-		_, err = a.touch(ctx, e.Key, store.NewToken().For(token.Message()).AsDead(), left)
+		_, err = store.One(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
+	case Dead:
+		_, err = a.touch(ctx, e.Key, store.NewOwner().For(token.Message()).AsDead(), left)
 	default:
 		return fmt.Errorf("%w; repeat the command with the whole key", cause)
 	}
@@ -200,12 +200,12 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 // key is listed as stuck. A key that was not done is claimed rather than forgotten: a claim cannot undo a
 // success that came in between.
 func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
-	e, horizon := s.Entry, max(DefaultKeep, s.Entry.Record.ExpiresIn)
-	switch parkedFor, parked := e.Record.Token.Message(), e.Record.Status == store.StatusParked; {
+	e, horizon := s.Entry, max(DefaultRetention, s.Entry.Record.ExpiresIn)
+	switch parkedFor, parked := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
 	case e.Status == Done, e.Status == Corrupt, parked && parkedFor == 0:
 		err = forget(ctx, a.index(), e.Key)
 	case parked:
-		_, err = a.touch(ctx, e.Key, store.NewToken().For(parkedFor+1), horizon) // any other message may claim it
+		_, err = a.touch(ctx, e.Key, store.NewOwner().For(parkedFor+1), horizon) // any other message may claim it
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -213,7 +213,7 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 	case err != nil:
 		return err
 	}
-	s.runs, err = a.touch(ctx, e.Key, store.NewToken().For(s.message.Number), horizon)
+	s.runs, err = a.touch(ctx, e.Key, store.NewOwner().For(s.message.Number), horizon)
 	if errors.Is(err, ErrChanged) && e.Status == Done {
 		return fmt.Errorf("%w: its done record is removed, and a duplicate is running it now", err)
 	}
@@ -221,9 +221,9 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 }
 
 // touch claims a key and gives it back. It returns how many runs of the key have failed.
-func (a *Admin) touch(ctx context.Context, k store.Key, t store.Token, horizon time.Duration) (runs int, _ error) {
+func (a *Admin) touch(ctx context.Context, k store.Key, t store.Owner, horizon time.Duration) (runs int, _ error) {
 	one := store.One(a.index())
-	v, err := one.Claim(ctx, store.Claim{Key: k, Token: t, Lease: lease, Horizon: horizon})
+	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: horizon})
 	switch {
 	case err != nil:
 		return 0, err

@@ -15,16 +15,16 @@ import (
 // Config is a whole configuration. Read it with [Load], or fill in [Default] and call
 // [Config.Validate]. Printing, encoding and logging it never shows a secret.
 type Config struct {
-	Application  string        `yaml:"application"`   // first part of every key
-	RocketMQ     RocketMQ      `yaml:"rocketmq"`      // the consumer
-	Kafka        Kafka         `yaml:"kafka"`         // the consumer, instead of RocketMQ
-	Store        Store         `yaml:"store"`         // where records are kept
-	Defaults     Policy        `yaml:"defaults"`      // for all topics that do not set their own
-	Topics       []Topic       `yaml:"topics"`        // to subscribe to
-	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long a stop waits for running callbacks
-	ClaimDelay   time.Duration `yaml:"claim_delay"`   // how long a claim may wait for others
-	JournalLimit int           `yaml:"journal_limit"` // successes that may wait to be recorded
-	Log          Log           `yaml:"log"`
+	Application      string        `yaml:"application"`        // first part of every key
+	RocketMQ         RocketMQ      `yaml:"rocketmq"`           // the consumer
+	Kafka            Kafka         `yaml:"kafka"`              // the consumer, instead of RocketMQ
+	Store            Store         `yaml:"store"`              // where records are kept
+	Defaults         Policy        `yaml:"defaults"`           // for all topics that do not set their own
+	Topics           []Topic       `yaml:"topics"`             // to subscribe to
+	DrainTimeout     time.Duration `yaml:"drain_timeout"`      // how long a stop waits for running callbacks
+	Linger           time.Duration `yaml:"linger"`             // how long a claim may wait for others
+	MaxPendingWrites int           `yaml:"max_pending_writes"` // successes that may wait to be recorded
+	Log              Log           `yaml:"log"`
 
 	found Problems // warnings that only loading could see
 }
@@ -95,15 +95,15 @@ type Sentinel struct {
 // Policy says how messages are treated. A zero field of a topic takes the value of
 // [Config].Defaults; a zero field there takes the default of package dedup.
 type Policy struct {
-	Lease       time.Duration `yaml:"lease"`
-	MaxConsume  time.Duration `yaml:"max_consume"`
-	Keep        time.Duration `yaml:"keep"`
-	Horizon     time.Duration `yaml:"horizon"`
-	MaxAttempts int           `yaml:"max_attempts"` // in a topic, NoLimit overrides the defaults
-	Mode        string        `yaml:"mode"`         // enforce or shadow
-	Outage      string        `yaml:"outage"`       // hold, retry or run
-	HoldLimit   time.Duration `yaml:"hold_limit"`
-	BusyWait    time.Duration `yaml:"busy_wait"` // 0: off; in a topic, NoWait overrides the defaults
+	Lease            time.Duration `yaml:"lease"`
+	MaxConsumeTime   time.Duration `yaml:"max_consume_time"`
+	Retention        time.Duration `yaml:"retention"`
+	AttemptRetention time.Duration `yaml:"attempt_retention"`
+	MaxAttempts      int           `yaml:"max_attempts"`  // in a topic, NoLimit overrides the defaults
+	Mode             string        `yaml:"mode"`          // enforce or shadow
+	OnStoreDown      string        `yaml:"on_store_down"` // wait, retry or run
+	StoreWait        time.Duration `yaml:"store_wait"`
+	BusyWait         time.Duration `yaml:"busy_wait"` // 0: off; in a topic, NoWait overrides the defaults
 }
 
 // NoLimit as MaxAttempts of a topic removes the limit of the defaults. In a file, write 0.
@@ -158,7 +158,7 @@ func Default() Config {
 		Store: Store{
 			Type:    "redis",
 			Watch:   true,
-			Layered: Layered{Index: "mysql", Recent: "redis", Keep: 15 * time.Minute},
+			Layered: Layered{Index: "mysql", Recent: "redis", Retention: 15 * time.Minute},
 			Redis: Redis{
 				DialTimeout:  5 * time.Second,
 				ReadTimeout:  time.Second,
@@ -179,10 +179,10 @@ func Default() Config {
 				Enabled: true, Every: sweep.DefaultEvery, Batch: sweep.DefaultBatch, Share: sweep.DefaultShare,
 			},
 		},
-		DrainTimeout: 30 * time.Second,
-		ClaimDelay:   listener.DefaultClaimDelay,
-		JournalLimit: dedup.DefaultJournalLimit,
-		Log:          Log{Level: "info", Format: "text"},
+		DrainTimeout:     30 * time.Second,
+		Linger:           listener.DefaultLinger,
+		MaxPendingWrites: dedup.DefaultMaxPendingWrites,
+		Log:              Log{Level: "info", Format: "text"},
 	}
 }
 
@@ -222,12 +222,12 @@ func (c Config) KeyOf(t Topic) string { return cmp.Or(t.Key, "default") }
 
 var modes = []dedup.Mode{dedup.Enforce, dedup.Shadow}
 
-var outages = []dedup.Outage{dedup.OutageHold, dedup.OutageRetry, dedup.OutageRun}
+var outages = []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected}
 
 func (p Policy) dedup() dedup.Policy {
 	out := dedup.Policy{
-		Lease: p.Lease, MaxConsume: p.MaxConsume, Keep: p.Keep, Horizon: p.Horizon,
-		MaxAttempts: max(p.MaxAttempts, 0), HoldLimit: p.HoldLimit,
+		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, Retention: p.Retention, AttemptRetention: p.AttemptRetention,
+		MaxAttempts: max(p.MaxAttempts, 0), StoreWait: p.StoreWait,
 		BusyWait: max(p.BusyWait, 0),
 	}
 	for _, m := range modes {
@@ -236,8 +236,8 @@ func (p Policy) dedup() dedup.Policy {
 		}
 	}
 	for _, o := range outages {
-		if o.String() == p.Outage {
-			out.Outage = o
+		if o.String() == p.OnStoreDown {
+			out.OnStoreDown = o
 		}
 	}
 	return out
@@ -245,8 +245,8 @@ func (p Policy) dedup() dedup.Policy {
 
 // written is p as a file would say it.
 func written(p dedup.Policy) Policy {
-	return Policy{p.Lease, p.MaxConsume, p.Keep, p.Horizon, p.MaxAttempts, p.Mode.String(), p.Outage.String(),
-		p.HoldLimit, p.BusyWait}
+	return Policy{p.Lease, p.MaxConsumeTime, p.Retention, p.AttemptRetention, p.MaxAttempts, p.Mode.String(), p.OnStoreDown.String(),
+		p.StoreWait, p.BusyWait}
 }
 
 // String returns the configuration as YAML, with every default and without secrets.

@@ -89,12 +89,12 @@ func TestLoadedValues(t *testing.T) {
 	want.Store.Redis.Username, want.Store.Redis.Password = "dedup", "example-only"
 	want.Store.Redis.PasswordFile = filepath.Join("testdata", "redis.password")
 	want.Store.Redis.TLS = config.TLS{Enabled: true, ServerName: "redis.internal"}
-	want.Defaults = config.Policy{Lease: 30 * time.Second, MaxConsume: 5 * time.Minute, Keep: 72 * time.Hour}
+	want.Defaults = config.Policy{Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 72 * time.Hour}
 	want.Topics = []config.Topic{
 		{Name: "orders", Tags: "paid || refunded", Key: "json:order.no", MissingKey: "dead_letter"},
 		{
 			Name: "shipments", Key: "{tag}:{property:SHIPMENT_ID}",
-			Policy: config.Policy{Lease: time.Minute, MaxAttempts: 5, Outage: "run"},
+			Policy: config.Policy{Lease: time.Minute, MaxAttempts: 5, OnStoreDown: "run"},
 		},
 	}
 	if !reflect.DeepEqual(c, want) {
@@ -105,17 +105,17 @@ func TestLoadedValues(t *testing.T) {
 func TestPolicyInEffect(t *testing.T) {
 	c := load(t, minimal+`
   - {name: a, key: keys, lease: 1m}
-  - {name: b, key: keys, max_attempts: 0, outage: retry}
-defaults: {max_consume: 5m, max_attempts: 3, outage: run, hold_limit: 1m, busy_wait: 5s}
+  - {name: b, key: keys, max_attempts: 0, on_store_down: retry}
+defaults: {max_consume_time: 5m, max_attempts: 3, on_store_down: run, store_wait: 1m, busy_wait: 5s}
 `)
 	base := dedup.Policy{
-		Lease: 30 * time.Second, MaxConsume: 5 * time.Minute, Keep: 24 * time.Hour, Horizon: 3 * time.Hour,
-		MaxAttempts: 3, Mode: dedup.Enforce, Outage: dedup.OutageRun, HoldLimit: time.Minute,
+		Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 24 * time.Hour, AttemptRetention: 3 * time.Hour,
+		MaxAttempts: 3, Mode: dedup.Enforce, OnStoreDown: dedup.RunUnprotected, StoreWait: time.Minute,
 		BusyWait: 5 * time.Second,
 	}
 	longer, unlimited := base, base
 	longer.Lease = time.Minute
-	unlimited.MaxAttempts, unlimited.Outage = 0, dedup.OutageRetry
+	unlimited.MaxAttempts, unlimited.OnStoreDown = 0, dedup.RetryLater
 	for i, want := range []dedup.Policy{base, longer, unlimited} {
 		if got := c.PolicyOf(c.Topics[i]); !reflect.DeepEqual(got, want) {
 			t.Errorf("topic %d: got %+v, want %+v", i, got, want)
@@ -124,7 +124,7 @@ defaults: {max_consume: 5m, max_attempts: 3, outage: run, hold_limit: 1m, busy_w
 }
 
 func TestShortMaxConsumeShortensTheLease(t *testing.T) {
-	c := load(t, minimal+"defaults: {max_consume: 20s}\n")
+	c := load(t, minimal+"defaults: {max_consume_time: 20s}\n")
 	if got := c.PolicyOf(c.Topics[0]).Lease; got != 20*time.Second {
 		t.Errorf("got lease %v, want 20s", got)
 	}
@@ -204,7 +204,7 @@ func TestNoFormattingShowsASecret(t *testing.T) {
 func TestPrintedConfigurationLoadsAgain(t *testing.T) {
 	c := load(t, minimal+`
   - {name: a, key: json:no, lease: 1m, max_attempts: 4}
-defaults: {keep: 30h, max_attempts: 2}
+defaults: {retention: 30h, max_attempts: 2}
 `)
 	again := load(t, c.String())
 	if again.String() != c.String() || !reflect.DeepEqual(again.PolicyOf(again.Topics[1]), c.PolicyOf(c.Topics[1])) {
@@ -239,11 +239,11 @@ func ExampleLoad() {
 	}
 	for _, t := range c.Topics {
 		p := c.PolicyOf(t)
-		fmt.Println(t.Name, t.Key, p.Lease, p.MaxConsume, p.Keep, p.MaxAttempts, p.Outage)
+		fmt.Println(t.Name, t.Key, p.Lease, p.MaxConsumeTime, p.Retention, p.MaxAttempts, p.OnStoreDown)
 	}
 	fmt.Println(c.Store.Redis.Username, c.Store.Redis.Password)
 	// Output:
-	// orders json:order.no 30s 5m0s 72h0m0s 0 hold
+	// orders json:order.no 30s 5m0s 72h0m0s 0 wait
 	// shipments {tag}:{property:SHIPMENT_ID} 1m0s 5m0s 72h0m0s 5 run
 	// dedup (secret)
 }

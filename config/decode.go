@@ -57,7 +57,7 @@ func decode(tree map[string]any, c *Config, r *report) error {
 // zeroWords are the spellings of the zero value for keys that have some. Other durations refuse zero, which
 // would be taken for "not set".
 var zeroWords = map[string][]string{
-	"claim_delay":          {"off", "0", "0s", "0ms", "0us"},
+	"linger":               {"off", "0", "0s", "0ms", "0us"},
 	"defaults.busy_wait":   {"off", "0", "0s", "0ms", "0us"},
 	"store.mysql.max_idle": {"all"},
 	"kafka.sasl.mechanism": {"none"},

@@ -35,8 +35,8 @@
 //	application                              the group       first part of every key; groups with the same one skip each other's messages,
 //	                                                         so leave it out unless they are to share the work
 //	drain_timeout                            30s             how long a stop waits for running messages and their records
-//	claim_delay                              200us           under load a message may wait so long for others, to ask the store once for all
-//	journal_limit                            10000           finished messages that may wait for the store before no more are taken
+//	linger                              200us           under load a message may wait so long for others, to ask the store once for all
+//	max_pending_writes                            10000           finished messages that may wait for the store before no more are taken
 //	rocketmq.name_servers                    required        list of host:port
 //	rocketmq.group                           required        consumer group
 //	rocketmq.namespace                       none            prefix of group, topics and keys; two namespaces share no keys
@@ -78,7 +78,7 @@
 //	store.watch                              true            look every second whether the store has lost records (not with sqlite), and save the counts for dedupctl
 //	store.layered.index                      mysql           mysql or sqlite: the database that decides which keys may run
 //	store.layered.recent                     redis           answers duplicates first: redis, or memory if all of them come to the same process
-//	store.layered.keep                       15m             how long recent remembers a finished key, 1s or more
+//	store.layered.retention                       15m             how long recent remembers a finished key, 1s or more
 //	store.layered.filter_keys                0               size of the filter for transactions: how many finished keys the database has at a time; 0: no filter
 //	store.redis.addrs                        required        list of host:port: the server, the nodes of a cluster, or the sentinels
 //	store.redis.username                     none            Redis user
@@ -137,13 +137,13 @@
 //	store.sweep.batch                        500             records deleted at once, 1 to 10000
 //	store.sweep.share                        0.1             largest share of the time spent on deleting, 0.001 to 1
 //	defaults.lease                           30s             how long a key stays blocked when its consumer dies
-//	defaults.max_consume                     10m             the longest that a message may run
-//	defaults.keep                            24h             how long a finished key is remembered; must be longer than all retries together
-//	defaults.horizon                         3h              how long the attempts of unfinished keys are remembered
+//	defaults.max_consume_time                     10m             the longest that a message may run
+//	defaults.retention                            24h             how long a finished key is remembered; must be longer than all retries together
+//	defaults.attempt_retention                         3h              how long the attempts of unfinished keys are remembered
 //	defaults.max_attempts                    0               runs before a message goes to the dead-letter queue; 0: no limit of its own
 //	defaults.mode                            enforce         enforce skips duplicates; shadow runs them, only counts, and skips a store that is down
-//	defaults.outage                          hold            when the store is down: hold waits, retry tries again later, run runs without protection
-//	defaults.hold_limit                      1m40s           how long a finished message waits for its record, and with hold a new one for the store;
+//	defaults.on_store_down                          wait            when the store is down: wait waits, retry tries again later, run runs without protection
+//	defaults.store_wait                      1m40s           how long a finished message waits for its record, and with wait a new one for the store;
 //	                                                         less if rocketmq.consume_timeout is short
 //	defaults.busy_wait                       off             how long a duplicate waits for its key before it is sent back; with kafka.order: none, off means 1s
 //	topics[].name                            required        topic
@@ -153,17 +153,17 @@
 //	topics[].same_key_as                     none            earlier key settings whose records still count, such as json:orderNo; a start with a changed key names them
 //	topics[].missing_key                     default         what happens to a message without its key: default runs it, retry sends it back, dead_letter sends it to the dead-letter queue
 //	topics[].lease                           as in defaults  see defaults.lease
-//	topics[].max_consume                     as in defaults  see defaults.max_consume
-//	topics[].keep                            as in defaults  see defaults.keep
-//	topics[].horizon                         as in defaults  see defaults.horizon
+//	topics[].max_consume_time                     as in defaults  see defaults.max_consume_time
+//	topics[].retention                            as in defaults  see defaults.retention
+//	topics[].attempt_retention                         as in defaults  see defaults.attempt_retention
 //	topics[].max_attempts                    as in defaults  see defaults.max_attempts
 //	topics[].mode                            as in defaults  see defaults.mode
-//	topics[].outage                          as in defaults  see defaults.outage
-//	topics[].hold_limit                      as in defaults  see defaults.hold_limit
+//	topics[].on_store_down                          as in defaults  see defaults.on_store_down
+//	topics[].store_wait                      as in defaults  see defaults.store_wait
 //	topics[].busy_wait                       as in defaults  see defaults.busy_wait
 //	log.level                                info            debug, info, warn or error
 //	log.format                               text            text or json
 //
-// Write durations as 500ms, 10s, 5m or 24h; claim_delay and busy_wait also take 0 or off.
+// Write durations as 500ms, 10s, 5m or 24h; linger and busy_wait also take 0 or off.
 // To spread records over several databases, write code; a configuration has one.
 package config

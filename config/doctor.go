@@ -12,11 +12,11 @@ import (
 // together, and beside what the consumer is given.
 func (c Config) checkPolicy(path string, t Topic, r *report) {
 	p, lease := c.PolicyOf(t), origin(path, "lease", t.Lease)
-	if !r.sound(lease, origin(path, "max_consume", t.MaxConsume)) {
+	if !r.sound(lease, origin(path, "max_consume_time", t.MaxConsumeTime)) {
 		return
 	}
-	if p.Lease > p.MaxConsume {
-		r.wrong(lease, short(p.Lease), "longer than max_consume, %s: shorten lease or raise max_consume", short(p.MaxConsume))
+	if p.Lease > p.MaxConsumeTime {
+		r.wrong(lease, short(p.Lease), "longer than max_consume_time, %s: shorten lease or raise max_consume_time", short(p.MaxConsumeTime))
 		return
 	}
 	if c.UsesKafka() {
@@ -55,8 +55,8 @@ func (c Config) checkConflicts(path string, t Topic, r *report) {
 		key   string
 		value time.Duration
 	}{
-		"Lease": {"lease", t.Lease}, "MaxConsume": {"max_consume", t.MaxConsume}, "Keep": {"keep", t.Keep},
-		"Horizon": {"horizon", t.Horizon}, "BusyWait": {"busy_wait", t.BusyWait}, "HoldLimit": {"hold_limit", t.HoldLimit},
+		"Lease": {"lease", t.Lease}, "MaxConsumeTime": {"max_consume_time", t.MaxConsumeTime}, "Retention": {"retention", t.Retention},
+		"AttemptRetention": {"attempt_retention", t.AttemptRetention}, "BusyWait": {"busy_wait", t.BusyWait}, "StoreWait": {"store_wait", t.StoreWait},
 	}
 	for _, conflict := range consumer.Conflicts(c.PolicyOf(t)) {
 		f := own[conflict.Field]
@@ -73,8 +73,8 @@ func (c Config) checkConflicts(path string, t Topic, r *report) {
 // durations for Go's.
 var inKeys = strings.NewReplacer(
 	"MaxReconsumeTimes", "rocketmq.max_reconsume_times", "ConsumeTimeout", "rocketmq.consume_timeout",
-	"MaxAttempts", "max_attempts", "MaxConsume", "max_consume", "BusyWait", "busy_wait", "Lease", "lease",
-	"Keep", "keep", "BatchSize", "rocketmq.consume_message_batch_max_size", "OutageRetry", "outage: retry",
+	"MaxAttempts", "max_attempts", "MaxConsumeTime", "max_consume_time", "BusyWait", "busy_wait", "Lease", "lease",
+	"Retention", "retention", "BatchSize", "rocketmq.consume_message_batch_max_size", "RetryLater", "on_store_down: retry",
 	"h0m0s", "h", "m0s", "m",
 )
 

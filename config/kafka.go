@@ -119,15 +119,15 @@ func (c Config) checkRetries(path string, t Topic, r *report) {
 	for _, pause := range c.Kafka.Retries {
 		stay += pause
 	}
-	if keep := origin(path, "keep", t.Keep); p.Keep <= stay && r.sound(keep) {
-		r.wrong(keep, short(p.Keep), "want more than %s, all kafka.retries and lease: finished records behind a "+
+	if keep := origin(path, "retention", t.Retention); p.Retention <= stay && r.sound(keep) {
+		r.wrong(keep, short(p.Retention), "want more than %s, all kafka.retries and lease: finished records behind a "+
 			"failing one can come again for that long", short(stay))
 	}
 	if len(c.Kafka.Retries) == 0 {
 		return
 	}
-	if least := slices.Max(c.Kafka.Retries) + p.Lease; p.Horizon < least {
-		r.wrong(origin(path, "horizon", t.Horizon), short(p.Horizon),
+	if least := slices.Max(c.Kafka.Retries) + p.Lease; p.AttemptRetention < least {
+		r.wrong(origin(path, "attempt_retention", t.AttemptRetention), short(p.AttemptRetention),
 			"want %s or more: the longest of kafka.retries and lease", short(least))
 	}
 }

@@ -49,7 +49,7 @@ var (
 	// explained are the values that a description names within its sentences.
 	explained = map[string]string{
 		"kafka.sasl.mechanism": "none", "kafka.order": "key partition none", "synchronous": "full normal",
-		"mode": "enforce shadow", "outage": "hold retry run", "missing_key": "default retry dead_letter",
+		"mode": "enforce shadow", "on_store_down": "wait retry run", "missing_key": "default retry dead_letter",
 	}
 )
 
@@ -163,11 +163,11 @@ func TestEveryKeyTakesTheValuesThatTheTableNames(t *testing.T) {
 func TestAWaitCanBeTurnedOff(t *testing.T) {
 	for _, off := range []string{"off", "0", "0s"} {
 		c := load(t, with(fmt.Sprintf("topics: [{name: a, busy_wait: %s}, {name: b}]", off))+
-			"defaults: {busy_wait: 2s}\nclaim_delay: "+off)
+			"defaults: {busy_wait: 2s}\nlinger: "+off)
 		for _, c := range []config.Config{c, load(t, c.String())} {
 			own, inherited := c.PolicyOf(c.Topics[0]).BusyWait, c.PolicyOf(c.Topics[1]).BusyWait
-			if c.ClaimDelay != 0 || own != 0 || inherited != 2*time.Second {
-				t.Errorf("%s: got claim_delay %v and busy_wait %v and %v, want 0, 0 and 2s", off, c.ClaimDelay, own, inherited)
+			if c.Linger != 0 || own != 0 || inherited != 2*time.Second {
+				t.Errorf("%s: got linger %v and busy_wait %v and %v, want 0, 0 and 2s", off, c.Linger, own, inherited)
 			}
 		}
 	}

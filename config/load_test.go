@@ -201,8 +201,8 @@ func TestYAMLAnchorsAndMerges(t *testing.T) {
 rocketmq: {name_servers: [10.0.0.1:9876], group: billing}
 store: {redis: {addrs: [10.0.0.5:6379]}}
 topics:
-  - &slow {name: orders, key: keys, lease: 1m, keep: 30h}
-  - {<<: *slow, name: refunds, keep: 40h}
+  - &slow {name: orders, key: keys, lease: 1m, retention: 30h}
+  - {<<: *slow, name: refunds, retention: 40h}
   - {<<: [{key: "property:NO"}, *slow], name: shipments}
 `)
 	for i, want := range []struct {
@@ -210,7 +210,7 @@ topics:
 		keep time.Duration
 	}{{"keys", 30 * time.Hour}, {"keys", 40 * time.Hour}, {"property:NO", 30 * time.Hour}} {
 		got := c.Topics[i]
-		if got.Key != want.key || got.Keep != want.keep || got.Lease != time.Minute {
+		if got.Key != want.key || got.Retention != want.keep || got.Lease != time.Minute {
 			t.Errorf("topic %d: got %+v, want %+v", i, got, want)
 		}
 	}

@@ -25,7 +25,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 		"MYSQL_RETRIES": "0", "MYSQL_JAVA_COMPATIBLE": "true", "MYSQL_SKEW": "1m", "MYSQL_TLS_ENABLED": "true",
 		"MYSQL_TLS_INSECURE": "true", "SQLITE_FILE": "records.db", "SQLITE_TABLE": "seen",
 		"SQLITE_SYNCHRONOUS": "normal", "SQLITE_BUSY_TIMEOUT": "1s", "SWEEP_ENABLED": "false", "SWEEP_EVERY": "2m",
-		"SWEEP_BATCH": "50", "SWEEP_SHARE": "0.25", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_KEEP": "5m",
+		"SWEEP_BATCH": "50", "SWEEP_SHARE": "0.25", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
 	} {
 		t.Setenv("DEDUP_STORE_"+name, value)
 	}
@@ -36,7 +36,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 	}
 	want := config.Store{
 		Type: "mysql", Watch: true, Redis: config.Default().Store.Redis,
-		Layered: config.Layered{Index: "sqlite", Recent: "memory", Keep: 5 * time.Minute},
+		Layered: config.Layered{Index: "sqlite", Recent: "memory", Retention: 5 * time.Minute},
 		MySQL: config.MySQL{
 			Address: "db-2:3307", Database: "shop", Username: "u", Password: "hunter2",
 			TLS: config.TLS{Enabled: true, Insecure: true}, MaxOpen: 32, MaxIdle: 8, MaxLifetime: 5 * time.Minute,

@@ -53,8 +53,8 @@ func (c Config) check(r *report) {
 	c.Store.check(r)
 	c.checkTopics(r)
 	r.positive("drain_timeout", c.DrainTimeout, time.Millisecond)
-	r.atMost("claim_delay", c.ClaimDelay, dedup.MaxClaimDelay)
-	r.between("journal_limit", c.JournalLimit, 1, dedup.MaxJournalLimit)
+	r.atMost("linger", c.Linger, dedup.MaxLinger)
+	r.between("max_pending_writes", c.MaxPendingWrites, 1, dedup.MaxPendingWritesLimit)
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	r.oneOf("log.format", c.Log.Format, "text", "json")
 	c.diagnose(r)
@@ -208,9 +208,9 @@ func (p Policy) check(path string, r *report) {
 		value time.Duration
 		least time.Duration
 	}{
-		{"lease", p.Lease, dedup.MinLease}, {"max_consume", p.MaxConsume, dedup.MinLease},
-		{"keep", p.Keep, store.MinDuration}, {"horizon", p.Horizon, store.MinDuration},
-		{"hold_limit", p.HoldLimit, store.MinDuration}, {"busy_wait", p.BusyWait, store.MinDuration},
+		{"lease", p.Lease, dedup.MinLease}, {"max_consume_time", p.MaxConsumeTime, dedup.MinLease},
+		{"retention", p.Retention, store.MinDuration}, {"attempt_retention", p.AttemptRetention, store.MinDuration},
+		{"store_wait", p.StoreWait, store.MinDuration}, {"busy_wait", p.BusyWait, store.MinDuration},
 	} {
 		if d.value != 0 && (d.key != "busy_wait" || d.value != NoWait) {
 			r.positive(join(path, d.key), d.value, d.least)
@@ -222,8 +222,8 @@ func (p Policy) check(path string, r *report) {
 	if p.Mode != "" {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())
 	}
-	if p.Outage != "" {
-		r.oneOf(join(path, "outage"), p.Outage, outages[0].String(), outages[1].String(), outages[2].String())
+	if p.OnStoreDown != "" {
+		r.oneOf(join(path, "on_store_down"), p.OnStoreDown, outages[0].String(), outages[1].String(), outages[2].String())
 	}
 }
 

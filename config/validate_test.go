@@ -147,8 +147,8 @@ func TestTableOfKeysIsComplete(t *testing.T) {
 	c := config.Default()
 	p := c.PolicyOf(config.Topic{})
 	c.Defaults = config.Policy{
-		Lease: p.Lease, MaxConsume: p.MaxConsume, Keep: p.Keep, Horizon: p.Horizon, Outage: p.Outage.String(),
-		HoldLimit: p.HoldLimit,
+		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, Retention: p.Retention, AttemptRetention: p.AttemptRetention, OnStoreDown: p.OnStoreDown.String(),
+		StoreWait: p.StoreWait,
 	}
 	listed, existing := table(file.Doc), map[string]reflect.Value{}
 	keys(reflect.ValueOf(c), "", existing)

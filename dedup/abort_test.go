@@ -92,7 +92,7 @@ func TestACallerThatGoesAwayEndsItsRepeats(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		p := short()
-		p.Outage = dedup.OutageRun // which is for stores, not for callers that go away
+		p.OnStoreDown = dedup.RunUnprotected // which is for stores, not for callers that go away
 		began := time.Now()
 		r := b.Deliver(ctx, dedup.Delivery{Key: key("1"), Policy: p}, mustNotRun(t))
 		if want(t, r, dedup.Deferred, context.DeadlineExceeded); time.Since(began) != 100*time.Millisecond {

@@ -13,7 +13,7 @@ import (
 // lives on the stack until its claim is granted.
 type attempt struct {
 	key         store.Key
-	token       store.Token
+	token       store.Owner
 	message     uint64
 	redelivered bool
 	fallback    bool
@@ -43,7 +43,7 @@ type run struct {
 	since  time.Duration // when it was scheduled; guarded by schedule.mu
 	fence  fence
 
-	counter store.Token // of the claim that counts the run for its message
+	counter store.Owner // of the claim that counts the run for its message
 
 	orphaned bool     // counted as such; guarded by schedule.mu
 	renewal  *renewal // on its way, or nil; guarded by schedule.mu
@@ -76,8 +76,8 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	if !transacts && p.Mode != Shadow {
 		a.machine.Terms.Grace, a.machine.GraceEnds = g.grace(), d.graceEnds
 	}
-	if t := &a.machine.Terms; d.Patience > 0 {
-		t.Hold = min(t.Hold, max(store.MinDuration, d.Patience-d.since(g.now())))
+	if t := &a.machine.Terms; d.MaxWait > 0 {
+		t.Hold = min(t.Hold, max(store.MinDuration, d.MaxWait-d.since(g.now())))
 	}
 	if err := admit(ctx, outer, &a.key, &p); err != nil {
 		a.act = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})

@@ -134,7 +134,7 @@ func (g *Guard) finish(ctx context.Context, ds []Delivery, runs []*run, results 
 	for _, r := range runs {
 		r.ctx.cancel(nil)
 	}
-	ends := []protocol.ActionKind{protocol.Complete, protocol.Release, protocol.Park}
+	ends := []protocol.ActionKind{protocol.Complete, protocol.Release, protocol.DeadLetter}
 	began, settling := g.now(), wanting(runs, ends...)
 	g.settle(context.WithoutCancel(ctx), settling)
 	for took := g.now() - began; len(settling) > 0; settling = settling[1:] {

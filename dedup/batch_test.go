@@ -35,7 +35,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 		var stolen dedup.Delivery
 		steal := func(context.Context, store.Key) (dedup.Finding, error) {
 			time.Sleep(time.Second) // all are claimed
-			if _, err := b.one.Complete(t.Context(), stolen.Key, store.NewToken(), time.Hour); err != nil {
+			if _, err := b.one.Complete(t.Context(), stolen.Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(5 * time.Second) // the renewal finds out meanwhile
@@ -53,8 +53,8 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 		want(t, results[0], dedup.Ran, nil)
 		want(t, results[1], dedup.Deferred, dedup.ErrLeaseLost)
 		want(t, results[2], dedup.Ran, nil)
-		if got := f.Calls(storetest.Release) - before; got != 0 || results[1].Left != 0 {
-			t.Errorf("got %d releases and %v left for a claim that is lost, want none", got, results[1].Left)
+		if got := f.Calls(storetest.Release) - before; got != 0 || results[1].RetryAfter != 0 {
+			t.Errorf("got %d releases and %v left for a claim that is lost, want none", got, results[1].RetryAfter)
 		}
 	})
 }
@@ -72,7 +72,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 			return nil
 		})
 		for i, r := range results {
-			if r.Outcome != dedup.Deferred || r.Err == nil || r.Left != 0 {
+			if r.Outcome != dedup.Deferred || r.Err == nil || r.RetryAfter != 0 {
 				t.Errorf("%d: got %+v; want deferred with a reason, and released", i, r)
 			}
 			want(t, b.Deliver(t.Context(), dedup.Delivery{Key: ds[i].Key, Policy: short()}, succeed), dedup.Ran, nil)
@@ -89,7 +89,7 @@ func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 			time.Sleep(2500 * time.Millisecond)
 			return dedup.NotHappened, nil
 		}
-		if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.Left != 0 {
+		if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.RetryAfter != 0 {
 			t.Errorf("got %+v, want deferred and released", r)
 		}
 	})
@@ -104,7 +104,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 			t.Errorf("running: got %+v, %t", running, ok)
 		}
 		want(t, b.Deliver(ctx, dedup.Delivery{Key: k}, mustNotRun(t)), dedup.Deferred, dedup.ErrNested)
-		_, err := dedup.Fence(ctx)
+		_, err := dedup.FencingToken(ctx)
 		return dedup.NotHappened, err
 	}
 	b = newBench(t, nil)
@@ -127,8 +127,8 @@ func TestACallbackOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 			if _, ok := dedup.FromContext(ctx); ok {
 				t.Error("a callback for two keys was told of one")
 			}
-			if _, err := dedup.Fence(ctx); !errors.Is(err, dedup.ErrNoFence) {
-				t.Errorf("fence: got %v, want ErrNoFence", err)
+			if _, err := dedup.FencingToken(ctx); !errors.Is(err, dedup.ErrNoFencingToken) {
+				t.Errorf("fence: got %v, want ErrNoFencingToken", err)
 			}
 			return nil
 		})
@@ -140,7 +140,7 @@ func TestALostClaimCancelsTheCallbackOfItsBatch(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b", "c")
 		results := b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error {
-			if _, err := b.one.Complete(ctx, ds[1].Key, store.NewToken(), time.Hour); err != nil {
+			if _, err := b.one.Complete(ctx, ds[1].Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
 			<-ctx.Done()
@@ -160,14 +160,14 @@ func TestABatchInAnOutageRunsUnprotected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		p := short()
-		p.Outage = dedup.OutageRun
+		p.OnStoreDown = dedup.RunUnprotected
 		ds := []dedup.Delivery{{Key: key("a"), Policy: p}, {Key: key("b"), Policy: p}}
 		down(f, storetest.CutBefore, storetest.Claim)
 		for _, r := range b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error {
 			time.Sleep(10 * time.Second)
 			return ctx.Err()
 		}) {
-			if want(t, r, dedup.Ran, nil); !r.Unprotected || r.Completion != store.Recreated {
+			if want(t, r, dedup.Ran, nil); !r.Unprotected || r.CompleteResult != store.Recreated {
 				t.Errorf("got %+v, want unprotected and recreated", r)
 			}
 		}
@@ -178,7 +178,7 @@ func TestAMessageThatWaitedTooLongForItsBatchDoesNotRunUnprotected(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		broken := &failsAtOnce{}
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
-		p := dedup.Policy{MaxConsume: time.Second, Outage: dedup.OutageRun}
+		p := dedup.Policy{MaxConsumeTime: time.Second, OnStoreDown: dedup.RunUnprotected}
 		ds := []dedup.Delivery{{Key: key("at once"), Policy: p}, {Key: key("b"), Policy: p}}
 		results := b.DeliverTogether(t.Context(), ds, func(_ context.Context, acquired []int) error {
 			if !slices.Equal(acquired, []int{1}) {
@@ -186,7 +186,7 @@ func TestAMessageThatWaitedTooLongForItsBatchDoesNotRunUnprotected(t *testing.T)
 			}
 			return nil
 		})
-		want(t, results[0], dedup.Deferred, dedup.ErrMaxConsume)
+		want(t, results[0], dedup.Deferred, dedup.ErrMaxConsumeTime)
 		want(t, results[1], dedup.Ran, nil)
 		if results[0].Unprotected || !results[1].Unprotected {
 			t.Errorf("unprotected: got %t, %t; want only the one that ran", results[0].Unprotected, results[1].Unprotected)

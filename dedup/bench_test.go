@@ -51,7 +51,7 @@ func BenchmarkDoneCopy(b *testing.B) {
 
 func BenchmarkRun(b *testing.B) {
 	g, ctx := benchGuard(b), context.Background()
-	p := dedup.Policy{Keep: 1e6} // a millisecond: the store stays small
+	p := dedup.Policy{Retention: 1e6} // a millisecond: the store stays small
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		if outcome, err := g.Do(ctx, key(strconv.Itoa(i)), p, succeed); outcome != dedup.Ran {

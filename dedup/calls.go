@@ -19,9 +19,9 @@ func (g *Guard) claim(ctx context.Context, as []*attempt) {
 	for i, a := range as {
 		(*claims)[i] = a.request()
 	}
-	if delay := g.options.ClaimDelay; len(as) == 1 && delay > 0 && g.schedule.running() {
+	if delay := g.options.Linger; len(as) == 1 && delay > 0 && g.schedule.running() {
 		c := &(*claims)[0] // which must not look slow
-		c.Patience = min(delay, c.Lease/20, g.options.CallTimeout/20)
+		c.Linger = min(delay, c.Lease/20, g.options.CallTimeout/20)
 	}
 	call, done := g.deadline(ctx)
 	defer done()
@@ -32,7 +32,7 @@ func (g *Guard) claim(ctx context.Context, as []*attempt) {
 	for i, a := range as {
 		c := &(*claims)[i]
 		in := protocol.Input{
-			Kind: protocol.Claimed, Now: now, Sent: sent, Verdict: c.Verdict, Err: c.Err, Jitter: jitter(c.Err),
+			Kind: protocol.Claimed, Now: now, Sent: sent, Verdict: c.Result, Err: c.Err, Jitter: jitter(c.Err),
 			Aborted: ctx.Err(), Down: c.Err != nil && g.circuit.isDown(), Doubted: g.doubted(&a.machine.Terms),
 		}
 		if !g.instant {
@@ -51,7 +51,7 @@ func (g *Guard) claim(ctx context.Context, as []*attempt) {
 
 // Errors of calls that are not sent. The outage policy decides about them as about an error of the store.
 var (
-	errFull       = notSent(ErrJournalFull)
+	errFull       = notSent(ErrBacklogFull)
 	errUnrecorded = notSent(ErrUnrecorded)
 	errDown       = notSent(errors.New("the store is down"))
 )
@@ -74,7 +74,7 @@ func (g *Guard) barred(ctx context.Context, a *attempt) bool {
 		in.Verdict.State = store.Done
 	case unrecorded:
 		in.Err = errUnrecorded
-	case g.journal.full() && !terms.Bare: // OutageRun promises no record
+	case g.journal.full() && !terms.Bare: // RunUnprotected promises no record
 		in.Err = errFull
 	default:
 		return false
@@ -87,7 +87,7 @@ func (g *Guard) barred(ctx context.Context, a *attempt) bool {
 func (a *attempt) request() store.Claim {
 	t := &a.machine.Terms
 	return store.Claim{
-		Key: a.key, Token: a.token, Lease: t.Lease, Horizon: t.Horizon, NoTakeOver: a.machine.NoTakeOver(),
+		Key: a.key, Owner: a.token, Lease: t.Lease, AttemptRetention: t.AttemptRetention, NoTakeOver: a.machine.NoTakeOver(),
 		Err: protocol.ErrNoVerdict,
 	}
 }
@@ -95,7 +95,7 @@ func (a *attempt) request() store.Claim {
 // ends are what settling actions ask of the store.
 var ends = [...]store.End{
 	protocol.Complete: store.Complete, protocol.Release: store.Release,
-	protocol.Abandon: store.Release, protocol.Park: store.Park,
+	protocol.Abandon: store.Release, protocol.DeadLetter: store.DeadLetter,
 }
 
 // settle makes one try to end each of rs as its machine wants, in one call, and tells the
@@ -108,12 +108,12 @@ func (g *Guard) settle(ctx context.Context, rs []*run) {
 	defer g.settlements.Give(settlements)
 	for i, r := range rs {
 		s := store.Settlement{
-			Key: r.key, Token: r.token, End: ends[r.act.Kind], Keep: r.machine.Terms.Keep, Ran: r.machine.HasRun,
+			Key: r.key, Owner: r.token, End: ends[r.act.Kind], Retention: r.machine.Terms.Retention, Ran: r.machine.HasRun,
 			Err: protocol.ErrNoVerdict, // unless the store answers
 		}
 		(*settlements)[i] = s
 		if r.machine.Counted && s.End != store.Complete {
-			s.Key, s.Token, s.Ran = r.key.OfMessage(r.message), r.counter, r.machine.Blames()
+			s.Key, s.Owner, s.Ran = r.key.OfMessage(r.message), r.counter, r.machine.Blames()
 			*settlements = append(*settlements, s)
 		}
 	}
@@ -133,7 +133,7 @@ func (g *Guard) settle(ctx context.Context, rs []*run) {
 			counts = counts[1:]
 		}
 		r.act, _ = r.step(protocol.Input{
-			Kind: protocol.Settled, Now: now, Completion: s.Completion, Err: s.Err, Jitter: jitter(s.Err),
+			Kind: protocol.Settled, Now: now, Completion: s.Result, Err: s.Err, Jitter: jitter(s.Err),
 			Down: s.Err != nil && g.journal.fails(),
 		})
 	}

@@ -42,7 +42,7 @@ func ClassOf(err error) string {
 		return ""
 	case panicked:
 		return "panic"
-	case errors.Is(err, ErrMaxConsume), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, ErrMaxConsumeTime), errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
 	case errors.Is(err, ErrLeaseLost), errors.Is(err, context.Canceled):
 		return "cancelled"

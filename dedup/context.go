@@ -150,7 +150,7 @@ func (c *runContext) inside(k *store.Key) bool {
 type Running struct {
 	Key         store.Key
 	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish
-	Unprotected bool // there is no claim, because of OutageRun
+	Unprotected bool // there is no claim, because of RunUnprotected
 }
 
 // FromContext returns the claim of the callback that ctx was passed to. It returns false
@@ -173,9 +173,9 @@ func only(ctx context.Context) *run {
 	return c.runs[0]
 }
 
-// ErrNoFence says that [Fence] has no number to return: ctx is not the context of a callback
+// ErrNoFencingToken says that [FencingToken] has no number to return: ctx is not the context of a callback
 // for one key, or the callback runs without a claim.
-var ErrNoFence = errors.New("dedup: no fence: want the context of a callback for one claimed key")
+var ErrNoFencingToken = errors.New("dedup: no fence: want the context of a callback for one claimed key")
 
 type fence struct {
 	guard *Guard     // nil if there is nothing to draw from
@@ -183,14 +183,14 @@ type fence struct {
 	value int64
 }
 
-// Fence returns a number that rises with every run of the callback's key. Send it with your
+// FencingToken returns a number that rises with every run of the callback's key. Send it with your
 // writes and let your database refuse a lower one: it comes from an earlier run that was
 // frozen or cut off. All calls in one run return the same number. Safe for concurrent use.
 // If the claim is lost, it fails with [store.ErrNotOwner].
-func Fence(ctx context.Context) (int64, error) {
+func FencingToken(ctx context.Context) (int64, error) {
 	r := only(ctx)
 	if r == nil || r.fence.guard == nil {
-		return 0, ErrNoFence
+		return 0, ErrNoFencingToken
 	}
 	r.fence.mu.Lock()
 	defer r.fence.mu.Unlock()
@@ -209,5 +209,5 @@ func Fence(ctx context.Context) (int64, error) {
 func (g *Guard) draw(ctx context.Context, r *run) (int64, error) {
 	ctx, done := g.deadline(ctx)
 	defer done()
-	return g.store.Fence(ctx, r.key, r.token)
+	return g.store.FencingToken(ctx, r.key, r.token)
 }

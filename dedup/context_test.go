@@ -67,9 +67,9 @@ func TestAChildOfARunContextEndsWithIt(t *testing.T) {
 func TestAWiderContextEndsWithTheFirstOfItsMembers(t *testing.T) {
 	before, after, wide := newRunContext(t.Context()), newRunContext(t.Context()), newRunContext(t.Context())
 	after.widen(wide)
-	after.cancel(ErrMaxConsume)
-	if got := context.Cause(wide); got != ErrMaxConsume {
-		t.Errorf("cause: got %v, want %v", got, ErrMaxConsume)
+	after.cancel(ErrMaxConsumeTime)
+	if got := context.Cause(wide); got != ErrMaxConsumeTime {
+		t.Errorf("cause: got %v, want %v", got, ErrMaxConsumeTime)
 	}
 	late := newRunContext(t.Context())
 	before.cancel(ErrLeaseLost)

@@ -12,7 +12,7 @@ import (
 // markPause is the time between two tries to mark a dead letter.
 const markPause = 200 * time.Millisecond
 
-// MarkDead has dedupctl and the live page show the key of d as a dead letter, for Policy.Keep or until the key
+// MarkDead has dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until the key
 // is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
 //
 // The mark keeps no message from running. MarkDead does nothing if the delivery never claimed the key or lost
@@ -26,11 +26,11 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	defer cancel()
 	p := d.Policy.WithDefaults()
 	claim := store.Claim{
-		Key: d.Key, Token: g.node.Plus(g.tokens.Add(1)).For(d.Message).AsDead(),
-		Lease: store.MinDuration, Horizon: max(p.Keep, p.Horizon), NoTakeOver: true,
+		Key: d.Key, Owner: g.node.Plus(g.tokens.Add(1)).For(d.Message).AsDead(),
+		Lease: store.MinDuration, AttemptRetention: max(p.Retention, p.AttemptRetention), NoTakeOver: true,
 	}
 	err := g.markDead(ctx, claim)
-	for err != nil && store.ClassOf(err) != store.Permanent && ctx.Err() == nil {
+	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
 		pause(ctx, markPause)
 		err = g.markDead(ctx, claim)
 	}
@@ -50,7 +50,7 @@ func (g *Guard) markDead(ctx context.Context, c store.Claim) error {
 	one := store.One(g.store)
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State == store.Claimed {
-		err = one.Release(ctx, c.Key, c.Token, false)
+		err = one.Release(ctx, c.Key, c.Owner, false)
 	}
 	if errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has the key
 		return nil

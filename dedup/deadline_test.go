@@ -38,7 +38,7 @@ func (l *lingering) Claim(ctx context.Context, claims []store.Claim) {
 	case <-time.After(linger):
 	}
 	l.calls.Store(claims[0].Key.ID, lingered{time.Since(began), child.Err(), ctx.Done()})
-	claims[0].Verdict, claims[0].Err = store.Verdict{State: store.Done}, nil
+	claims[0].Result, claims[0].Err = store.ClaimResult{State: store.Done}, nil
 }
 
 func TestCallsShareADeadlineAndNothingElse(t *testing.T) {

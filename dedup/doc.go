@@ -8,7 +8,7 @@
 // duplicate of running work is deferred: have it delivered again later.
 //
 // No message is lost, only one consumer processes a key at a time, and a finished key
-// does not run again until Keep has passed. A callback that failed or crashed half way
+// does not run again until Retention has passed. A callback that failed or crashed half way
 // runs again from the start. A callback that ignores its cancelled context can overlap
 // with the next run.
 //

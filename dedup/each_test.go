@@ -87,7 +87,7 @@ func TestAMessageThatWaitedTooLongForItsTurnIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := ofKeys("slow", "late")
-		d[1].Policy.MaxConsume = 5 * time.Second
+		d[1].Policy.MaxConsumeTime = 5 * time.Second
 		results := b.DeliverEach(t.Context(), d, 1, func(_ context.Context, i int) error {
 			if i == 1 {
 				t.Error("the late one ran")
@@ -191,7 +191,7 @@ func TestABatchWhoseRepliesAreLostGoesOnOneByOne(t *testing.T) {
 		results := b.DeliverEach(t.Context(), ds, 8, func(context.Context, int) error { return nil })
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Ran)
 		for _, r := range results {
-			if r.Attempt != 1 || r.Completion != store.Completed {
+			if r.Attempt != 1 || r.CompleteResult != store.Completed {
 				t.Errorf("got %+v, want completed at attempt 1", r)
 			}
 		}
@@ -226,7 +226,7 @@ func (c *countingBatches) want(t *testing.T, want ...string) {
 func (c *countingBatches) Claim(ctx context.Context, claims []store.Claim) {
 	c.note("claims %d", len(claims))
 	if c.Store.Claim(ctx, claims); c.lose && len(claims) > 1 {
-		answer(claims, store.Verdict{}, errBoom)
+		answer(claims, store.ClaimResult{}, errBoom)
 	}
 }
 

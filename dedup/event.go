@@ -13,16 +13,16 @@ type Event struct {
 	Redelivered bool // the broker said that it had delivered this message before
 	Fallback    bool // the message had no business key: a default key was used
 	Result
-	WaitTime   time.Duration // waiting for another run of the key in this process, see BusyWait
-	ClaimTime  time.Duration // claiming the key, retries and HoldTime included
-	HoldTime   time.Duration // waiting for a store that did not answer
-	RunTime    time.Duration // in the callback and the Verifier
-	SettleTime time.Duration // recording the end, retries included
+	WaitTime      time.Duration // waiting for another run of the key in this process, see BusyWait
+	ClaimTime     time.Duration // claiming the key, retries and StoreWaitTime included
+	StoreWaitTime time.Duration // waiting for a store that did not answer
+	RunTime       time.Duration // in the callback and the Verifier
+	SettleTime    time.Duration // recording the end, retries included
 
-	// Stopped says that this was a duplicate that would have run without this library; in shadow mode,
+	// Prevented says that this was a duplicate that would have run without this library; in shadow mode,
 	// one that would have been skipped. Every "duplicates stopped" counts these events. A duplicate
 	// that has to wait counts once, when it is skipped. See also Delivery.Echo.
-	Stopped bool
+	Prevented bool
 
 	properties Properties
 }

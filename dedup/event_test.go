@@ -63,13 +63,13 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 		result dedup.Result
 		line   string
 	}{
-		"ran":     {dedup.Result{Outcome: dedup.Ran, Attempt: 1, Completion: store.Late}, "DEBUG ran attempt=1 completion=late"},
+		"ran":     {dedup.Result{Outcome: dedup.Ran, Attempt: 1, CompleteResult: store.Late}, "DEBUG ran attempt=1 completion=late"},
 		"skipped": {dedup.Result{Outcome: dedup.Skipped}, "DEBUG skipped"},
 		"busy": {
-			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), Left: time.Second},
+			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), RetryAfter: time.Second},
 			"DEBUG deferred left=1s error=…",
 		},
-		"parked":      {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrParked}, "WARN deferred error=… remedy=…"},
+		"parked":      {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered}, "WARN deferred error=… remedy=…"},
 		"corrupt":     {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, "ERROR deferred error=… remedy=…"},
 		"exhausted":   {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrExhausted}, "ERROR deferred error=…"},
 		"failed":      {dedup.Result{Outcome: dedup.Failed, Err: errBoom}, "WARN failed error=…"},
@@ -79,7 +79,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 		"unrecorded": {
 			dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: errBoom}, "ERROR ran unrecorded=true error=…",
 		},
-		"rearmed": {dedup.Result{Outcome: dedup.Skipped, Rearmed: true}, "ERROR skipped rearmed=true"},
+		"rearmed": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped rearmed=true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -97,7 +97,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 
 func TestTheLogNamesTheCommandThatLetsAKeyRunAgain(t *testing.T) {
 	for _, result := range []dedup.Result{
-		{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, {Outcome: dedup.Deferred, Err: dedup.ErrParked},
+		{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, {Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered},
 		{Outcome: dedup.Failed, Err: dedup.Permanent(errBoom)},
 	} {
 		var out bytes.Buffer

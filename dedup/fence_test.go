@@ -20,8 +20,8 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 		var last int64
 		for range 3 {
 			b.Deliver(t.Context(), d, func(ctx context.Context) error {
-				one, err := dedup.Fence(ctx)
-				two, again := dedup.Fence(ctx)
+				one, err := dedup.FencingToken(ctx)
+				two, again := dedup.FencingToken(ctx)
 				if err != nil || again != nil || one != two || one <= last {
 					t.Errorf("fences: got %d, %v and %d, %v after %d", one, err, two, again, last)
 				}
@@ -29,8 +29,8 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 				return errBoom
 			})
 		}
-		if _, err := dedup.Fence(t.Context()); !errors.Is(err, dedup.ErrNoFence) {
-			t.Errorf("outside a callback: got %v, want ErrNoFence", err)
+		if _, err := dedup.FencingToken(t.Context()); !errors.Is(err, dedup.ErrNoFencingToken) {
+			t.Errorf("outside a callback: got %v, want ErrNoFencingToken", err)
 		}
 	})
 }
@@ -39,13 +39,13 @@ func TestAFenceIsDrawnOnceForAllWhoAsk(t *testing.T) {
 	t.Parallel() // in real time: a bubble's clock stands still while goroutines wait for a mutex
 	b, f := newFlaky(t)
 	f.Delay = 20 * time.Millisecond
-	f.Next(storetest.Fence, storetest.Slow)
+	f.Next(storetest.FencingToken, storetest.Slow)
 	r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, func(ctx context.Context) error {
 		var all sync.WaitGroup
 		numbers := make(chan int64, 10)
 		for range cap(numbers) {
 			all.Go(func() {
-				n, err := dedup.Fence(ctx)
+				n, err := dedup.FencingToken(ctx)
 				if err != nil {
 					t.Error(err)
 				}
@@ -61,7 +61,7 @@ func TestAFenceIsDrawnOnceForAllWhoAsk(t *testing.T) {
 		return nil
 	})
 	want(t, r, dedup.Ran, nil)
-	if got := f.Calls(storetest.Fence); got != 1 {
+	if got := f.Calls(storetest.FencingToken); got != 1 {
 		t.Errorf("got %d calls, want 1", got)
 	}
 }
@@ -69,28 +69,28 @@ func TestAFenceIsDrawnOnceForAllWhoAsk(t *testing.T) {
 func TestAFenceThatCannotBeDrawnIsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Fence, storetest.CutBefore)
+		f.Next(storetest.FencingToken, storetest.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		b.Deliver(t.Context(), d, func(ctx context.Context) error {
-			if n, err := dedup.Fence(ctx); n != 0 || !errors.Is(err, storetest.ErrCutBefore) {
+			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, storetest.ErrCutBefore) {
 				t.Errorf("got %d, %v; want the store's error", n, err)
 			}
-			if n, err := dedup.Fence(ctx); n == 0 || err != nil {
+			if n, err := dedup.FencingToken(ctx); n == 0 || err != nil {
 				t.Errorf("again: got %d, %v; want a number", n, err)
 			}
 			return errBoom
 		})
 		b.Deliver(t.Context(), d, func(ctx context.Context) error {
-			if _, err := b.one.Complete(ctx, d.Key, store.NewToken(), time.Hour); err != nil {
+			if _, err := b.one.Complete(ctx, d.Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
-			if n, err := dedup.Fence(ctx); n != 0 || !errors.Is(err, store.ErrNotOwner) {
+			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, store.ErrNotOwner) {
 				t.Errorf("with the claim lost: got %d, %v; want ErrNotOwner", n, err)
 			}
 			return nil
 		})
-		if n, err := dedup.Fence(t.Context()); n != 0 || !errors.Is(err, dedup.ErrNoFence) {
-			t.Errorf("outside: got %d, %v; want ErrNoFence", n, err)
+		if n, err := dedup.FencingToken(t.Context()); n != 0 || !errors.Is(err, dedup.ErrNoFencingToken) {
+			t.Errorf("outside: got %d, %v; want ErrNoFencingToken", n, err)
 		}
 	})
 }

@@ -19,16 +19,16 @@ import (
 
 // Defaults of [Options].
 const (
-	DefaultCallTimeout   = time.Second
-	DefaultClaimTimeout  = 3 * time.Second
-	DefaultSettleTimeout = 30 * time.Second
-	DefaultJournalLimit  = 10_000
+	DefaultCallTimeout      = time.Second
+	DefaultClaimTimeout     = 3 * time.Second
+	DefaultSettleTimeout    = 30 * time.Second
+	DefaultMaxPendingWrites = 10_000
 )
 
 // Upper bounds of [Options].
 const (
-	MaxJournalLimit = 1_000_000
-	MaxClaimDelay   = 100 * time.Millisecond
+	MaxPendingWritesLimit = 1_000_000
+	MaxLinger             = 100 * time.Millisecond
 )
 
 // Options are the settings of a [Guard] that do not depend on the topic. Zero
@@ -39,16 +39,16 @@ type Options struct {
 	Gaugers  []store.Gauger // optional: your sweeper and reconciler, to show their numbers in metrics and tools
 
 	CallTimeout   time.Duration // longest time of one call to the store
-	ClaimTimeout  time.Duration // how long to retry a claim before Policy.Outage decides
-	SettleTimeout time.Duration // how long to retry recording a failure, and with OutageRun a success
+	ClaimTimeout  time.Duration // how long to retry a claim before Policy.OnStoreDown decides
+	SettleTimeout time.Duration // how long to retry recording a failure, and with RunUnprotected a success
 
-	// ClaimDelay is how long a claim may wait for others to be sent with it, while callbacks
+	// Linger is how long a claim may wait for others to be sent with it, while callbacks
 	// run. It saves calls at a few thousand messages a second. 0 and -1: not at all.
-	ClaimDelay time.Duration
+	Linger time.Duration
 
-	// JournalLimit is how many successes may wait to be recorded. At that number no more
+	// MaxPendingWrites is how many successes may wait to be recorded. At that number no more
 	// callbacks start; those that are already running may still add theirs.
-	JournalLimit int
+	MaxPendingWrites int
 }
 
 func (o Options) withDefaults() Options {
@@ -64,9 +64,9 @@ func (o Options) withDefaults() Options {
 	if o.SettleTimeout == 0 {
 		o.SettleTimeout = DefaultSettleTimeout
 	}
-	o.ClaimDelay = max(o.ClaimDelay, 0)
-	if o.JournalLimit == 0 {
-		o.JournalLimit = DefaultJournalLimit
+	o.Linger = max(o.Linger, 0)
+	if o.MaxPendingWrites == 0 {
+		o.MaxPendingWrites = DefaultMaxPendingWrites
 	}
 	return o
 }
@@ -87,12 +87,12 @@ func (o Options) validate() error {
 	if slices.Contains(o.Gaugers, nil) {
 		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
 	}
-	if o.ClaimDelay > MaxClaimDelay {
-		errs = append(errs, fmt.Errorf("dedup: Options.ClaimDelay is %v, want up to %v", o.ClaimDelay, MaxClaimDelay))
+	if o.Linger > MaxLinger {
+		errs = append(errs, fmt.Errorf("dedup: Options.Linger is %v, want up to %v", o.Linger, MaxLinger))
 	}
-	if o.JournalLimit < 1 || o.JournalLimit > MaxJournalLimit {
-		errs = append(errs, fmt.Errorf("dedup: Options.JournalLimit is %d, want 1 to %d (0 takes the default)",
-			o.JournalLimit, MaxJournalLimit))
+	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > MaxPendingWritesLimit {
+		errs = append(errs, fmt.Errorf("dedup: Options.MaxPendingWrites is %d, want 1 to %d (0 takes the default)",
+			o.MaxPendingWrites, MaxPendingWritesLimit))
 	}
 	return errors.Join(errs...)
 }
@@ -106,7 +106,7 @@ type Guard struct {
 	instant    bool
 	options    Options
 	epoch      time.Time
-	node       store.Token   // all tokens follow this one
+	node       store.Owner   // all tokens follow this one
 	tokens     atomic.Uint64 // drawn so far
 
 	runObserver RunObserver                   // nil if the observer is none
@@ -141,14 +141,14 @@ func New(s store.Store, o Options) (*Guard, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	g := &Guard{store: s, options: o, epoch: time.Now(), node: store.NewToken(), draining: make(chan struct{})}
+	g := &Guard{store: s, options: o, epoch: time.Now(), node: store.NewOwner(), draining: make(chan struct{})}
 	g.runObserver, _ = o.Observer.(RunObserver)
 	if own, ok := store.As[store.Gauger](s); ok {
 		g.options.Gaugers = append(slices.Clip(o.Gaugers), own)
 	}
 	g.transactor, _ = s.(store.Transactor)
 	if _, g.instant = s.(store.Instant); g.instant {
-		g.options.ClaimDelay = 0 // there is nothing to save
+		g.options.Linger = 0 // there is nothing to save
 	}
 	g.schedule, g.circuit = newSchedule(g), newCircuit(g.draining)
 	g.journal, g.deadlines.latest = newJournal(g), map[<-chan struct{}]*deadline{}
@@ -168,10 +168,10 @@ type Delivery struct {
 	// with the same key runs, and the old one does not. With 0 all messages with that key are one.
 	Message uint64
 
-	// Patience is how long this delivery waits where others are deferred: for its key, for a
+	// MaxWait is how long this delivery waits where others are deferred: for its key, for a
 	// Verifier that cannot tell, for the store. Set it when the message has no retry left. If
 	// it ends in vain, the error wraps [ErrExhausted].
-	Patience time.Duration
+	MaxWait time.Duration
 
 	// Ended is optional. It is called once with the result, before that is returned: of a batch,
 	// as soon as this delivery has ended, while others may still run. It must be quick.
@@ -193,7 +193,7 @@ type Delivery struct {
 // returned and its end is recorded; [Result].Unrecorded has the exceptions. Acknowledge the
 // message only if [Outcome.Finished] is true. The error is [Result].Err.
 //
-// The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsume] when the claim
+// The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim
 // ends early. Do then still waits for fn, because only fn knows what it has done. fn runs in
 // its own goroutine, so that its panics and runtime.Goexit become errors. It does not start
 // if ctx has ended.
@@ -247,11 +247,11 @@ func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
 
 // Stats are gauges of a guard, and one count.
 type Stats struct {
-	Running  int // callbacks and Verifiers that hold a claim or run unprotected
-	Orphaned int // of those, the ones that ignored their cancelled context for a whole lease
-	Held     int // messages that wait for the store, see OutageHold
-	Journal  int // successes that are not recorded yet
-	Waiting  int // messages that wait for their key, see BusyWait
+	Running         int // callbacks and Verifiers that hold a claim or run unprotected
+	Orphaned        int // of those, the ones that ignored their cancelled context for a whole lease
+	WaitingForStore int // messages that wait for the store, see WaitForStore
+	PendingWrites   int // successes that are not recorded yet
+	Waiting         int // messages that wait for their key, see BusyWait
 
 	// Duplicates counts the duplicates that were stopped since the guard was made; see [Event].Stopped.
 	Duplicates int64
@@ -260,7 +260,7 @@ type Stats struct {
 // Stats returns the gauges of this moment.
 func (g *Guard) Stats() Stats {
 	s := g.schedule.stats()
-	s.Held, s.Journal = g.circuit.count(), int(g.journal.size.Load())
+	s.WaitingForStore, s.PendingWrites = g.circuit.count(), int(g.journal.size.Load())
 	s.Waiting, s.Duplicates = int(g.waiters.size.Load()), g.duplicates.Load()
 	return s
 }

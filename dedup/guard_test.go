@@ -24,7 +24,9 @@ func key(id string) store.Key {
 }
 
 // short is a policy for fake time: lease 3 s, max consume 20 s.
-func short() dedup.Policy { return dedup.Policy{Lease: 3 * time.Second, MaxConsume: 20 * time.Second} }
+func short() dedup.Policy {
+	return dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 20 * time.Second}
+}
 
 // bench is a guard on a fresh store, and the events that it reported.
 type bench struct {
@@ -59,7 +61,7 @@ func newBench(t *testing.T, wrap func(store.Store) store.Store) *bench {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if s := b.Stats(); s != (dedup.Stats{Journal: b.journal, Duplicates: s.Duplicates}) {
+		if s := b.Stats(); s != (dedup.Stats{PendingWrites: b.journal, Duplicates: s.Duplicates}) {
 			t.Errorf("gauges at the end: got %+v, want zero and %d in the journal", s, b.journal)
 		}
 	})
@@ -97,10 +99,10 @@ func mustNotRun(t *testing.T) func(context.Context) error {
 func TestACopyOfFinishedWorkIsSkippedUntilKeepEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Keep: time.Hour}}
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Retention: time.Hour}}
 		first := b.Deliver(t.Context(), d, succeed)
 		want(t, first, dedup.Ran, nil)
-		if first.Completion != store.Completed || first.Attempt != 1 {
+		if first.CompleteResult != store.Completed || first.Attempt != 1 {
 			t.Fatalf("got %+v, want completed at attempt 1", first)
 		}
 		time.Sleep(59 * time.Minute)
@@ -118,8 +120,8 @@ func TestACopyOfRunningWorkIsDeferredWithTheRemainingLease(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			copied := b.Deliver(context.Background(), d, mustNotRun(t))
 			want(t, copied, dedup.Deferred, dedup.ErrBusy)
-			if copied.Left != 2500*time.Millisecond {
-				t.Errorf("left: got %v, want 2.5s", copied.Left)
+			if copied.RetryAfter != 2500*time.Millisecond {
+				t.Errorf("left: got %v, want 2.5s", copied.RetryAfter)
 			}
 			return nil
 		})
@@ -184,7 +186,7 @@ func TestMaxConsumeCancelsThenStopsRenewing(t *testing.T) {
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			began := time.Now()
 			<-ctx.Done()
-			if took := time.Since(began); took != 20*time.Second || context.Cause(ctx) != dedup.ErrMaxConsume {
+			if took := time.Since(began); took != 20*time.Second || context.Cause(ctx) != dedup.ErrMaxConsumeTime {
 				t.Errorf("cancelled after %v by %v, want 20s, max consume", took, context.Cause(ctx))
 			}
 			time.Sleep(4 * time.Second) // the grace of one lease is over, the last renewal is not
@@ -196,7 +198,7 @@ func TestMaxConsumeCancelsThenStopsRenewing(t *testing.T) {
 			return nil
 		})
 		want(t, r, dedup.Ran, nil)
-		if r.Completion != store.AlreadyDone || !r.Cancelled {
+		if r.CompleteResult != store.CompletedByOther || !r.Cancelled {
 			t.Errorf("got %+v, want already done and cancelled", r)
 		}
 	})
@@ -209,7 +211,7 @@ func TestALateFailureReleasesNothing(t *testing.T) {
 		taken := make(chan dedup.Result, 1)
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			<-ctx.Done()
-			if context.Cause(ctx) != dedup.ErrMaxConsume {
+			if context.Cause(ctx) != dedup.ErrMaxConsumeTime {
 				t.Errorf("cause: got %v, want max consume", context.Cause(ctx))
 			}
 			time.Sleep(time.Millisecond) // the guard allows for that much at the end of a lease
@@ -234,7 +236,7 @@ func TestALostLeaseCancelsTheCallback(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			// Somebody else completes the key: the next renewal finds out.
-			if _, err := b.one.Complete(ctx, d.Key, store.NewToken(), time.Hour); err != nil {
+			if _, err := b.one.Complete(ctx, d.Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
 			began := time.Now()
@@ -258,7 +260,7 @@ func TestPermanentParksTheKey(t *testing.T) {
 		if !dedup.IsPermanent(r.Err) || dedup.IsPermanent(errBoom) || dedup.Permanent(nil) != nil {
 			t.Error("permanence is not told by IsPermanent")
 		}
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
 	})
 }
 
@@ -270,7 +272,7 @@ func TestAKeyThatKeepsFailingIsParkedAfterMaxAttempts(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
 	})
 }
 

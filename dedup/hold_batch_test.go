@@ -86,7 +86,7 @@ func TestHeldMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
 		l := &halfLost{}
 		b := newBench(t, func(s store.Store) store.Store { l.Store = s.(*memstore.Store); return l })
 		time.AfterFunc(30*time.Second, func() { l.back.Store(true) })
-		impatient := dedup.Policy{Outage: dedup.OutageRetry}
+		impatient := dedup.Policy{OnStoreDown: dedup.RetryLater}
 		ds := []dedup.Delivery{{Key: key("lost")}, {Key: key("1")}, {Key: key("2"), Policy: impatient}}
 		ran := make([]time.Time, len(ds))
 		began := time.Now()

@@ -37,11 +37,11 @@ func TestAHeldMessageRunsWithinTwoSecondsOfTheStoresReturn(t *testing.T) {
 				if late := time.Since(began) - outage; late < 0 || late > 2*time.Second {
 					t.Errorf("ran %v after the store came back", late)
 				}
-				if r.Attempt != 1 || r.Completion != store.Completed {
+				if r.Attempt != 1 || r.CompleteResult != store.Completed {
 					t.Errorf("got %+v, want completed at attempt 1", r)
 				}
-				if e := <-b.events; e.HoldTime < outage-5*time.Second || e.HoldTime > e.ClaimTime {
-					t.Errorf("held for %v of %v, want most of the outage", e.HoldTime, e.ClaimTime)
+				if e := <-b.events; e.StoreWaitTime < outage-5*time.Second || e.StoreWaitTime > e.ClaimTime {
+					t.Errorf("held for %v of %v, want most of the outage", e.StoreWaitTime, e.ClaimTime)
 				}
 			})
 		})
@@ -55,7 +55,7 @@ func TestAMessageIsHeldUpToTheLimit(t *testing.T) {
 				b, l := newLossy(t, f)
 				l.set(true)
 				p := short()
-				p.HoldLimit = 20 * time.Second
+				p.StoreWait = 20 * time.Second
 				began := time.Now()
 				r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, mustNotRun(t))
 				var cause *store.Error
@@ -63,8 +63,8 @@ func TestAMessageIsHeldUpToTheLimit(t *testing.T) {
 					t.Fatalf("got %v, %v; want deferred by the store's error", r.Outcome, r.Err)
 				}
 				took := time.Since(began)
-				if took < p.HoldLimit || took > p.HoldLimit+2*dedup.DefaultCallTimeout+time.Second/2 {
-					t.Errorf("took %v, want %v and no more than two calls", took, p.HoldLimit)
+				if took < p.StoreWait || took > p.StoreWait+2*dedup.DefaultCallTimeout+time.Second/2 {
+					t.Errorf("took %v, want %v and no more than two calls", took, p.StoreWait)
 				}
 				l.set(false)
 				r = b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
@@ -131,7 +131,7 @@ func TestThousandsOfHeldMessagesDoNotOverrunTheStore(t *testing.T) {
 			})
 		}
 		time.Sleep(10 * time.Second)
-		if s := b.Stats(); s.Held != n || s.Running != 0 {
+		if s := b.Stats(); s.WaitingForStore != n || s.Running != 0 {
 			t.Errorf("gauges: got %+v, want all %d held", s, n)
 		}
 		l.set(true)
@@ -162,10 +162,10 @@ func TestAMessageThatComesDuringAnOutageIsHeldAfterOneCall(t *testing.T) {
 		go b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, succeed)
 		time.Sleep(10 * time.Second)
 		go b.Deliver(t.Context(), dedup.Delivery{Key: key("2")}, succeed)
-		impatient := dedup.Delivery{Key: key("3"), Policy: dedup.Policy{Outage: dedup.OutageRetry}}
+		impatient := dedup.Delivery{Key: key("3"), Policy: dedup.Policy{OnStoreDown: dedup.RetryLater}}
 		go b.Deliver(t.Context(), impatient, mustNotRun(t))
 		time.Sleep(100 * time.Millisecond)
-		if got := b.Stats().Held; got != 2 {
+		if got := b.Stats().WaitingForStore; got != 2 {
 			t.Errorf("held: got %d, want 2", got)
 		}
 		time.Sleep(12 * time.Second)
@@ -236,7 +236,7 @@ func TestHoldingIsLoggedWhenItBeginsAndWhenItEnds(t *testing.T) {
 
 func TestAnErrorThatWaitingCannotMendIsNotHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broken := &answering{err: &store.Error{Class: store.Permanent, Err: errBoom}}
+		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}}
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		began := time.Now()
 		want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, mustNotRun(t)), dedup.Deferred, errBoom)
@@ -250,11 +250,11 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 	const outage = dedup.DefaultLease + 3*time.Second
 	for name, c := range map[string]struct {
 		runs, duplicateAfter time.Duration // counted from the beginning of the outage
-		outage               dedup.Outage
+		outage               dedup.StoreDownAction
 	}{
 		"the duplicate is held":                  {runs: time.Second, duplicateAfter: 2 * time.Second},
 		"it comes just after the store's return": {runs: time.Second, duplicateAfter: outage + time.Millisecond},
-		"it is not held":                         {time.Second, outage - time.Second, dedup.OutageRetry},
+		"it is not held":                         {time.Second, outage - time.Second, dedup.RetryLater},
 		"the owner is still running":             {runs: outage + 20*time.Second, duplicateAfter: 2 * time.Second},
 	} {
 		for way, deliver := range ways {
@@ -263,7 +263,7 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 					owner, ownersStore := newLossy(t, losses["black hole"])
 					other, othersStore := newLossy(t, losses["refused"])
 					othersStore.Store = ownersStore.Store
-					d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Outage: c.outage}}
+					d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: c.outage}}
 					var both sync.WaitGroup
 					both.Go(func() {
 						want(t, owner.Deliver(t.Context(), d, func(context.Context) error {

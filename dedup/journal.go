@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	// ErrJournalFull is wrapped when a message does not run because too many successes
-	// wait to be recorded; see [Options].JournalLimit.
-	ErrJournalFull = errors.New("dedup: too many successes wait to be recorded: check the store")
+	// ErrBacklogFull is wrapped when a message does not run because too many successes
+	// wait to be recorded; see [Options].MaxPendingWrites.
+	ErrBacklogFull = errors.New("dedup: too many successes wait to be recorded: check the store")
 	// ErrUnrecorded is wrapped when the key has succeeded in this process, and its duplicate
 	// cannot be acknowledged because the store has not taken that success yet.
 	ErrUnrecorded = errors.New("dedup: success is not recorded yet")
@@ -43,18 +43,18 @@ type journal struct {
 // entry is one success in the journal.
 type entry struct {
 	key   store.Key
-	token store.Token
+	token store.Owner
 	keep  time.Duration // after this time there is nothing left to record
 	since time.Duration // when it came
 
-	completion store.Completion
+	completion store.CompleteResult
 	err        error         // why it is not recorded
 	done       chan struct{} // closed when it is recorded or given up
 }
 
 func newJournal(g *Guard) *journal { return &journal{guard: g, byKey: map[store.Key]*entry{}} }
 
-func (j *journal) full() bool { return int(j.size.Load()) >= j.guard.options.JournalLimit }
+func (j *journal) full() bool { return int(j.size.Load()) >= j.guard.options.MaxPendingWrites }
 
 // has reports whether a success of k waits to be recorded.
 func (j *journal) has(k *store.Key) bool {
@@ -140,7 +140,7 @@ func (g *Guard) redeem(runs ...*run) {
 			in.Err = fmt.Errorf("%w: %w", ErrDraining, in.Err)
 		case e == nil:
 		case r.machine.Result.Shadow && e.token != r.token:
-			in.Completion, in.Err = store.AlreadyDone, nil // by a copy whose success the journal has
+			in.Completion, in.Err = store.CompletedByOther, nil // by a copy whose success the journal has
 		default:
 			in.Completion, in.Err = g.journal.wait(e, began+r.act.After-g.now())
 		}
@@ -160,12 +160,12 @@ func (g *Guard) remember(r *run) *entry {
 		return nil
 	}
 	return g.journal.add(&entry{
-		key: r.key, token: r.token, keep: m.Terms.Keep, err: m.Result.Err, done: make(chan struct{}),
+		key: r.key, token: r.token, keep: m.Terms.Retention, err: m.Result.Err, done: make(chan struct{}),
 	})
 }
 
 // wait returns how e was recorded, or why not.
-func (j *journal) wait(e *entry, limit time.Duration) (store.Completion, error) {
+func (j *journal) wait(e *entry, limit time.Duration) (store.CompleteResult, error) {
 	over := time.NewTimer(limit)
 	defer over.Stop()
 	drained := false

@@ -16,7 +16,7 @@ func TestTheJournalForgetsWhatTheStoreWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.set(true)
-		p := dedup.Policy{Outage: dedup.OutageRun, Keep: time.Minute}
+		p := dedup.Policy{OnStoreDown: dedup.RunUnprotected, Retention: time.Minute}
 		b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
 		time.Sleep(61 * time.Second)
 	})
@@ -31,7 +31,7 @@ func TestASuccessThatMeetsOthersInTheJournalJoinsThem(t *testing.T) {
 		}
 		time.AfterFunc(500*time.Millisecond, func() { l.goAway(time.Minute) })
 		time.Sleep(10*time.Second + 100*time.Millisecond)
-		if got := b.Stats().Journal; got != 2 {
+		if got := b.Stats().PendingWrites; got != 2 {
 			t.Errorf("journal: got %d, want 2: it is known that the store is away", got)
 		}
 		both.Wait()
@@ -44,11 +44,11 @@ func TestTwoSuccessesOfOneKeyAreOneInTheJournal(t *testing.T) {
 		l.goAway(time.Minute)
 		var both sync.WaitGroup
 		for range 2 {
-			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Outage: dedup.OutageRun}}
+			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}
 			both.Go(func() { want(t, b.Deliver(t.Context(), d, holdFor(time.Second)), dedup.Ran, storetest.ErrCutBefore) })
 		}
 		both.Wait()
-		if got := b.Stats().Journal; got != 1 {
+		if got := b.Stats().PendingWrites; got != 1 {
 			t.Errorf("journal: got %d, want 1", got)
 		}
 		time.Sleep(time.Minute)
@@ -77,7 +77,7 @@ func TestADuplicateIsAcknowledgedOnlyAfterTheRecord(t *testing.T) {
 func TestAFlushDoesNotWaitForTheNextTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{HoldLimit: time.Second}}
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
 		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrCutBefore)
 		began := time.Now()
 		if b.endUnrecorded(t, 1); time.Since(began) > 10*time.Millisecond {
@@ -89,7 +89,7 @@ func TestAFlushDoesNotWaitForTheNextTry(t *testing.T) {
 func TestAPanicOfTheStoreLeavesASuccessInTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{HoldLimit: time.Second}}
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
 		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrCutBefore)
 		l.mu.Lock()
 		l.away = struct{ store.Store }{} // each call panics

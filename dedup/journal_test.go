@@ -30,7 +30,7 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 				began := time.Now()
 				r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, losing(l, time.Minute))
 				want(t, r, dedup.Ran, nil)
-				if r.Unrecorded || r.Completion == 0 || r.Left != 0 {
+				if r.Unrecorded || r.CompleteResult == 0 || r.RetryAfter != 0 {
 					t.Errorf("got %+v, want recorded", r)
 				}
 				if late := time.Since(began) - time.Minute; f.After == 0 && late < 0 || late > 2*time.Second {
@@ -44,21 +44,21 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
 	const limit, settle = 20 * time.Second, dedup.DefaultSettleTimeout
 	for name, c := range map[string]struct {
-		outage     dedup.Outage
+		outage     dedup.StoreDownAction
 		maxConsume time.Duration
 		held, want time.Duration
 	}{
-		"hold":                         {dedup.OutageHold, time.Minute, 0, limit},
-		"hold, after a long wait":      {dedup.OutageHold, 15 * time.Second, 14 * time.Second, limit},
-		"hold, after all of its time":  {dedup.OutageHold, 15 * time.Second, 35 * time.Second, limit},
-		"retry":                        {dedup.OutageRetry, time.Minute, 0, limit},
-		"run, but it had been claimed": {dedup.OutageRun, time.Minute, 0, settle},
+		"hold":                         {dedup.WaitForStore, time.Minute, 0, limit},
+		"hold, after a long wait":      {dedup.WaitForStore, 15 * time.Second, 14 * time.Second, limit},
+		"hold, after all of its time":  {dedup.WaitForStore, 15 * time.Second, 35 * time.Second, limit},
+		"retry":                        {dedup.RetryLater, time.Minute, 0, limit},
+		"run, but it had been claimed": {dedup.RunUnprotected, time.Minute, 0, settle},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, l := newLossy(t, losses["refused"])
 				d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{
-					Lease: 10 * time.Second, MaxConsume: c.maxConsume, Outage: c.outage, HoldLimit: limit,
+					Lease: 10 * time.Second, MaxConsumeTime: c.maxConsume, OnStoreDown: c.outage, StoreWait: limit,
 				}}
 				var returned time.Time
 				r := b.Deliver(t.Context(), d, func(context.Context) error {
@@ -73,20 +73,20 @@ func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
 				if took := time.Since(returned); took < c.want || took > c.want+10*time.Millisecond {
 					t.Errorf("acknowledged after %v, want %v", took, c.want)
 				}
-				if left := 10*time.Second - c.want; r.Left > max(0, left) {
-					t.Errorf("left: got %v, want at most %v", r.Left, left)
+				if left := 10*time.Second - c.want; r.RetryAfter > max(0, left) {
+					t.Errorf("left: got %v, want at most %v", r.RetryAfter, left)
 				}
 				calls := len(l.claims)
-				if r := b.Deliver(t.Context(), d, mustNotRun(t)); c.outage == dedup.OutageRun {
+				if r := b.Deliver(t.Context(), d, mustNotRun(t)); c.outage == dedup.RunUnprotected {
 					want(t, r, dedup.Skipped, nil)
 				} else {
 					want(t, r, dedup.Deferred, dedup.ErrUnrecorded)
 				}
-				if b.Stats().Journal != 1 || len(l.claims) != calls {
-					t.Errorf("got %d in the journal, %d claims for a copy; want 1 and none", b.Stats().Journal, len(l.claims)-calls)
+				if b.Stats().PendingWrites != 1 || len(l.claims) != calls {
+					t.Errorf("got %d in the journal, %d claims for a copy; want 1 and none", b.Stats().PendingWrites, len(l.claims)-calls)
 				}
 				time.Sleep(2 * time.Minute)
-				if v, err := b.one.Claim(t.Context(), claimOf(d)); err != nil || v.State != store.Done || b.Stats().Journal != 0 {
+				if v, err := b.one.Claim(t.Context(), claimOf(d)); err != nil || v.State != store.Done || b.Stats().PendingWrites != 0 {
 					t.Errorf("afterwards: got %v, %v, %+v; want done and an empty journal", v.State, err, b.Stats())
 				}
 			})
@@ -98,10 +98,10 @@ func TestASuccessWithoutAClaimDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.goAway(time.Minute)
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Outage: dedup.OutageRun, Verifier: mustNotAsk(t)}}
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected, Verifier: mustNotAsk(t)}}
 		began := time.Now()
 		r := b.Deliver(t.Context(), d, succeed)
-		if want(t, r, dedup.Ran, storetest.ErrCutBefore); !r.Unprotected || !r.Unrecorded || r.Left != 0 {
+		if want(t, r, dedup.Ran, storetest.ErrCutBefore); !r.Unprotected || !r.Unrecorded || r.RetryAfter != 0 {
 			t.Errorf("got %+v, want unprotected and unrecorded", r)
 		}
 		if took := time.Since(began); took > dedup.DefaultClaimTimeout+time.Second {
@@ -119,11 +119,11 @@ func TestWithAVerifierOnlyARecordedSuccessIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{
-			Lease: 40 * time.Second, HoldLimit: 20 * time.Second, Verifier: mustNotAsk(t),
+			Lease: 40 * time.Second, StoreWait: 20 * time.Second, Verifier: mustNotAsk(t),
 		}}
 		r := b.Deliver(t.Context(), d, losing(l, time.Minute))
 		want(t, r, dedup.Deferred, storetest.ErrCutBefore)
-		if !r.Unrecorded || r.Left < 19*time.Second || r.Left > 20*time.Second {
+		if !r.Unrecorded || r.RetryAfter < 19*time.Second || r.RetryAfter > 20*time.Second {
 			t.Errorf("got %+v, want unrecorded with the rest of the lease", r)
 		}
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrUnrecorded)
@@ -154,7 +154,7 @@ func TestThousandsOfSuccessesAreRecordedInFewCalls(t *testing.T) {
 		l.set(true)
 		ready.Done()
 		time.Sleep(10 * time.Second)
-		if got := b.Stats().Journal; got != n {
+		if got := b.Stats().PendingWrites; got != n {
 			t.Errorf("journal: got %d, want all %d", got, n)
 		}
 		l.set(true)
@@ -166,7 +166,7 @@ func TestThousandsOfSuccessesAreRecordedInFewCalls(t *testing.T) {
 		l.mu.Unlock()
 		l.set(false)
 		time.Sleep(2 * time.Second)
-		if got := b.Stats().Journal; got != 0 || l.asked > 20 {
+		if got := b.Stats().PendingWrites; got != 0 || l.asked > 20 {
 			t.Errorf("got %d in the journal after two seconds and %d calls, want none after a few", got, l.asked)
 		}
 		all.Wait()
@@ -178,7 +178,7 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		ds := make([]dedup.Delivery, 100)
 		for i := range ds {
-			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.Policy{HoldLimit: 20 * time.Second}}
+			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.Policy{StoreWait: 20 * time.Second}}
 		}
 		began := time.Now()
 		for _, r := range b.DeliverEach(t.Context(), ds, 8, func(context.Context, int) error {
@@ -192,7 +192,7 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 		if took := time.Since(began); took > 21*time.Second {
 			t.Errorf("took %v, want one hold limit for all", took)
 		}
-		if got := b.Stats().Journal; got != len(ds) {
+		if got := b.Stats().PendingWrites; got != len(ds) {
 			t.Errorf("journal: got %d, want %d", got, len(ds))
 		}
 		l.set(false)
@@ -202,12 +202,12 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 
 func TestAFullJournalStopsClaiming(t *testing.T) {
 	for name, c := range map[string]struct {
-		outage dedup.Outage
+		outage dedup.StoreDownAction
 		want   dedup.Outcome
 		err    error
 	}{
-		"hold": {dedup.OutageHold, dedup.Ran, nil}, "retry": {dedup.OutageRetry, dedup.Deferred, dedup.ErrJournalFull},
-		"run": {dedup.OutageRun, dedup.Ran, nil},
+		"hold": {dedup.WaitForStore, dedup.Ran, nil}, "retry": {dedup.RetryLater, dedup.Deferred, dedup.ErrBacklogFull},
+		"run": {dedup.RunUnprotected, dedup.Ran, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -216,11 +216,11 @@ func TestAFullJournalStopsClaiming(t *testing.T) {
 					t.Fatal(err)
 				}
 				s := &noCompletes{Store: mem}
-				g, err := dedup.New(s, dedup.Options{JournalLimit: 2, Logger: slog.New(slog.DiscardHandler)})
+				g, err := dedup.New(s, dedup.Options{MaxPendingWrites: 2, Logger: slog.New(slog.DiscardHandler)})
 				if err != nil {
 					t.Fatal(err)
 				}
-				p := dedup.Policy{HoldLimit: time.Millisecond}
+				p := dedup.Policy{StoreWait: time.Millisecond}
 				s.refuse.Store(true)
 				for i := range 2 {
 					r := g.Deliver(t.Context(), dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: p}, succeed)
@@ -237,9 +237,9 @@ func TestAFullJournalStopsClaiming(t *testing.T) {
 					},
 				} {
 					began, claims := time.Now(), s.claims.Load()
-					r := deliver(dedup.Delivery{Key: key(fmt.Sprint("more", n)), Policy: dedup.Policy{Outage: c.outage}})
+					r := deliver(dedup.Delivery{Key: key(fmt.Sprint("more", n)), Policy: dedup.Policy{OnStoreDown: c.outage}})
 					want(t, r, c.want, c.err)
-					if took := time.Since(began); c.outage == dedup.OutageHold && n == 0 && took < 15*time.Second {
+					if took := time.Since(began); c.outage == dedup.WaitForStore && n == 0 && took < 15*time.Second {
 						t.Errorf("ran after %v, want held until there is room", took)
 					}
 					if c.want == dedup.Deferred && s.claims.Load() != claims {
@@ -258,18 +258,18 @@ func TestAFullJournalStopsClaiming(t *testing.T) {
 func TestUnprotectedSuccessesFindNoRoomInAFullJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
-		g, err := dedup.New(struct{ store.Store }{l}, dedup.Options{JournalLimit: 2, Logger: slog.New(slog.DiscardHandler)})
+		g, err := dedup.New(struct{ store.Store }{l}, dedup.Options{MaxPendingWrites: 2, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.set(true)
 		for i := range 5 {
-			d := dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.Policy{Outage: dedup.OutageRun}}
+			d := dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}
 			if r := g.Deliver(t.Context(), d, succeed); r.Outcome != dedup.Ran || !r.Unrecorded {
 				t.Errorf("%d: got %+v, want ran and unrecorded", i, r)
 			}
 		}
-		if got := g.Stats().Journal; got != 2 {
+		if got := g.Stats().PendingWrites; got != 2 {
 			t.Errorf("journal: got %d, want its limit", got)
 		}
 		l.set(false)
@@ -303,13 +303,13 @@ func TestAFlushReportsWhatIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["black hole"])
 		l.set(true)
-		p := dedup.Policy{Outage: dedup.OutageRun}
+		p := dedup.Policy{OnStoreDown: dedup.RunUnprotected}
 		b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
 		b.Deliver(t.Context(), dedup.Delivery{Key: key("2"), Policy: p}, succeed)
 		b.endUnrecorded(t, 2)
 		b.endUnrecorded(t, 2) // once more is no mistake
 		b.Deliver(t.Context(), dedup.Delivery{Key: key("3"), Policy: p}, succeed)
-		if got := b.Stats().Journal; got != 2 {
+		if got := b.Stats().PendingWrites; got != 2 {
 			t.Errorf("journal: got %d, want no more than before", got)
 		}
 	})

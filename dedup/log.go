@@ -16,14 +16,14 @@ import (
 func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	e := Event{
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: Result(a.machine.Result),
-		WaitTime: a.waitTime, ClaimTime: a.claimTime, HoldTime: a.holdTime, RunTime: a.runTime, SettleTime: a.settleTime,
+		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.holdTime, RunTime: a.runTime, SettleTime: a.settleTime,
 		properties: a.properties,
 	}
-	if e.Stopped = e.Duplicate() && (a.echo == nil || !a.echo()); e.Stopped {
+	if e.Prevented = e.Duplicate() && (a.echo == nil || !a.echo()); e.Prevented {
 		g.duplicates.Add(1)
 	}
 	if w := g.reports.Load(); w != nil {
-		tally(w, &e, a.machine.Terms.Keep)
+		tally(w, &e, a.machine.Terms.Retention)
 	}
 	if g.options.Observer != nil {
 		observed := ctx
@@ -87,13 +87,13 @@ func (g *Guard) log(ctx context.Context, level slog.Level, line func() (string, 
 // a retry for a reason outside the message, the rest is everyday.
 func (e *Event) level() slog.Level {
 	switch {
-	case e.Outcome == Deferred && e.Err != nil && store.ClassOf(e.Err) == store.Permanent:
+	case e.Outcome == Deferred && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
 		return slog.LevelError
 	case e.Shadow && e.Duplicate():
 		return slog.LevelInfo
 	case e.Shadow && e.Outcome == Ran && !e.Unrecorded:
 		return slog.LevelDebug
-	case e.Unrecorded && !e.Unprotected, e.Rearmed, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
+	case e.Unrecorded && !e.Unprotected, e.ExpiryRestored, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
 		return slog.LevelError
 	case e.Outcome == Failed, e.Unprotected, e.Cancelled,
 		e.Outcome == Deferred && !errors.Is(e.Err, ErrBusy):
@@ -116,11 +116,11 @@ func (e *Event) line() (string, []slog.Attr) {
 	}
 	add(e.Attempt > 0, slog.Int("attempt", e.Attempt))
 	add(e.WaitTime > 0, slog.Duration("wait_time", e.WaitTime))
-	add(e.HoldTime > 0, slog.Duration("hold_time", e.HoldTime))
+	add(e.StoreWaitTime > 0, slog.Duration("hold_time", e.StoreWaitTime))
 	add(e.RunTime > 0, slog.Duration("run_time", e.RunTime))
 	add(e.SettleTime > 0, slog.Duration("settle_time", e.SettleTime))
-	add(e.Left > 0, slog.Duration("left", e.Left))
-	add(e.Completion != 0, slog.String("completion", e.Completion.String()))
+	add(e.RetryAfter > 0, slog.Duration("left", e.RetryAfter))
+	add(e.CompleteResult != 0, slog.String("completion", e.CompleteResult.String()))
 	add(e.Redelivered, slog.Bool("redelivered", true))
 	add(e.Fallback, slog.Bool("fallback_key", true))
 	add(e.Unprotected, slog.Bool("unprotected", true))
@@ -128,9 +128,9 @@ func (e *Event) line() (string, []slog.Attr) {
 	add(e.Shadow && e.Duplicate(), slog.Bool("duplicate", true))
 	add(e.Unrecorded, slog.Bool("unrecorded", true))
 	add(e.Cancelled, slog.Bool("cancelled", true))
-	add(e.Rearmed, slog.Bool("rearmed", true))
+	add(e.ExpiryRestored, slog.Bool("rearmed", true))
 	add(e.Err != nil, slog.Any("error", e.Err))
-	if dead := errors.Is(e.Err, ErrCorrupt) || errors.Is(e.Err, ErrParked) || IsPermanent(e.Err); dead && e.Key.ID != "" {
+	if dead := errors.Is(e.Err, ErrCorrupt) || errors.Is(e.Err, ErrDeadLettered) || IsPermanent(e.Err); dead && e.Key.ID != "" {
 		attrs = append(attrs, slog.String("remedy", "to run it again: dedupctl replay "+e.Key.String()))
 	}
 	var p *PanicError
@@ -149,7 +149,7 @@ const repeatEvery = 10 * time.Second
 // what a watch says.
 type outage struct {
 	outcome Outcome
-	class   store.Class
+	class   store.ErrorClass
 	held    bool // of a whole guard that holds messages, and no more when outcome is Ran
 }
 
@@ -163,7 +163,7 @@ func (e *Event) outage() (kind outage, ok bool) {
 	case e.Outcome != Deferred || e.Unrecorded || errors.Is(e.Err, ErrExhausted):
 		return outage{}, false
 	case errors.Is(e.Err, protocol.ErrTooLate):
-		return outage{outcome: Deferred, class: store.Unknown}, true
+		return outage{outcome: Deferred, class: store.MaybeApplied}, true
 	}
 	failed, ok := errors.AsType[*store.Error](e.Err)
 	if !ok {

@@ -20,13 +20,13 @@ type lossy struct {
 	lost           bool
 	asked          int                 // calls since it was lost or found
 	busy, busiest  int                 // calls at the same time, and the most of them
-	claims         map[store.Token]int // by token
+	claims         map[store.Owner]int // by token
 	claimsOfBatch  []int               // how many went together
-	releasedTokens map[store.Token]bool
+	releasedTokens map[store.Owner]bool
 }
 
 func newLossy(t *testing.T, f *storetest.Faults) (*bench, *lossy) {
-	l := &lossy{claims: map[store.Token]int{}, releasedTokens: map[store.Token]bool{}}
+	l := &lossy{claims: map[store.Owner]int{}, releasedTokens: map[store.Owner]bool{}}
 	b := newBench(t, func(s store.Store) store.Store {
 		l.Store, l.away = s.(*memstore.Store), storetest.Flaky(s, &storetest.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
@@ -70,8 +70,8 @@ func (l *lossy) Claim(ctx context.Context, claims []store.Claim) {
 	defer leave()
 	l.mu.Lock()
 	for _, c := range claims {
-		l.claims[c.Token]++
-		if l.releasedTokens[c.Token] {
+		l.claims[c.Owner]++
+		if l.releasedTokens[c.Owner] {
 			panic("a released token is claimed with")
 		}
 	}
@@ -86,7 +86,7 @@ func (l *lossy) Settle(ctx context.Context, settlements []store.Settlement) {
 	l.mu.Lock()
 	for _, e := range settlements {
 		if e.End == store.Release {
-			l.releasedTokens[e.Token] = true
+			l.releasedTokens[e.Owner] = true
 		}
 	}
 	l.mu.Unlock()

@@ -40,8 +40,8 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = dedup.New(mem, dedup.Options{CallTimeout: forever, ClaimTimeout: forever, SettleTimeout: forever,
-		JournalLimit: 1_000_001})
-	for _, field := range []string{"CallTimeout", "ClaimTimeout", "SettleTimeout", "JournalLimit"} {
+		MaxPendingWrites: 1_000_001})
+	for _, field := range []string{"CallTimeout", "ClaimTimeout", "SettleTimeout", "MaxPendingWrites"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
@@ -62,7 +62,7 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 		}
 		f.Next(storetest.Claim, storetest.CutAfter)
 		f.Next(storetest.Complete, storetest.CutBefore)
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Lease: most, MaxConsume: most, Keep: most, Horizon: most}}
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Lease: most, MaxConsumeTime: most, Retention: most, AttemptRetention: most}}
 		r := g.Deliver(t.Context(), d, holdFor(time.Hour))
 		if want(t, r, dedup.Ran, nil); r.Cancelled || r.Unrecorded {
 			t.Errorf("got %+v, want neither cancelled nor unrecorded", r)
@@ -71,22 +71,22 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 }
 
 func TestPolicyNamesEveryBadField(t *testing.T) {
-	bad := dedup.Policy{Lease: time.Millisecond, MaxConsume: -1, Keep: -1, Horizon: -1, MaxAttempts: -1, Outage: 9,
-		HoldLimit: -1, BusyWait: -1,
+	bad := dedup.Policy{Lease: time.Millisecond, MaxConsumeTime: -1, Retention: -1, AttemptRetention: -1, MaxAttempts: -1, OnStoreDown: 9,
+		StoreWait: -1, BusyWait: -1,
 	}
 	err := bad.Validate()
 	for _, field := range []string{
-		"Lease", "MaxConsume", "Keep", "Horizon", "MaxAttempts", "Outage", "HoldLimit", "BusyWait",
+		"Lease", "MaxConsumeTime", "Retention", "AttemptRetention", "MaxAttempts", "OnStoreDown", "StoreWait", "BusyWait",
 	} {
 		if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "Policy."+field) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
 	}
-	bad.Outage = dedup.OutageRun
-	if err := bad.Validate(); strings.Contains(err.Error(), "Outage") {
+	bad.OnStoreDown = dedup.RunUnprotected
+	if err := bad.Validate(); strings.Contains(err.Error(), "OnStoreDown") {
 		t.Errorf("got %v, want no word about a sound field", err)
 	}
-	short := dedup.Policy{Lease: time.Minute, MaxConsume: time.Second}
+	short := dedup.Policy{Lease: time.Minute, MaxConsumeTime: time.Second}
 	if err := short.Validate(); err == nil || !strings.Contains(err.Error(), "shorter than Lease") {
 		t.Errorf("got %v, want the contradiction named", err)
 	}
@@ -94,18 +94,18 @@ func TestPolicyNamesEveryBadField(t *testing.T) {
 
 func TestDefaultsFitTogether(t *testing.T) {
 	for name, p := range map[string]dedup.Policy{
-		"zero": {}, "long lease": {Lease: time.Hour}, "short max consume": {MaxConsume: time.Second},
+		"zero": {}, "long lease": {Lease: time.Hour}, "short max consume": {MaxConsumeTime: time.Second},
 		"fixed": dedup.FixedLease(time.Minute),
 	} {
 		if err := p.Validate(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if p := (dedup.Policy{}).WithDefaults(); p.Lease != 30*time.Second || p.MaxConsume != 10*time.Minute ||
-		p.Keep != 24*time.Hour || p.Horizon != 3*time.Hour {
+	if p := (dedup.Policy{}).WithDefaults(); p.Lease != 30*time.Second || p.MaxConsumeTime != 10*time.Minute ||
+		p.Retention != 24*time.Hour || p.AttemptRetention != 3*time.Hour {
 		t.Errorf("defaults: got %+v", p)
 	}
-	if p := dedup.FixedLease(time.Minute); p.Lease != p.MaxConsume {
+	if p := dedup.FixedLease(time.Minute); p.Lease != p.MaxConsumeTime {
 		t.Errorf("fixed lease: got %+v", p)
 	}
 }
@@ -113,11 +113,11 @@ func TestDefaultsFitTogether(t *testing.T) {
 func TestAPolicyTakesWhatItLacksFromItsBase(t *testing.T) {
 	verify := func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, nil }
 	base := dedup.Policy{
-		Lease: 1, MaxConsume: 2, Keep: 3, Horizon: 4, MaxAttempts: 5, Outage: dedup.OutageRun, HoldLimit: 6,
+		Lease: 1, MaxConsumeTime: 2, Retention: 3, AttemptRetention: 4, MaxAttempts: 5, OnStoreDown: dedup.RunUnprotected, StoreWait: 6,
 		BusyWait: 7, Verifier: verify,
 	}
 	own := dedup.Policy{
-		Lease: 11, MaxConsume: 12, Keep: 13, Horizon: 14, MaxAttempts: 15, Outage: dedup.OutageRetry, HoldLimit: 16,
+		Lease: 11, MaxConsumeTime: 12, Retention: 13, AttemptRetention: 14, MaxAttempts: 15, OnStoreDown: dedup.RetryLater, StoreWait: 16,
 		BusyWait: 17,
 	}
 	for name, c := range map[string]struct{ over, want dedup.Policy }{
@@ -141,9 +141,9 @@ func plainPolicy(p dedup.Policy) string {
 func TestNamesOfOutcomesAndPolicies(t *testing.T) {
 	for got, want := range map[string]string{
 		dedup.Ran.String(): "ran", dedup.Failed.String(): "failed", dedup.Outcome(0).String(): "invalid",
-		dedup.Outcome(5).String(): "Outcome(5)", dedup.OutageRun.String(): "run", dedup.OutageRetry.String(): "retry",
-		dedup.OutageHold.String(): "hold",
-		dedup.Outage(9).String():  "Outage(9)",
+		dedup.Outcome(5).String(): "Outcome(5)", dedup.RunUnprotected.String(): "run", dedup.RetryLater.String(): "retry",
+		dedup.WaitForStore.String():       "wait",
+		dedup.StoreDownAction(9).String(): "OnStoreDown(9)",
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -184,7 +184,7 @@ func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var patience []time.Duration
 		b := newBench(t, nil)
-		g, err := dedup.New(patient{b.store, &patience}, dedup.Options{ClaimDelay: dedup.MaxClaimDelay})
+		g, err := dedup.New(patient{b.store, &patience}, dedup.Options{Linger: dedup.MaxLinger})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -205,6 +205,6 @@ type patient struct {
 }
 
 func (p patient) Claim(ctx context.Context, claims []store.Claim) {
-	*p.claims = append(*p.claims, claims[0].Patience)
+	*p.claims = append(*p.claims, claims[0].Linger)
 	p.Store.Claim(ctx, claims)
 }

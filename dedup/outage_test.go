@@ -33,7 +33,7 @@ func TestALostReplyOfAClaimIsRepeatedAndRunsNow(t *testing.T) {
 		f.Next(storetest.Claim, storetest.CutAfter, storetest.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
-		if r.Attempt != 1 || r.Completion != store.Completed || f.Calls(storetest.Claim) != 3 {
+		if r.Attempt != 1 || r.CompleteResult != store.Completed || f.Calls(storetest.Claim) != 3 {
 			t.Errorf("got %+v after %d claims, want completed at attempt 1 after 3", r, f.Calls(storetest.Claim))
 		}
 	})
@@ -53,7 +53,7 @@ func TestOutageRetryDefersWithinTheClaimTimeout(t *testing.T) {
 				b, f := newFlaky(t)
 				down(f, c.fault, storetest.Claim)
 				p := short()
-				p.Outage = dedup.OutageRetry
+				p.OnStoreDown = dedup.RetryLater
 				d := dedup.Delivery{Key: key("1"), Policy: p}
 				began := time.Now()
 				r := b.Deliver(t.Context(), d, mustNotRun(t))
@@ -90,7 +90,7 @@ func TestAClaimThatMayHaveLandedIsReleased(t *testing.T) {
 
 func TestAPermanentErrorIsNotRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broken := &answering{err: &store.Error{Class: store.Permanent, Err: errBoom}}
+		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}}
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, mustNotRun(t))
 		want(t, r, dedup.Deferred, errBoom)
@@ -102,7 +102,7 @@ func TestAPermanentErrorIsNotRepeated(t *testing.T) {
 
 func TestAnAnswerWithoutAVerdictNeverRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broken := &answering{} // answers the zero Verdict and no error
+		broken := &answering{} // answers the zero ClaimResult and no error
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, mustNotRun(t))
 		if r.Outcome != dedup.Deferred || r.Err == nil {
@@ -116,20 +116,20 @@ func TestOutageRunRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 		b, f := newFlaky(t)
 		down(f, storetest.CutBefore, storetest.Claim)
 		p := short()
-		p.Outage = dedup.OutageRun
+		p.OnStoreDown = dedup.RunUnprotected
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			if running, _ := dedup.FromContext(ctx); !running.Unprotected {
 				t.Error("the callback is not told that it runs unprotected")
 			}
-			if _, err := dedup.Fence(ctx); !errors.Is(err, dedup.ErrNoFence) {
-				t.Errorf("fence: got %v, want ErrNoFence", err)
+			if _, err := dedup.FencingToken(ctx); !errors.Is(err, dedup.ErrNoFencingToken) {
+				t.Errorf("fence: got %v, want ErrNoFencingToken", err)
 			}
 			time.Sleep(5 * time.Second) // longer than a lease that nobody holds
 			return ctx.Err()
 		})
 		want(t, r, dedup.Ran, nil)
-		if !r.Unprotected || r.Completion != store.Recreated || r.Cancelled {
+		if !r.Unprotected || r.CompleteResult != store.Recreated || r.Cancelled {
 			t.Errorf("got %+v, want unprotected, recreated, not cancelled", r)
 		}
 		if v, err := b.one.Claim(t.Context(), claimOf(d)); err != nil || v.State != store.Done {
@@ -176,7 +176,7 @@ func TestASlowGrantIsClaimedAgainBeforeItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &lateReply{delay: 900 * time.Millisecond, times: 2}
 		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
-		p := dedup.Policy{Lease: time.Second, MaxConsume: 20 * time.Second}
+		p := dedup.Policy{Lease: time.Second, MaxConsumeTime: 20 * time.Second}
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
 		want(t, r, dedup.Ran, nil)
 		if slow.claims != 3 || r.Attempt != 1 {
@@ -189,7 +189,7 @@ func TestAStoreThatIsAlwaysTooLateDefersAndLeavesTheKeyFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &lateReply{delay: 900 * time.Millisecond, times: 1000}
 		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
-		p := dedup.Policy{Lease: time.Second, MaxConsume: 20 * time.Second}
+		p := dedup.Policy{Lease: time.Second, MaxConsumeTime: 20 * time.Second}
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.Err == nil {
 			t.Fatalf("got %v, %v; want deferred with a reason", r.Outcome, r.Err)
@@ -201,11 +201,11 @@ func TestAStoreThatIsAlwaysTooLateDefersAndLeavesTheKeyFree(t *testing.T) {
 
 func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		outage dedup.Outage
+		outage dedup.StoreDownAction
 		abort  bool
 	}{
-		"the store goes away": {dedup.OutageRetry, false}, "the caller goes away": {dedup.OutageRetry, true},
-		"it fails unprotected": {dedup.OutageRun, false},
+		"the store goes away": {dedup.RetryLater, false}, "the caller goes away": {dedup.RetryLater, true},
+		"it fails unprotected": {dedup.RunUnprotected, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -219,16 +219,16 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 					slow.Store = s.(*memstore.Store)
 					return storetest.Flaky(slow, f)
 				})
-				p := dedup.Policy{Lease: time.Second, MaxConsume: time.Hour, Outage: c.outage}
+				p := dedup.Policy{Lease: time.Second, MaxConsumeTime: time.Hour, OnStoreDown: c.outage}
 				if c.abort {
 					time.AfterFunc(800*time.Millisecond, cancel)
 				}
 				r := b.Deliver(ctx, dedup.Delivery{Key: key("1"), Policy: p}, fail)
-				if unprotected := c.outage == dedup.OutageRun; (r.Outcome == dedup.Failed) != unprotected {
+				if unprotected := c.outage == dedup.RunUnprotected; (r.Outcome == dedup.Failed) != unprotected {
 					t.Errorf("got %v, %v; want failed only if it ran unprotected", r.Outcome, r.Err)
 				}
-				if f.Calls(storetest.Release) != 1 || r.Left != 0 {
-					t.Errorf("got %d releases and %v left, want one and nothing", f.Calls(storetest.Release), r.Left)
+				if f.Calls(storetest.Release) != 1 || r.RetryAfter != 0 {
+					t.Errorf("got %d releases and %v left, want one and nothing", f.Calls(storetest.Release), r.RetryAfter)
 				}
 			})
 		})
@@ -237,5 +237,5 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 
 func claimOf(d dedup.Delivery) store.Claim {
 	p := d.Policy.WithDefaults()
-	return store.Claim{Key: d.Key, Token: store.NewToken(), Lease: p.Lease, Horizon: p.Horizon}
+	return store.Claim{Key: d.Key, Owner: store.NewOwner(), Lease: p.Lease, AttemptRetention: p.AttemptRetention}
 }

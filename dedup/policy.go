@@ -12,43 +12,43 @@ import (
 
 // Defaults of [Policy].
 const (
-	DefaultLease      = 30 * time.Second
-	DefaultMaxConsume = 10 * time.Minute
-	DefaultKeep       = 24 * time.Hour
-	DefaultHorizon    = 3 * time.Hour
-	DefaultHoldLimit  = 100 * time.Second
+	DefaultLease            = 30 * time.Second
+	DefaultMaxConsumeTime   = 10 * time.Minute
+	DefaultRetention        = 24 * time.Hour
+	DefaultAttemptRetention = 3 * time.Hour
+	DefaultStoreWait        = 100 * time.Second
 )
 
 // MinLease is the shortest lease that is accepted. With a shorter one a busy machine would
 // lose claims.
 const MinLease = 10 * time.Millisecond
 
-// Outage says what happens to messages while the store is down. Zero means OutageHold.
-type Outage uint8
+// StoreDownAction says what happens to messages while the store is down. Zero means WaitForStore.
+type StoreDownAction uint8
 
 const (
-	// OutageHold lets messages wait until the store answers, up to HoldLimit. An outage
+	// WaitForStore lets messages wait until the store answers, up to StoreWait. An outage
 	// shorter than that uses up no retry.
-	OutageHold Outage = iota + 1
-	// OutageRetry sends messages back to be retried. Each delivery during the outage uses
+	WaitForStore StoreDownAction = iota + 1
+	// RetryLater sends messages back to be retried. Each delivery during the outage uses
 	// up one retry.
-	OutageRetry
-	// OutageRun runs messages without protection and tries to record them afterwards. Only
+	RetryLater
+	// RunUnprotected runs messages without protection and tries to record them afterwards. Only
 	// for callbacks that may run twice.
-	OutageRun
+	RunUnprotected
 )
 
 // String is the policy's name in configuration files.
-func (o Outage) String() string {
+func (o StoreDownAction) String() string {
 	switch o {
-	case OutageHold:
-		return "hold"
-	case OutageRetry:
+	case WaitForStore:
+		return "wait"
+	case RetryLater:
 		return "retry"
-	case OutageRun:
+	case RunUnprotected:
 		return "run"
 	}
-	return fmt.Sprintf("Outage(%d)", uint8(o))
+	return fmt.Sprintf("OnStoreDown(%d)", uint8(o))
 }
 
 // Mode says whether duplicates are skipped or only counted. Zero means Enforce.
@@ -58,8 +58,8 @@ const (
 	// Enforce skips duplicates.
 	Enforce Mode = iota + 1
 	// Shadow is for a first deployment: every message runs, and [Stats].Duplicates counts
-	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsume, Keep and
-	// Horizon count. When the store fails, the calls that are under way wait for CallTimeout.
+	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsumeTime, Keep and
+	// AttemptRetention count. When the store fails, the calls that are under way wait for CallTimeout.
 	// Later messages do not ask it until it is back. Transactions are not supported.
 	Shadow
 )
@@ -94,49 +94,49 @@ const (
 // Policy says how the messages of one topic are treated. Zero fields take the
 // Default constants.
 type Policy struct {
-	Lease      time.Duration // how long a key stays blocked when its consumer dies; renewed every third of it
-	MaxConsume time.Duration // longest time from the claim to the callback's end; then its context is cancelled
-	Keep       time.Duration // how long a finished key is remembered
-	Horizon    time.Duration // how long attempts of an unfinished key are remembered; ≥ longest delay + lease
+	Lease            time.Duration // how long a key stays blocked when its consumer dies; renewed every third of it
+	MaxConsumeTime   time.Duration // longest time from the claim to the callback's end; then its context is cancelled
+	Retention        time.Duration // how long a finished key is remembered
+	AttemptRetention time.Duration // how long attempts of an unfinished key are remembered; ≥ longest delay + lease
 
-	MaxAttempts int           // runs before an unfinished message goes to the dead-letter queue; 0: no limit
-	Mode        Mode          // whether duplicates are skipped or only counted
-	Outage      Outage        // what happens to messages while the store is down
-	HoldLimit   time.Duration // how long a success waits for the store, and with OutageHold a new message
-	BusyWait    time.Duration // how long a message waits while another consumer has its key; 0: it is deferred at once
-	Verifier    Verifier      // optional: asked before an interrupted key runs again, and after a Loss before any run
+	MaxAttempts int             // runs before an unfinished message goes to the dead-letter queue; 0: no limit
+	Mode        Mode            // whether duplicates are skipped or only counted
+	OnStoreDown StoreDownAction // what happens to messages while the store is down
+	StoreWait   time.Duration   // how long a success waits for the store, and with WaitForStore a new message
+	BusyWait    time.Duration   // how long a message waits while another consumer has its key; 0: it is deferred at once
+	Verifier    Verifier        // optional: asked before an interrupted key runs again, and after a Loss before any run
 }
 
 // FixedLease returns the policy of the Java library: a claim lasts maxConsume and is never
 // renewed. A crash blocks the key for that long, and a callback that takes longer can run
 // twice.
 func FixedLease(maxConsume time.Duration) Policy {
-	return Policy{Lease: maxConsume, MaxConsume: maxConsume}
+	return Policy{Lease: maxConsume, MaxConsumeTime: maxConsume}
 }
 
-// WithDefaults returns p with every zero field filled in. If MaxConsume is shorter than the
+// WithDefaults returns p with every zero field filled in. If MaxConsumeTime is shorter than the
 // default lease, the lease is shortened to it.
 func (p Policy) WithDefaults() Policy {
-	if p.MaxConsume == 0 {
-		p.MaxConsume = max(DefaultMaxConsume, p.Lease)
+	if p.MaxConsumeTime == 0 {
+		p.MaxConsumeTime = max(DefaultMaxConsumeTime, p.Lease)
 	}
 	if p.Lease == 0 {
-		p.Lease = min(DefaultLease, p.MaxConsume)
+		p.Lease = min(DefaultLease, p.MaxConsumeTime)
 	}
-	if p.Keep == 0 {
-		p.Keep = DefaultKeep
+	if p.Retention == 0 {
+		p.Retention = DefaultRetention
 	}
-	if p.Horizon == 0 {
-		p.Horizon = max(DefaultHorizon, p.Lease)
+	if p.AttemptRetention == 0 {
+		p.AttemptRetention = max(DefaultAttemptRetention, p.Lease)
 	}
 	if p.Mode == 0 {
 		p.Mode = Enforce
 	}
-	if p.Outage == 0 {
-		p.Outage = OutageHold
+	if p.OnStoreDown == 0 {
+		p.OnStoreDown = WaitForStore
 	}
-	if p.HoldLimit == 0 {
-		p.HoldLimit = DefaultHoldLimit
+	if p.StoreWait == 0 {
+		p.StoreWait = DefaultStoreWait
 	}
 	return p
 }
@@ -145,13 +145,13 @@ func (p Policy) WithDefaults() Policy {
 // those of its listener.
 func (p Policy) Over(base Policy) Policy {
 	p.Lease = cmp.Or(p.Lease, base.Lease)
-	p.MaxConsume = cmp.Or(p.MaxConsume, base.MaxConsume)
-	p.Keep = cmp.Or(p.Keep, base.Keep)
-	p.Horizon = cmp.Or(p.Horizon, base.Horizon)
+	p.MaxConsumeTime = cmp.Or(p.MaxConsumeTime, base.MaxConsumeTime)
+	p.Retention = cmp.Or(p.Retention, base.Retention)
+	p.AttemptRetention = cmp.Or(p.AttemptRetention, base.AttemptRetention)
 	p.MaxAttempts = cmp.Or(p.MaxAttempts, base.MaxAttempts)
 	p.Mode = cmp.Or(p.Mode, base.Mode)
-	p.Outage = cmp.Or(p.Outage, base.Outage)
-	p.HoldLimit = cmp.Or(p.HoldLimit, base.HoldLimit)
+	p.OnStoreDown = cmp.Or(p.OnStoreDown, base.OnStoreDown)
+	p.StoreWait = cmp.Or(p.StoreWait, base.StoreWait)
 	p.BusyWait = cmp.Or(p.BusyWait, base.BusyWait)
 	if p.Verifier == nil {
 		p.Verifier = base.Verifier
@@ -175,16 +175,16 @@ func (p Policy) Validate() error {
 		got  time.Duration
 		low  time.Duration
 	}{
-		{"Lease", p.Lease, MinLease}, {"MaxConsume", p.MaxConsume, MinLease},
-		{"Keep", p.Keep, store.MinDuration}, {"Horizon", p.Horizon, store.MinDuration},
-		{"HoldLimit", p.HoldLimit, store.MinDuration}, {"BusyWait", p.BusyWait, 0},
+		{"Lease", p.Lease, MinLease}, {"MaxConsumeTime", p.MaxConsumeTime, MinLease},
+		{"Retention", p.Retention, store.MinDuration}, {"AttemptRetention", p.AttemptRetention, store.MinDuration},
+		{"StoreWait", p.StoreWait, store.MinDuration}, {"BusyWait", p.BusyWait, 0},
 	} {
 		if f.got < f.low || f.got > store.MaxDuration {
 			bad("%s is %v, want %v to %v", f.name, f.got, f.low, store.MaxDuration)
 		}
 	}
-	if p.MaxConsume < p.Lease {
-		bad("MaxConsume (%v) is shorter than Lease (%v): raise MaxConsume or shorten Lease", p.MaxConsume, p.Lease)
+	if p.MaxConsumeTime < p.Lease {
+		bad("MaxConsumeTime (%v) is shorter than Lease (%v): raise MaxConsumeTime or shorten Lease", p.MaxConsumeTime, p.Lease)
 	}
 	if p.MaxAttempts < 0 {
 		bad("MaxAttempts is %d, want 0 (no limit) or more", p.MaxAttempts)
@@ -192,8 +192,8 @@ func (p Policy) Validate() error {
 	if p.Mode < Enforce || p.Mode > Shadow {
 		bad("Mode is %v, want Enforce or Shadow", p.Mode)
 	}
-	if p.Outage < OutageHold || p.Outage > OutageRun {
-		bad("Outage is %v, want OutageHold, OutageRetry or OutageRun", p.Outage)
+	if p.OnStoreDown < WaitForStore || p.OnStoreDown > RunUnprotected {
+		bad("OnStoreDown is %v, want WaitForStore, RetryLater or RunUnprotected", p.OnStoreDown)
 	}
 	return errors.Join(errs...)
 }
@@ -201,27 +201,27 @@ func (p Policy) Validate() error {
 // sound is Validate without its messages, for the path of every message.
 func (p *Policy) sound() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
-	return within(p.Lease, MinLease) && within(p.MaxConsume, p.Lease) && p.MaxAttempts >= 0 &&
-		within(p.Keep, store.MinDuration) && within(p.Horizon, store.MinDuration) &&
-		within(p.HoldLimit, store.MinDuration) && within(p.BusyWait, 0) && p.Outage >= OutageHold && p.Outage <= OutageRun &&
+	return within(p.Lease, MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
+		within(p.Retention, store.MinDuration) && within(p.AttemptRetention, store.MinDuration) &&
+		within(p.StoreWait, store.MinDuration) && within(p.BusyWait, 0) && p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected &&
 		p.Mode >= Enforce && p.Mode <= Shadow
 }
 
 // terms are what the protocol needs of p and o.
 func (p *Policy) terms(o *Options, transacts bool) protocol.Terms {
 	t := protocol.Terms{
-		Lease: p.Lease, MaxConsume: p.MaxConsume, Horizon: p.Horizon, Keep: p.Keep,
-		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordLimit: p.HoldLimit,
-		Bare: p.Outage == OutageRun, MaxAttempts: p.MaxAttempts, Verifies: p.Verifier != nil, Transacts: transacts,
+		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, AttemptRetention: p.AttemptRetention, Retention: p.Retention,
+		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordLimit: p.StoreWait,
+		Bare: p.OnStoreDown == RunUnprotected, MaxAttempts: p.MaxAttempts, Verifies: p.Verifier != nil, Transacts: transacts,
 	}
-	switch p.Outage {
-	case OutageHold:
-		t.Hold = p.HoldLimit
-	case OutageRun:
+	switch p.OnStoreDown {
+	case WaitForStore:
+		t.Hold = p.StoreWait
+	case RunUnprotected:
 		t.RecordLimit = o.SettleTimeout
 	}
 	if transacts { // its lease is a row lock, and a rollback leaves no attempt behind
-		t.Lease, t.Bare, t.MaxAttempts = p.MaxConsume, false, 0
+		t.Lease, t.Bare, t.MaxAttempts = p.MaxConsumeTime, false, 0
 	}
 	if p.Mode == Shadow {
 		t.Shadow, t.Bare, t.Hold, t.MaxAttempts, t.Verifies, t.ClaimTimeout = true, true, 0, 0, false, 0

@@ -67,7 +67,7 @@ func (j *journal) next(ctx context.Context) []*entry {
 func (r *recorder) record(round []*entry, settlements []store.Settlement) {
 	for i, e := range round {
 		settlements[i] = store.Settlement{
-			Key: e.key, Token: e.token, End: store.Complete, Keep: e.keep, Err: protocol.ErrNoVerdict,
+			Key: e.key, Owner: e.token, End: store.Complete, Retention: e.keep, Err: protocol.ErrNoVerdict,
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, r.guard.options.CallTimeout)
@@ -92,11 +92,11 @@ func (r *recorder) settle(round []*entry, answers []store.Settlement) (later boo
 	now := j.guard.now()
 	var failure error
 	for i, e := range round {
-		e.completion, e.err = answers[i].Completion, answers[i].Err
+		e.completion, e.err = answers[i].Result, answers[i].Err
 		if e.err == nil && e.completion == 0 {
 			e.err = protocol.ErrNoVerdict
 		}
-		if failure == nil || store.ClassOf(failure) == store.Permanent {
+		if failure == nil || store.ErrorClassOf(failure) == store.NotRetryable {
 			failure = e.err
 		}
 		if e.err != nil && !errors.Is(e.err, store.ErrInvalid) && now < e.since+e.keep {

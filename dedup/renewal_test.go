@@ -18,7 +18,7 @@ func TestRenewalsOfShortLeasesDoNotCutThoseOfLongOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowRenewals{delay: 200 * time.Millisecond}
 		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
-		brief := dedup.Policy{Lease: 300 * time.Millisecond, MaxConsume: 20 * time.Second}
+		brief := dedup.Policy{Lease: 300 * time.Millisecond, MaxConsumeTime: 20 * time.Second}
 		var others sync.WaitGroup
 		defer others.Wait()
 		others.Go(func() {

@@ -23,7 +23,7 @@ type refusing struct {
 }
 
 func (r refusing) Claim(_ context.Context, claims []store.Claim) {
-	answer(claims, store.Verdict{}, r.err)
+	answer(claims, store.ClaimResult{}, r.err)
 }
 
 // told is the seconds and the number of suppressed lines of each line.
@@ -41,14 +41,14 @@ func told(log string) (lines []string) {
 
 func TestAnOutageIsLoggedNowAndThenAndObservedEveryTime(t *testing.T) {
 	for name, c := range map[string]struct {
-		outage dedup.Outage
+		outage dedup.StoreDownAction
 		want   dedup.Outcome
-	}{"deferred": {dedup.OutageRetry, dedup.Deferred}, "unprotected": {dedup.OutageRun, dedup.Ran}} {
+	}{"deferred": {dedup.RetryLater, dedup.Deferred}, "unprotected": {dedup.RunUnprotected, dedup.Ran}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out bytes.Buffer
 				events := 0
-				down := refusing{newBench(t, nil).store, &store.Error{Driver: "x", Op: "claim", Class: store.Permanent, Err: errBoom}}
+				down := refusing{newBench(t, nil).store, &store.Error{Driver: "x", Op: "claim", Class: store.NotRetryable, Err: errBoom}}
 				g, err := dedup.New(down, dedup.Options{
 					Logger:   slog.New(slog.NewTextHandler(&out, nil)),
 					Observer: dedup.ObserverFunc(func(context.Context, dedup.Event) { events++ }),
@@ -57,7 +57,7 @@ func TestAnOutageIsLoggedNowAndThenAndObservedEveryTime(t *testing.T) {
 					t.Fatal(err)
 				}
 				d := dedup.Delivery{Policy: short()}
-				d.Policy.Outage = c.outage
+				d.Policy.OnStoreDown = c.outage
 				for i := range 100 { // 4 in a second
 					d.Key = key(strconv.Itoa(i))
 					if r := g.Deliver(t.Context(), d, succeed); r.Outcome != c.want {
@@ -77,24 +77,24 @@ func TestAnOutageIsLoggedNowAndThenAndObservedEveryTime(t *testing.T) {
 }
 
 func TestOnlyLinesAboutTheStoreAloneAreSuppressed(t *testing.T) {
-	failed := func(class store.Class) error {
+	failed := func(class store.ErrorClass) error {
 		return &store.Error{Driver: "x", Op: "claim", Class: class, Err: errBoom}
 	}
 	for name, c := range map[string]struct {
 		results []dedup.Result
 		lines   int
 	}{
-		"the same class":       {[]dedup.Result{{Err: failed(store.Unknown)}, {Err: failed(store.Unknown)}}, 1},
-		"two classes":          {[]dedup.Result{{Err: failed(store.Unknown)}, {Err: failed(store.NotApplied)}}, 2},
-		"parked":               {twice(dedup.Result{Err: dedup.ErrParked}), 2},
+		"the same class":       {[]dedup.Result{{Err: failed(store.MaybeApplied)}, {Err: failed(store.MaybeApplied)}}, 1},
+		"two classes":          {[]dedup.Result{{Err: failed(store.MaybeApplied)}, {Err: failed(store.NotApplied)}}, 2},
+		"parked":               {twice(dedup.Result{Err: dedup.ErrDeadLettered}), 2},
 		"corrupt":              {twice(dedup.Result{Err: dedup.ErrCorrupt}), 2},
-		"on its last":          {twice(dedup.Result{Err: fmt.Errorf("%w: %w", dedup.ErrExhausted, failed(store.Unknown))}), 2},
-		"the callback's":       {twice(dedup.Result{Outcome: dedup.Failed, Err: failed(store.Unknown)}), 2},
+		"on its last":          {twice(dedup.Result{Err: fmt.Errorf("%w: %w", dedup.ErrExhausted, failed(store.MaybeApplied))}), 2},
+		"the callback's":       {twice(dedup.Result{Outcome: dedup.Failed, Err: failed(store.MaybeApplied)}), 2},
 		"unprotected, lost":    {twice(dedup.Result{Outcome: dedup.Ran, Unprotected: true, Cancelled: true}), 2},
-		"unrecorded":           {twice(dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: failed(store.Unknown)}), 2},
-		"unrecorded, deferred": {twice(dedup.Result{Unrecorded: true, Err: failed(store.Unknown)}), 2},
+		"unrecorded":           {twice(dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: failed(store.MaybeApplied)}), 2},
+		"unrecorded, deferred": {twice(dedup.Result{Unrecorded: true, Err: failed(store.MaybeApplied)}), 2},
 		"unrecorded without a claim": {
-			twice(dedup.Result{Outcome: dedup.Ran, Unprotected: true, Unrecorded: true, Err: failed(store.Unknown)}), 1,
+			twice(dedup.Result{Outcome: dedup.Ran, Unprotected: true, Unrecorded: true, Err: failed(store.MaybeApplied)}), 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestAStoreThatIsTooLateIsOneOutage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := dedup.Policy{Lease: time.Second, MaxConsume: 20 * time.Second, Outage: dedup.OutageRetry}
+		p := dedup.Policy{Lease: time.Second, MaxConsumeTime: 20 * time.Second, OnStoreDown: dedup.RetryLater}
 		for _, id := range []string{"1", "2"} {
 			if outcome, _ := g.Do(t.Context(), key(id), p, succeed); outcome != dedup.Deferred {
 				t.Fatalf("got %v, want deferred", outcome)

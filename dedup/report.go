@@ -22,9 +22,9 @@ func (g *Guard) Gauges() []store.Gauge {
 		{Name: "running", Help: "Handlers that are running.", Value: float64(s.Running)},
 		{Name: "longest_run_seconds", Help: "How long the oldest handler has been running.", Value: longest.Seconds()},
 		{Name: "orphaned", Help: "Handlers that ignore their cancelled context.", Value: float64(s.Orphaned)},
-		{Name: "held", Help: "Messages that wait for the store.", Value: float64(s.Held)},
+		{Name: "waiting_for_store", Help: "Messages that wait for the store.", Value: float64(s.WaitingForStore)},
 		{Name: "waiting", Help: "Messages that wait for their key.", Value: float64(s.Waiting)},
-		{Name: "journal", Help: "Successes that are not recorded yet.", Value: float64(s.Journal)},
+		{Name: "pending_writes", Help: "Successes that are not recorded yet.", Value: float64(s.PendingWrites)},
 		{Name: "losses_total", Help: "Times the store may have lost records.", Value: float64(g.losses.count.Load())},
 	}
 	for _, part := range g.options.Gaugers {
@@ -50,16 +50,16 @@ func tally(w *report.Writer, e *Event, keep time.Duration) {
 	default:
 		c.Deferred = 1
 	}
-	if e.Stopped {
-		c.Stopped = 1
+	if e.Prevented {
+		c.Prevented = 1
 	}
 	w.Count(e.Key, c)
 	switch {
 	case keep == 0 || e.Err == nil:
 	case e.Outcome == Failed:
 		w.Note(e.Key, report.NoteError, ClassOf(e.Err), keep)
-	case e.Attempt > 0 && errors.Is(e.Err, ErrParked):
-		w.Note(e.Key, report.NoteParked, "crashed too often", keep)
+	case e.Attempt > 0 && errors.Is(e.Err, ErrDeadLettered):
+		w.Note(e.Key, report.NoteDead, "crashed too often", keep)
 	}
 }
 
@@ -82,7 +82,7 @@ func (g *Guard) sendReport(ctx context.Context) {
 	call, done := g.deadline(ctx)
 	defer done()
 	if err := w.Send(call, s); err != nil && ctx.Err() == nil {
-		g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ClassOf(err)}, func() (string, []slog.Attr) {
+		g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ErrorClassOf(err)}, func() (string, []slog.Attr) {
 			return "dedup: the counts for dedupctl could not be saved; messages are not affected",
 				[]slog.Attr{slog.Any("error", err)}
 		})

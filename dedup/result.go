@@ -23,28 +23,28 @@ const (
 
 // Result describes how one delivery ended.
 type Result struct {
-	Outcome    Outcome
-	Err        error            // why it was deferred or failed; with Ran, why it could not be recorded
-	Left       time.Duration    // Deferred: how long another consumer may keep the key; 0: unknown
-	Attempt    int              // number of this attempt, from 1; 0: the key was not claimed
-	Completion store.Completion // what Complete found; zero if nothing was recorded
+	Outcome        Outcome
+	Err            error                // why it was deferred or failed; with Ran, why it could not be recorded
+	RetryAfter     time.Duration        // Deferred: how long another consumer may keep the key; 0: unknown
+	Attempt        int                  // number of this attempt, from 1; 0: the key was not claimed
+	CompleteResult store.CompleteResult // what Complete found; zero if nothing was recorded
 
-	Unprotected bool // ran without a claim, because of OutageRun or shadow mode
+	Unprotected bool // ran without a claim, because of RunUnprotected or shadow mode
 	Shadow      bool // in shadow mode, which skips nothing
-	// Unrecorded says that the work is done but the store did not record it within [Policy].HoldLimit.
+	// Unrecorded says that the work is done but the store did not record it within [Policy].StoreWait.
 	// Shadow mode and unprotected runs do not wait that long. This process goes on recording it,
 	// and does not run its duplicates. Acknowledge the message if the Outcome says so: it is
 	// Deferred with a Verifier and after [Guard.StopWaiting]. If the message comes again, let that
 	// be after Left.
-	Unrecorded bool
-	Cancelled  bool // the callback's context was cancelled because its claim had ended
-	Rearmed    bool // the record had lost its expiry and was given a new one
+	Unrecorded     bool
+	Cancelled      bool // the callback's context was cancelled because its claim had ended
+	ExpiryRestored bool // the record had lost its expiry and was given a new one
 }
 
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
 // have been without shadow mode.
 func (r *Result) Duplicate() bool {
-	return r.Outcome == Skipped || r.Shadow && r.Outcome == Ran && r.Completion == store.AlreadyDone
+	return r.Outcome == Skipped || r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther
 }
 
 // Causes with which the context of a running callback is cancelled.
@@ -52,16 +52,16 @@ var (
 	// ErrLeaseLost says that another consumer may run the key now. If the callback then fails,
 	// [Result].Err wraps it, too: the failure is not the message's fault.
 	ErrLeaseLost = protocol.ErrLeaseLost
-	// ErrMaxConsume says that the callback took longer than [Policy].MaxConsume.
-	ErrMaxConsume = protocol.ErrMaxConsume
+	// ErrMaxConsumeTime says that the callback took longer than [Policy].MaxConsumeTime.
+	ErrMaxConsumeTime = protocol.ErrMaxConsumeTime
 )
 
 // Reasons for which a delivery is deferred or failed, in [Result].Err.
 var (
 	// ErrBusy is wrapped when another consumer is running the key.
 	ErrBusy = protocol.ErrBusy
-	// ErrParked says that the message went to the dead-letter queue and does not run again.
-	ErrParked = protocol.ErrParked
+	// ErrDeadLettered says that the message went to the dead-letter queue and does not run again.
+	ErrDeadLettered = protocol.ErrDeadLettered
 	// ErrCorrupt says that the record of the key is damaged.
 	ErrCorrupt = protocol.ErrCorrupt
 	// ErrUnverified says that the Verifier could not tell whether the work is done.

@@ -211,7 +211,7 @@ func (s *schedule) reschedule(r *run, wake time.Duration) {
 func (s *schedule) renew(timeout time.Duration, runs []*run) {
 	renewals := make([]store.Renewal, len(runs))
 	for i, r := range runs {
-		renewals[i] = store.Renewal{Key: r.key, Token: r.token, Err: protocol.ErrNoVerdict}
+		renewals[i] = store.Renewal{Key: r.key, Owner: r.token, Err: protocol.ErrNoVerdict}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

@@ -28,17 +28,17 @@ type server struct {
 	evicted int64
 	clock   time.Duration // ahead of ours
 	gone    bool
-	numbers map[store.Token]int64
+	numbers map[store.Owner]int64
 }
 
-func (s *servers) Pulse(_ context.Context, p store.Pulse) (beats []store.Beat, err error) {
+func (s *servers) Heartbeat(_ context.Context, p store.Heartbeat) (beats []store.HeartbeatReply, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := p.Validate(); err != nil {
 		return nil, err
 	}
 	doubt := time.Duration(-1)
-	if p.Doubt {
+	if p.LossSuspected {
 		s.doubt = time.Now()
 	}
 	if !s.doubt.IsZero() {
@@ -50,9 +50,9 @@ func (s *servers) Pulse(_ context.Context, p store.Pulse) (beats []store.Beat, e
 			err = errBoom
 			continue
 		}
-		beats = append(beats, store.Beat{
+		beats = append(beats, store.HeartbeatReply{
 			Part: name, Server: "host-" + at.run, Before: at.numbers[p.Node], Run: at.run, Evicted: at.evicted,
-			Time: time.Now().Add(at.clock), Doubt: doubt,
+			Time: time.Now().Add(at.clock), SinceLossSuspected: doubt,
 		})
 		at.numbers[p.Node] = p.Number
 	}
@@ -76,7 +76,7 @@ func (s *servers) fails(mute func(number int64) bool) {
 	s.mute = mute
 }
 
-func newServer(run string) *server { return &server{run: run, numbers: map[store.Token]int64{}} }
+func newServer(run string) *server { return &server{run: run, numbers: map[store.Owner]int64{}} }
 
 // post is a guard that watches servers, and what it saw.
 type post struct {

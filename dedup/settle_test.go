@@ -18,7 +18,7 @@ func TestCompleteIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 		f.Next(storetest.Complete, storetest.CutAfter, storetest.CutBefore, storetest.Slow, storetest.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
-		if r.Completion != store.Completed || r.Unrecorded {
+		if r.CompleteResult != store.Completed || r.Unrecorded {
 			t.Errorf("got %+v, want completed and recorded", r)
 		}
 	})
@@ -29,14 +29,14 @@ func TestASuccessThatCannotBeRecordedIsStillASuccess(t *testing.T) {
 		b, f := newFlaky(t)
 		down(f, storetest.CutBefore, storetest.Complete)
 		p := short()
-		p.Outage = dedup.OutageRetry
+		p.OnStoreDown = dedup.RetryLater
 		began := time.Now()
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
 		want(t, r, dedup.Ran, storetest.ErrCutBefore)
 		if !r.Unrecorded {
 			t.Errorf("got %+v, want unrecorded", r)
 		}
-		if took := time.Since(began); took != dedup.DefaultHoldLimit {
+		if took := time.Since(began); took != dedup.DefaultStoreWait {
 			t.Errorf("took %v, want the hold limit", took)
 		}
 		b.endUnrecorded(t, 1)
@@ -50,7 +50,7 @@ func TestASuccessIsOnlyRecordedByAValidAnswer(t *testing.T) {
 	}{
 		"no completion":       {completeAnswer{}, 2},
 		"not owner":           {completeAnswer{err: store.ErrNotOwner}, 2},
-		"a permanent failure": {completeAnswer{err: &store.Error{Class: store.Permanent, Err: errBoom}}, 2},
+		"a permanent failure": {completeAnswer{err: &store.Error{Class: store.NotRetryable, Err: errBoom}}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,8 +109,8 @@ func TestAClaimThatCannotBeReleasedTellsHowLongItBlocks(t *testing.T) {
 					time.Sleep(500 * time.Millisecond)
 					return dedup.Unknown, nil
 				}
-				if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.Left != c.left {
-					t.Errorf("got %v with %v left, want deferred with %v", r.Outcome, r.Left, c.left)
+				if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.RetryAfter != c.left {
+					t.Errorf("got %v with %v left, want deferred with %v", r.Outcome, r.RetryAfter, c.left)
 				}
 			})
 		})

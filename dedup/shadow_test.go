@@ -82,7 +82,7 @@ func TestShadowModeCountsWhatEnforceStops(t *testing.T) {
 type broken struct{ store.Store }
 
 func (broken) Claim(_ context.Context, claims []store.Claim) {
-	answer(claims, store.Verdict{}, &store.Error{Class: store.NotApplied, Err: errBoom})
+	answer(claims, store.ClaimResult{}, &store.Error{Class: store.NotApplied, Err: errBoom})
 }
 
 func (b broken) Settle(ctx context.Context, settlements []store.Settlement) {
@@ -153,7 +153,7 @@ func TestShadowModeDoesNotWaitForAStoreThatIsDown(t *testing.T) {
 						send("later", func(string) error { return nil })
 						time.Sleep(2 * time.Second)
 					}
-					if got := b.Stats(); got.Journal != 0 || got.Duplicates != 1 {
+					if got := b.Stats(); got.PendingWrites != 0 || got.Duplicates != 1 {
 						t.Errorf("after the outage: got %+v, want all recorded and one duplicate counted", got)
 					}
 				})

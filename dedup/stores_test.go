@@ -13,14 +13,14 @@ import (
 func settleBut(ctx context.Context, s store.Store, settlements []store.Settlement, end store.End, err error) {
 	for i := range settlements {
 		if settlements[i].End == end {
-			settlements[i].Completion, settlements[i].Err = 0, err
+			settlements[i].Result, settlements[i].Err = 0, err
 			continue
 		}
 		s.Settle(ctx, settlements[i:i+1])
 	}
 }
 
-// completeAnswer answers every complete with the zero Completion and err.
+// completeAnswer answers every complete with the zero CompleteResult and err.
 type completeAnswer struct {
 	store.Store
 	err   error
@@ -40,7 +40,7 @@ type noRights struct {
 
 func (n noRights) Settle(ctx context.Context, settlements []store.Settlement) {
 	if time.Now().Before(n.mended) {
-		settleBut(ctx, n.Store, settlements, store.Complete, &store.Error{Class: store.Permanent, Err: errBoom})
+		settleBut(ctx, n.Store, settlements, store.Complete, &store.Error{Class: store.NotRetryable, Err: errBoom})
 		return
 	}
 	n.Store.Settle(ctx, settlements)
@@ -54,14 +54,14 @@ type silentClaims struct {
 
 func (s *silentClaims) Claim(ctx context.Context, claims []store.Claim) {
 	if s.Store.Claim(ctx, claims); s.on {
-		answer(claims, store.Verdict{}, errBoom)
+		answer(claims, store.ClaimResult{}, errBoom)
 	}
 }
 
 // answer gives all claims the same answer.
-func answer(claims []store.Claim, v store.Verdict, err error) {
+func answer(claims []store.Claim, v store.ClaimResult, err error) {
 	for i := range claims {
-		claims[i].Verdict, claims[i].Err = v, err
+		claims[i].Result, claims[i].Err = v, err
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *deafRenewals) Renew(_ context.Context, renewals []store.Renewal) {
 // answering answers every claim with verdict and err.
 type answering struct {
 	store.Store
-	verdict   store.Verdict
+	verdict   store.ClaimResult
 	err       error
 	meanwhile func() // happens during a claim
 	claims    int
@@ -142,7 +142,7 @@ func (a *answering) Claim(_ context.Context, claims []store.Claim) {
 type noReleases struct{ *memstore.Store }
 
 func (n noReleases) Settle(ctx context.Context, settlements []store.Settlement) {
-	settleBut(ctx, n.Store, settlements, store.Release, &store.Error{Class: store.Permanent, Err: errBoom})
+	settleBut(ctx, n.Store, settlements, store.Release, &store.Error{Class: store.NotRetryable, Err: errBoom})
 }
 
 // failsAtOnce fails every claim, that of the key "at once" for good.
@@ -152,7 +152,7 @@ func (f *failsAtOnce) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
 		class := store.NotApplied
 		if claims[i].Key.ID == "at once" {
-			class = store.Permanent
+			class = store.NotRetryable
 		}
 		claims[i].Err = &store.Error{Class: class, Err: errBoom}
 	}

@@ -127,8 +127,8 @@ func TestRandomDeliveries(t *testing.T) {
 			c.b = newBench(t, func(s store.Store) store.Store { return storetest.Flaky(s, f) })
 			random := rand.New(rand.NewPCG(seed, 3))
 			policies := []dedup.Policy{
-				short(), {Lease: 300 * time.Millisecond, MaxConsume: 10 * time.Second}, dedup.FixedLease(4 * time.Second),
-				{Lease: 3 * time.Second, MaxConsume: 8 * time.Second, Verifier: c.verify},
+				short(), {Lease: 300 * time.Millisecond, MaxConsumeTime: 10 * time.Second}, dedup.FixedLease(4 * time.Second),
+				{Lease: 3 * time.Second, MaxConsumeTime: 8 * time.Second, Verifier: c.verify},
 			}
 			var all sync.WaitGroup
 			for i := range uint64(40) {

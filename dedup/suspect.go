@@ -71,7 +71,7 @@ func (g *Guard) begin(ctx context.Context, r *run) {
 		return
 	}
 	if g.ask(ctx, r, nil, false); r.act.Kind == protocol.Queue && g.uncount(ctx, r) {
-		r.counter = store.Token{}
+		r.counter = store.Owner{}
 	}
 }
 
@@ -102,21 +102,21 @@ func (g *Guard) ask(ctx context.Context, r *run, aborted error, turn bool) {
 // one, so that its lease is over at once. A token counts once, however often it is sent.
 func (g *Guard) count(ctx context.Context, r *run, turn bool) {
 	if r.counter.IsZero() {
-		r.counter = store.NewToken()
+		r.counter = store.NewOwner()
 	}
 	claims := []store.Claim{{
-		Key: r.key.OfMessage(r.message), Token: r.counter, Lease: store.MinDuration, Horizon: r.machine.Terms.Horizon,
+		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: store.MinDuration, AttemptRetention: r.machine.Terms.AttemptRetention,
 		Err: protocol.ErrNoVerdict,
 	}}
 	call, done := g.deadline(ctx)
 	defer done()
 	g.store.Claim(call, claims)
 	if errors.Is(claims[0].Err, store.ErrNotOwner) { // it was given back after all
-		r.counter = store.Token{}
+		r.counter = store.Owner{}
 	}
 	r.started = g.now()
 	r.act, _ = r.step(protocol.Input{
-		Kind: protocol.Marked, Now: r.started, Turn: turn, Verdict: claims[0].Verdict, Err: claims[0].Err,
+		Kind: protocol.Marked, Now: r.started, Turn: turn, Verdict: claims[0].Result, Err: claims[0].Err,
 		Jitter: jitter(claims[0].Err), Aborted: ctx.Err(),
 	})
 }
@@ -126,7 +126,7 @@ func (g *Guard) uncount(ctx context.Context, r *run) bool {
 	call, done := g.deadline(context.WithoutCancel(ctx))
 	defer done()
 	back := []store.Settlement{{
-		Key: r.key.OfMessage(r.message), Token: r.counter, End: store.Release, Err: protocol.ErrNoVerdict,
+		Key: r.key.OfMessage(r.message), Owner: r.counter, End: store.Release, Err: protocol.ErrNoVerdict,
 	}}
 	g.store.Settle(call, back)
 	return back[0].Err == nil

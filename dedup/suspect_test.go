@@ -52,16 +52,16 @@ var ways = map[string]deliverAll{
 func abandon(t *testing.T, s store.Store, ds []dedup.Delivery, begun bool) {
 	t.Helper()
 	for _, d := range ds {
-		claims := []store.Claim{{Key: d.Key, Token: store.NewToken(), Lease: time.Second, Horizon: time.Hour}}
+		claims := []store.Claim{{Key: d.Key, Owner: store.NewOwner(), Lease: time.Second, AttemptRetention: time.Hour}}
 		if begun {
 			claims = append(claims, store.Claim{
-				Key: d.Key.OfMessage(d.Message), Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Hour,
+				Key: d.Key.OfMessage(d.Message), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
 			})
 		}
 		s.Claim(t.Context(), claims)
 		for _, c := range claims {
-			if c.Err != nil || c.Verdict.State != store.Claimed {
-				t.Fatalf("claim: got %+v, %v", c.Verdict, c.Err)
+			if c.Err != nil || c.Result.State != store.Claimed {
+				t.Fatalf("claim: got %+v, %v", c.Result, c.Err)
 			}
 		}
 	}
@@ -134,7 +134,7 @@ type dying struct {
 
 func (d dying) Claim(ctx context.Context, claims []store.Claim) {
 	if d.dead.Load() {
-		answer(claims, store.Verdict{}, &store.Error{Class: store.NotApplied, Err: errBoom})
+		answer(claims, store.ClaimResult{}, &store.Error{Class: store.NotApplied, Err: errBoom})
 		return
 	}
 	d.Store.Claim(ctx, claims)
@@ -162,7 +162,7 @@ func TestWhatKillsTheProcessIsParkedAfterItHasRunThatOften(t *testing.T) {
 					return errBoom
 				})
 				if r.Outcome == dedup.Deferred {
-					want(t, r, dedup.Deferred, dedup.ErrParked)
+					want(t, r, dedup.Deferred, dedup.ErrDeadLettered)
 					break
 				}
 			}
@@ -186,7 +186,7 @@ func TestWhatIsSentAnewAfterParkingRuns(t *testing.T) {
 			if c.message == 2 {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 			}
-			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
 		}
 		d.Message = 3
 		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
@@ -273,7 +273,7 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 					}
 					for range most - 1 {
 						want(t, b.Deliver(t.Context(), corrected, fail), dedup.Failed, errBoom)
-						want(t, b.Deliver(t.Context(), wrong, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+						want(t, b.Deliver(t.Context(), wrong, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
 					}
 					want(t, b.Deliver(t.Context(), corrected, succeed), dedup.Ran, nil)
 				})
@@ -295,7 +295,7 @@ func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
 				return errBoom
 			})
 			dead.Store(false)
-			if errors.Is(r.Err, dedup.ErrParked) {
+			if errors.Is(r.Err, dedup.ErrDeadLettered) {
 				parked[d.Message] = true
 			}
 			time.Sleep(time.Minute)
@@ -315,7 +315,7 @@ func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
 			want(t, b.Deliver(ctx, d, func(context.Context) error { stop(); return errBoom }), dedup.Failed, errBoom)
 		}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
 	})
 }
 
@@ -449,7 +449,7 @@ func (g *goneWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
 		g.back = time.Now().Add(4 * time.Second)
 	}
 	if g.gone() {
-		answer(claims, store.Verdict{}, &store.Error{Class: store.Unknown, Err: errBoom})
+		answer(claims, store.ClaimResult{}, &store.Error{Class: store.MaybeApplied, Err: errBoom})
 	}
 }
 
@@ -486,7 +486,7 @@ type stolenWhenCounted struct {
 
 func (y stolenWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
 	if y.Store.Claim(ctx, claims); claims[0].Key.CountsRuns() {
-		_, _ = store.One(y.Store).Complete(ctx, y.key, store.NewToken(), time.Hour) // seen by what follows
+		_, _ = store.One(y.Store).Complete(ctx, y.key, store.NewOwner(), time.Hour) // seen by what follows
 		time.Sleep(2 * time.Second)                                                 // a renewal finds out
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrNoTransactions says that the store is no [store.Transactor].
-var ErrNoTransactions = errors.New("dedup: the store has no transactions: use mysqlstore or sqlitestore")
+// ErrTxUnsupported says that the store is no [store.Transactor].
+var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore or sqlitestore")
 
 // errShadowTx refuses to run a transaction twice: the record, which is part of it,
 // keeps copies out by itself.
@@ -50,17 +50,17 @@ func (g *Guard) DoTx(
 // outcome Ran both are there, after Failed or Deferred neither is, even if the process or
 // the database crashes. The store must be a [store.Transactor].
 //
-// Of the policy, only Keep, MaxConsume, HoldLimit, Outage and Verifier count. There is no
+// Of the policy, only Retention, MaxConsumeTime, StoreWait, OnStoreDown and Verifier count. There is no
 // lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as
 // the server allows, then they are deferred. A rollback leaves no attempt behind, so
-// MaxAttempts is never reached and [Permanent] does not block the key. OutageRun works like
-// OutageRetry, and [Fence] returns an error.
+// MaxAttempts is never reached and [Permanent] does not block the key. RunUnprotected works like
+// RetryLater, and [FencingToken] returns an error.
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
 // recorded as done. [AfterTx] tells fn how the transaction ended.
 func (g *Guard) DeliverTx(ctx context.Context, d Delivery, fn func(context.Context, *sql.Tx) error) Result {
 	if g.transactor == nil {
-		return g.Report(ctx, d, Result{Outcome: Deferred, Err: ErrNoTransactions})
+		return g.Report(ctx, d, Result{Outcome: Deferred, Err: ErrTxUnsupported})
 	}
 	if d.Policy.Mode == Shadow {
 		return g.Report(ctx, d, Result{Outcome: Deferred, Err: errShadowTx})
@@ -106,7 +106,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	patience := time.AfterFunc(g.options.ClaimTimeout, cancel)
 	defer patience.Stop()
 	begun, failure := false, error(nil)
-	request := store.TxRequest{Key: r.key, Token: r.token, Keep: r.machine.Terms.Keep}
+	request := store.TxRequest{Key: r.key, Owner: r.token, Retention: r.machine.Terms.Retention}
 	verdict, err := g.transactor.Transact(patient, request,
 		func(ctx context.Context, tx *sql.Tx, number int) error {
 			if !patience.Stop() {
@@ -145,7 +145,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
 	now := g.now()
 	r.act = r.machine.Step(protocol.Input{
-		Kind: protocol.Claimed, Now: now, Sent: now, Verdict: store.Verdict{State: store.Claimed, Attempt: number},
+		Kind: protocol.Claimed, Now: now, Sent: now, Verdict: store.ClaimResult{State: store.Claimed, Attempt: number},
 		Aborted: ctx.Err(), Doubted: g.doubted(&r.machine.Terms),
 	})
 	r.claimTime = now - r.machine.Began
@@ -167,9 +167,9 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	return nil
 }
 
-// ErrNoTransaction says that a context does not belong to a callback in a transaction, or
+// ErrNotInTx says that a context does not belong to a callback in a transaction, or
 // that the transaction has ended.
-var ErrNoTransaction = errors.New("dedup: the context belongs to no running transaction")
+var ErrNotInTx = errors.New("dedup: the context belongs to no running transaction")
 
 // TxEnd is how the transaction of a callback ended. The zero TxEnd is TxUnknown.
 type TxEnd uint8
@@ -197,11 +197,11 @@ func (e TxEnd) String() string {
 //
 // Use the returned token to find out later how the transaction ended: it is committed if
 // the record is done by this token, and only then. A key that [AlreadyDone] completes has
-// another token. Outside a callback of [Guard.DeliverTx] the error is [ErrNoTransaction].
-func AfterTx(ctx context.Context, f func(TxEnd)) (store.Token, error) {
+// another token. Outside a callback of [Guard.DeliverTx] the error is [ErrNotInTx].
+func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
 	r := only(ctx)
 	if r == nil || r.tx == nil || !r.tx.after(f) {
-		return store.Token{}, ErrNoTransaction
+		return store.Owner{}, ErrNotInTx
 	}
 	return r.token, nil
 }
@@ -233,7 +233,7 @@ func (g *Guard) tellEnd(ctx context.Context, t *transaction, failure, err error)
 		end = TxRolledBack
 	case err == nil:
 		end = TxCommitted
-	case store.ClassOf(err) == store.NotApplied:
+	case store.ErrorClassOf(err) == store.NotApplied:
 		end = TxRolledBack
 	}
 	for _, f := range t.end() {

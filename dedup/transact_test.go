@@ -23,14 +23,14 @@ type database struct {
 }
 
 func (b *database) Transact(ctx context.Context, r store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	if b.begin != nil {
 		if err := b.begin(); err != nil {
-			return store.Verdict{}, err
+			return store.ClaimResult{}, err
 		}
 	}
 	one := store.One(b)
-	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Token: r.Token, Lease: time.Hour, Horizon: time.Hour})
+	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
@@ -40,9 +40,9 @@ func (b *database) Transact(ctx context.Context, r store.TxRequest,
 	}
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
-		return v, errors.Join(err, one.Release(ctx, r.Key, r.Token, false))
+		return v, errors.Join(err, one.Release(ctx, r.Key, r.Owner, false))
 	}
-	_, err = one.Complete(ctx, r.Key, r.Token, r.Keep)
+	_, err = one.Complete(ctx, r.Key, r.Owner, r.Retention)
 	return v, err
 }
 
@@ -79,7 +79,7 @@ func TestATransactionIsCommittedOnceAndItsCopiesAreSkipped(t *testing.T) {
 			return nil
 		})
 		want(t, r, dedup.Ran, nil)
-		if r.Completion != store.Completed || r.Attempt != 1 {
+		if r.CompleteResult != store.Completed || r.Attempt != 1 {
 			t.Errorf("got %+v, want completed attempt 1", r)
 		}
 		if e := <-l.events; e.RunTime != time.Second || e.ClaimTime != 0 || e.SettleTime != 0 {
@@ -111,7 +111,7 @@ func TestACallbackThatFailsInATransactionLeavesNothing(t *testing.T) {
 
 func TestACommitThatFailsIsNoSuccess(t *testing.T) {
 	t.Parallel()
-	for _, class := range []store.Class{store.NotApplied, store.Unknown, store.Permanent} {
+	for _, class := range []store.ErrorClass{store.NotApplied, store.MaybeApplied, store.NotRetryable} {
 		t.Run(class.String(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -130,13 +130,13 @@ func TestATransactionThatSomebodyElseIsAtIsDeferred(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
-		r := store.Claim{Key: key("1"), Token: store.NewToken(), Lease: time.Minute, Horizon: time.Minute}
+		r := store.Claim{Key: key("1"), Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Minute}
 		if _, err := l.one.Claim(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
 		got := l.deliver(t, short(), mustNotRun(t))
-		if want(t, got, dedup.Deferred, dedup.ErrBusy); got.Left != time.Minute {
-			t.Errorf("left: got %v, want a minute", got.Left)
+		if want(t, got, dedup.Deferred, dedup.ErrBusy); got.RetryAfter != time.Minute {
+			t.Errorf("left: got %v, want a minute", got.RetryAfter)
 		}
 	})
 }
@@ -175,8 +175,8 @@ func TestATransactionWaitsForTheStoreToComeBack(t *testing.T) {
 			t.Errorf("ran after %v, want soon after the store was back at 20s", took)
 		}
 		began = time.Now()
-		for _, outage := range []dedup.Outage{dedup.OutageRetry, dedup.OutageRun} {
-			r := l.DeliverTx(t.Context(), dedup.Delivery{Key: key(outage.String()), Policy: dedup.Policy{Outage: outage}},
+		for _, outage := range []dedup.StoreDownAction{dedup.RetryLater, dedup.RunUnprotected} {
+			r := l.DeliverTx(t.Context(), dedup.Delivery{Key: key(outage.String()), Policy: dedup.Policy{OnStoreDown: outage}},
 				func(context.Context, *sql.Tx) error { t.Error("ran without a transaction"); return nil })
 			want(t, r, dedup.Deferred, errBoom)
 		}
@@ -190,7 +190,7 @@ func TestATransactionAsksTheVerifierBeforeATakeOver(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLedger(t)
-			r := store.Claim{Key: key("1"), Token: store.NewToken(), Lease: time.Second, Horizon: time.Hour}
+			r := store.Claim{Key: key("1"), Owner: store.NewOwner(), Lease: time.Second, AttemptRetention: time.Hour}
 			if _, err := l.one.Claim(t.Context(), r); err != nil {
 				t.Fatal(err)
 			}
@@ -216,7 +216,7 @@ func TestATransactionEndsWithMaxConsumeOrItsCaller(t *testing.T) {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
-		if want(t, r, dedup.Failed, dedup.ErrMaxConsume); !r.Cancelled {
+		if want(t, r, dedup.Failed, dedup.ErrMaxConsumeTime); !r.Cancelled {
 			t.Error("the result does not say that the context was cancelled")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -241,7 +241,7 @@ func TestWithoutTransactionsNothingRunsInOne(t *testing.T) {
 			t.Error("ran without a transaction")
 			return nil
 		})
-		if outcome != dedup.Deferred || !errors.Is(err, dedup.ErrNoTransactions) {
+		if outcome != dedup.Deferred || !errors.Is(err, dedup.ErrTxUnsupported) {
 			t.Errorf("got %v, %v, want it deferred", outcome, err)
 		}
 	})

@@ -27,7 +27,7 @@ func (g *Guard) InTurns(ctx context.Context, ds []*Delivery, deliver func(at []i
 			case r.Outcome.Finished():
 				results[c.index] = g.Report(ctx, *ds[c.index], Result{Outcome: Skipped})
 			case r.Outcome == Deferred && r.Attempt == 0 && !r.Dead():
-				results[c.index] = g.Report(ctx, *ds[c.index], Result{Outcome: Deferred, Err: r.Err, Left: r.Left})
+				results[c.index] = g.Report(ctx, *ds[c.index], Result{Outcome: Deferred, Err: r.Err, RetryAfter: r.RetryAfter})
 			default:
 				open = append(open, c.index)
 			}
@@ -37,7 +37,7 @@ func (g *Guard) InTurns(ctx context.Context, ds []*Delivery, deliver func(at []i
 }
 
 // Dead reports whether no retry can mend the message: it belongs into the dead-letter queue.
-func (r *Result) Dead() bool { return IsPermanent(r.Err) || errors.Is(r.Err, ErrParked) }
+func (r *Result) Dead() bool { return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) }
 
 // behind is a delivery that comes after the first one with its key.
 type behind struct{ index, first int }

@@ -15,7 +15,7 @@ import (
 
 func TestACallbackLearnsHowItsTransactionEnded(t *testing.T) {
 	t.Parallel()
-	failed := func(class store.Class) error {
+	failed := func(class store.ErrorClass) error {
 		return &store.Error{Driver: "test", Op: "transact", Class: class, Err: errBoom}
 	}
 	for name, c := range map[string]struct {
@@ -28,8 +28,8 @@ func TestACallbackLearnsHowItsTransactionEnded(t *testing.T) {
 		"the callback panicked":            {func(context.Context) error { panic("out") }, nil, dedup.TxRolledBack},
 		"the effect was there":             {alreadyDone, nil, dedup.TxRolledBack},
 		"the commit failed":                {succeed, failed(store.NotApplied), dedup.TxRolledBack},
-		"the commit's answer was lost":     {succeed, failed(store.Unknown), dedup.TxUnknown},
-		"the commit failed for good":       {succeed, failed(store.Permanent), dedup.TxUnknown},
+		"the commit's answer was lost":     {succeed, failed(store.MaybeApplied), dedup.TxUnknown},
+		"the commit failed for good":       {succeed, failed(store.NotRetryable), dedup.TxUnknown},
 		"the commit failed without a word": {succeed, errBoom, dedup.TxUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestTheTokenOfATransactionIsThatOfItsRecord(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
-		var token store.Token
+		var token store.Owner
 		committed := false
 		l.deliver(t, short(), func(ctx context.Context) (err error) {
 			token, err = dedup.AfterTx(ctx, func(dedup.TxEnd) {
@@ -70,7 +70,7 @@ func TestTheTokenOfATransactionIsThatOfItsRecord(t *testing.T) {
 			return err
 		})
 		record, err := l.db.Get(t.Context(), key("1"))
-		if err != nil || record.Token != token || token.IsZero() {
+		if err != nil || record.Owner != token || token.IsZero() {
 			t.Errorf("got %v of %+v, %v, want the token of the record", token, record, err)
 		}
 		if !committed {
@@ -84,7 +84,7 @@ func TestTheTokenOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
-		var token store.Token
+		var token store.Owner
 		r := l.deliver(t, short(), func(ctx context.Context) error {
 			var err error
 			token, err = dedup.AfterTx(ctx, func(dedup.TxEnd) {})
@@ -92,7 +92,7 @@ func TestTheTokenOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) {
 		})
 		want(t, r, dedup.Skipped, nil)
 		record, err := l.db.Get(t.Context(), key("1"))
-		if err != nil || record.Status != store.StatusDone || record.Token == token || record.Token.IsZero() {
+		if err != nil || record.Status != store.StatusDone || record.Owner == token || record.Owner.IsZero() {
 			t.Errorf("got %+v, %v, want it done by another token than %v", record, err, token)
 		}
 	})
@@ -105,8 +105,8 @@ func TestOnlyARunningTransactionHasAnEnd(t *testing.T) {
 		never := func(dedup.TxEnd) { t.Error("called") }
 		refused := func(where string, ctx context.Context) {
 			t.Helper()
-			if token, err := dedup.AfterTx(ctx, never); !errors.Is(err, dedup.ErrNoTransaction) || !token.IsZero() {
-				t.Errorf("%s: got %v, %v, want %v", where, token, err, dedup.ErrNoTransaction)
+			if token, err := dedup.AfterTx(ctx, never); !errors.Is(err, dedup.ErrNotInTx) || !token.IsZero() {
+				t.Errorf("%s: got %v, %v, want %v", where, token, err, dedup.ErrNotInTx)
 			}
 		}
 		refused("outside of a callback", t.Context())

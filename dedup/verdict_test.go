@@ -16,16 +16,16 @@ import (
 func TestEveryVerdictHasItsOutcome(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		verdict store.Verdict
+		verdict store.ClaimResult
 		outcome dedup.Outcome
 		err     error
 	}{
-		{"busy", store.Verdict{State: store.Busy, Left: time.Minute, Rearmed: true}, dedup.Deferred, dedup.ErrBusy},
-		{"done", store.Verdict{State: store.Done, Rearmed: true}, dedup.Skipped, nil},
-		{"parked", store.Verdict{State: store.Parked, Rearmed: true}, dedup.Deferred, dedup.ErrParked},
-		{"corrupt", store.Verdict{State: store.Corrupt}, dedup.Deferred, dedup.ErrCorrupt},
-		{"claimed", store.Verdict{State: store.Claimed, Attempt: 1, Rearmed: true}, dedup.Ran, nil},
-		{"unheard of", store.Verdict{State: 77}, dedup.Deferred, nil},
+		{"busy", store.ClaimResult{State: store.Busy, LeaseLeft: time.Minute, ExpiryRestored: true}, dedup.Deferred, dedup.ErrBusy},
+		{"done", store.ClaimResult{State: store.Done, ExpiryRestored: true}, dedup.Skipped, nil},
+		{"parked", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, dedup.Deferred, dedup.ErrDeadLettered},
+		{"corrupt", store.ClaimResult{State: store.Corrupt}, dedup.Deferred, dedup.ErrCorrupt},
+		{"claimed", store.ClaimResult{State: store.Claimed, Attempt: 1, ExpiryRestored: true}, dedup.Ran, nil},
+		{"unheard of", store.ClaimResult{State: 77}, dedup.Deferred, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestEveryVerdictHasItsOutcome(t *testing.T) {
 				if r.Outcome != c.outcome || c.err != nil && !errors.Is(r.Err, c.err) || ran != (c.outcome == dedup.Ran) {
 					t.Errorf("got %v, %v, ran: %t; want %v, %v", r.Outcome, r.Err, ran, c.outcome, c.err)
 				}
-				if r.Rearmed != c.verdict.Rearmed || r.Left != c.verdict.Left || r.Attempt != c.verdict.Attempt {
+				if r.ExpiryRestored != c.verdict.ExpiryRestored || r.RetryAfter != c.verdict.LeaseLeft || r.Attempt != c.verdict.Attempt {
 					t.Errorf("got %+v, want what the verdict said: %+v", r, c.verdict)
 				}
 			})
@@ -50,7 +50,7 @@ func TestAGrantWithMoreThanAThirdOfTheLeaseLeftRuns(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				slow := &lateReply{delay: delay, times: 1}
 				b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
-				p := dedup.Policy{Lease: 900 * time.Millisecond, MaxConsume: time.Minute}
+				p := dedup.Policy{Lease: 900 * time.Millisecond, MaxConsumeTime: time.Minute}
 				want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed), dedup.Ran, nil)
 				if slow.claims != claims {
 					t.Errorf("got %d claims, want %d", slow.claims, claims)
@@ -63,10 +63,10 @@ func TestAGrantWithMoreThanAThirdOfTheLeaseLeftRuns(t *testing.T) {
 func TestACallerThatHasGoneRunsNothingUnprotected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		broken := &answering{err: &store.Error{Class: store.Permanent, Err: errBoom}, meanwhile: cancel}
+		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}, meanwhile: cancel}
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		p := short()
-		p.Outage = dedup.OutageRun
+		p.OnStoreDown = dedup.RunUnprotected
 		want(t, b.Deliver(ctx, dedup.Delivery{Key: key("1"), Policy: p}, mustNotRun(t)), dedup.Deferred, errBoom)
 	})
 }
@@ -85,11 +85,11 @@ func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 				b, f := newFlaky(t)
 				down(f, c.claim, storetest.Claim)
 				p := short()
-				p.Outage = dedup.OutageRun
+				p.OnStoreDown = dedup.RunUnprotected
 				d := dedup.Delivery{Key: key("1"), Policy: p}
 				r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 					if c.claim == storetest.None {
-						if _, err := b.one.Complete(ctx, d.Key, store.NewToken(), time.Hour); err != nil {
+						if _, err := b.one.Complete(ctx, d.Key, store.NewOwner(), time.Hour); err != nil {
 							t.Error(err)
 						}
 						<-ctx.Done()
@@ -108,12 +108,12 @@ func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 func TestAParkIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Park, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
+		f.Next(storetest.DeadLetter, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		fatal := func(context.Context) error { return dedup.Permanent(errBoom) }
 		want(t, b.Deliver(t.Context(), d, fatal), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrParked)
-		if got := f.Calls(storetest.Park); got != 4 {
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+		if got := f.Calls(storetest.DeadLetter); got != 4 {
 			t.Errorf("parks: got %d, want 4", got)
 		}
 	})

@@ -105,7 +105,7 @@ func (g *Guard) await(ctx context.Context, d *Delivery, r *protocol.Result) bool
 	}
 	left := limit - d.since(g.now())
 	if left <= 0 {
-		if d.Patience > 0 {
+		if d.MaxWait > 0 {
 			r.Err = fmt.Errorf("%w: %w", ErrExhausted, r.Err)
 		}
 		return false
@@ -114,7 +114,7 @@ func (g *Guard) await(ctx context.Context, d *Delivery, r *protocol.Result) bool
 	defer g.waiters.leave(&d.Key, on, asks)
 	wait := lastPause
 	if asks && errors.Is(r.Err, ErrBusy) {
-		wait = min(firstPause<<min(d.tries, 9), max(r.Left, firstPause), lastPause)
+		wait = min(firstPause<<min(d.tries, 9), max(r.RetryAfter, firstPause), lastPause)
 	}
 	if r.Err == protocol.ErrGrace {
 		wait = min(wait, probePause)
@@ -149,7 +149,7 @@ func (d *Delivery) since(now time.Duration) time.Duration {
 
 // patience is how long d may wait when it was deferred because of err; 0: not at all.
 func (d *Delivery) patience(err error) time.Duration {
-	for _, lasting := range []error{ErrParked, ErrCorrupt, ErrNested, ErrDraining, store.ErrInvalid} {
+	for _, lasting := range []error{ErrDeadLettered, ErrCorrupt, ErrNested, ErrDraining, store.ErrInvalid} {
 		if errors.Is(err, lasting) {
 			return 0
 		}
@@ -158,9 +158,9 @@ func (d *Delivery) patience(err error) time.Duration {
 		return protocol.Never
 	}
 	if errors.Is(err, ErrBusy) {
-		return max(d.Patience, d.Policy.BusyWait)
+		return max(d.MaxWait, d.Policy.BusyWait)
 	}
-	return d.Patience
+	return d.MaxWait
 }
 
 // follow delivers those of a batch by themselves that wait for their keys, now that the

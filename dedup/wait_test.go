@@ -89,7 +89,7 @@ func TestAfterAFailureOneCopyRunsAtATime(t *testing.T) {
 		if waited != 2 {
 			t.Errorf("%d runs tell that they have waited, want all but the first", waited)
 		}
-		slices.SortFunc(tokens.claimed, func(a, b store.Token) int { return slices.Compare(a[:], b[:]) })
+		slices.SortFunc(tokens.claimed, func(a, b store.Owner) int { return slices.Compare(a[:], b[:]) })
 		if all := len(tokens.claimed); len(slices.Compact(tokens.claimed)) != all || all > 70 {
 			t.Errorf("got %d claims, want a token for each, and no more than the waiting takes", all)
 		}
@@ -105,8 +105,8 @@ func TestACopyThatHasWaitedLongEnoughAsksTheStore(t *testing.T) {
 		began := time.Now()
 		r := b.Deliver(t.Context(), waiting("1"), mustNotRun(t))
 		want(t, r, dedup.Deferred, dedup.ErrBusy)
-		if took := time.Since(began); took != 5*time.Second || r.Left <= 0 || r.Left > 3*time.Second {
-			t.Errorf("took %v with %v left, want BusyWait and the rest of the lease", took, r.Left)
+		if took := time.Since(began); took != 5*time.Second || r.RetryAfter <= 0 || r.RetryAfter > 3*time.Second {
+			t.Errorf("took %v with %v left, want BusyWait and the rest of the lease", took, r.RetryAfter)
 		}
 		first.Wait()
 	})
@@ -301,13 +301,13 @@ func TestTheNextLeadsWhenTheCallerOfTheFirstGoesAway(t *testing.T) {
 type tokensOf struct {
 	store.Store
 	mu      sync.Mutex
-	claimed []store.Token // guarded by mu
+	claimed []store.Owner // guarded by mu
 }
 
 func (s *tokensOf) Claim(ctx context.Context, claims []store.Claim) {
 	s.mu.Lock()
 	for _, c := range claims {
-		s.claimed = append(s.claimed, c.Token)
+		s.claimed = append(s.claimed, c.Owner)
 	}
 	s.mu.Unlock()
 	s.Store.Claim(ctx, claims)
@@ -316,7 +316,7 @@ func (s *tokensOf) Claim(ctx context.Context, claims []store.Claim) {
 func TestAMessageWithoutRetriesWaitsForWhateverHoldsItUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
-		d := dedup.Delivery{Key: key("1"), Policy: short(), Patience: time.Minute}
+		d := dedup.Delivery{Key: key("1"), Policy: short(), MaxWait: time.Minute}
 		asked := 0
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 			if asked++; asked < 3 {
@@ -332,7 +332,7 @@ func TestAMessageWithoutRetriesWaitsForWhateverHoldsItUp(t *testing.T) {
 		}
 		d.Key = key("2")
 		if _, err := b.one.Claim(t.Context(), store.Claim{
-			Key: d.Key, Token: store.NewToken(), Lease: time.Hour, Horizon: time.Hour,
+			Key: d.Key, Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour,
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ import (
 // Loss says that a part of the store has lost records, or may have. [Guard.Watch] finds it
 // and [Guard.Healthy] returns it as an error.
 type Loss struct {
-	Part   string // of the store, see [store.Beat]
+	Part   string // of the store, see [store.HeartbeatReply]
 	Server string // address of the server that has the part now
 
 	Missing  int64         // lost pulses; Watch writes one each second, ten in an outage
@@ -118,7 +118,7 @@ func (g *Guard) doubt(ctx context.Context, at time.Duration) {
 // would have ended.
 func (g *Guard) doubted(t *protocol.Terms) bool {
 	since := g.losses.doubt.Load()
-	return since != nil && g.now()-*since < max(t.Keep, t.Lease+t.Horizon)
+	return since != nil && g.now()-*since < max(t.Retention, t.Lease+t.AttemptRetention)
 }
 
 // alarm notes a loss, and tells the observer and the log.
@@ -150,7 +150,7 @@ func (l Loss) line() (string, []slog.Attr) {
 func ill(err error) func() (string, []slog.Attr) {
 	return func() (string, []slog.Attr) {
 		return "dedup: cannot check now whether the store has lost records", []slog.Attr{
-			slog.Any("error", err), slog.String("class", store.ClassOf(err).String()),
+			slog.Any("error", err), slog.String("class", store.ErrorClassOf(err).String()),
 		}
 	}
 }
@@ -188,13 +188,13 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 		g.reports.CompareAndSwap(nil, report.NewWriter(noter, application, g.node))
 	}
 	g.watching.Store(true)
-	w := watch{g: g, pulser: pulser, pulse: store.Pulse{Application: application, Node: store.NewToken()}}
+	w := watch{g: g, pulser: pulser, pulse: store.Heartbeat{Application: application, Node: store.NewOwner()}}
 	for ctx.Err() == nil {
 		wait := watchEvery
 		if err := w.look(ctx); err == nil {
 			g.sendReport(ctx)
 		} else if ctx.Err() == nil {
-			g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ClassOf(err)}, ill(err))
+			g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ErrorClassOf(err)}, ill(err))
 			wait = watchAgain
 		}
 		pause(ctx, wait)
@@ -207,7 +207,7 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 type watch struct {
 	g      *Guard
 	pulser store.Pulser // nil if the store is none
-	pulse  store.Pulse
+	pulse  store.Heartbeat
 	known  lossdetector.Vitals
 }
 
@@ -220,17 +220,17 @@ func (w *watch) look(ctx context.Context) error {
 	defer done()
 	w.pulse.Number++
 	sent := w.g.now()
-	beats, err := w.pulser.Pulse(call, w.pulse)
+	beats, err := w.pulser.Heartbeat(call, w.pulse)
 	now := w.g.now()
 	if ctx.Err() == nil {
 		w.g.reach.note(now, DefaultLease, err)
 	}
 	if err == nil {
-		w.pulse.Doubt = false // all parts know
+		w.pulse.LossSuspected = false // all parts know
 	}
 	for _, b := range beats {
-		if b.Doubt >= 0 {
-			w.g.doubt(ctx, now-b.Doubt)
+		if b.SinceLossSuspected >= 0 {
+			w.g.doubt(ctx, now-b.SinceLossSuspected)
 		}
 	}
 	for _, l := range w.known.Judge(lossdetector.Checkup{
@@ -240,7 +240,7 @@ func (w *watch) look(ctx context.Context) error {
 		if !Loss(l).harmless() {
 			w.g.losses.count.Add(1)
 			w.g.doubt(ctx, now)
-			w.pulse.Doubt = true
+			w.pulse.LossSuspected = true
 		}
 	}
 	return err

@@ -124,7 +124,7 @@ func TestWhatLosesNothingIsNoLoss(t *testing.T) {
 		}},
 		"a long outage": {one(), func(_ *testing.T, p *post) {
 			p.on("", func(s *server) { s.gone = true })
-			p.after(2 * store.PulseKeep)
+			p.after(2 * store.HeartbeatRetention)
 			p.on("", func(s *server) { s.gone = false; clear(s.numbers) }) // they have expired
 		}},
 		"replies that are lost": {one(), func(_ *testing.T, p *post) {
@@ -231,7 +231,7 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				p.second()
 				var asked atomic.Int32
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
-				d.Policy.Keep, d.Policy.Horizon = 4*time.Hour, time.Hour
+				d.Policy.Retention, d.Policy.AttemptRetention = 4*time.Hour, time.Hour
 				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 					asked.Add(1)
 					return dedup.Happened, nil
@@ -275,7 +275,7 @@ func TestOneThatStartsAfterALossAsksTheVerifierToo(t *testing.T) {
 			t.Errorf("got the log %q, want one line that tells since when", log)
 		}
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
-		d.Policy.Keep, d.Policy.Horizon = 2*time.Hour, time.Hour
+		d.Policy.Retention, d.Policy.AttemptRetention = 2*time.Hour, time.Hour
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
 		want(t, next.deliver(t, d), dedup.Skipped, nil)
 		next.after(time.Hour)

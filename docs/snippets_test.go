@@ -149,7 +149,7 @@ func routed(ctx context.Context, nameServer producer.Option, body []byte) {
 }
 
 func filtered(ctx context.Context, index *mysqlstore.Store, recent layeredstore.Recent) {
-	orders, err := filter.NewKeeper(index, 10_000_000, filter.KeeperOptions{})
+	orders, err := filter.NewManager(index, 10_000_000, filter.ManagerOptions{})
 	check(err)
 	records, err := layeredstore.New(index, recent, layeredstore.Options{Filter: orders})
 	check(err)

@@ -35,7 +35,7 @@ func BenchmarkDeliveryWithRedis(b *testing.B) {
 		b.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key: key.Keys(), Policy: dedup.Policy{Keep: 5 * time.Second, MaxConsume: time.Second}, Guard: quiet(), BatchSize: 32,
+		Key: key.Keys(), Policy: dedup.Policy{Retention: 5 * time.Second, MaxConsumeTime: time.Second}, Guard: quiet(), BatchSize: 32,
 		DelayLevels: []time.Duration{time.Second}, MaxReconsumeTimes: 1,
 	})
 	if err != nil {

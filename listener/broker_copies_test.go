@@ -68,7 +68,7 @@ func TestBrokerAnInFlightCopyWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
 		}
 		// Two thirds of a lease are left at least, more than the 3 s that the broker
 		// would have chosen.
-		left := s.find(outcome(dedup.Deferred))[0].Left
+		left := s.find(outcome(dedup.Deferred))[0].RetryAfter
 		if away := seen[2].at.Sub(seen[1].at); away < left {
 			t.Errorf("the copy came back after %v, want not before the %v that were left of the lease", away, left)
 		}

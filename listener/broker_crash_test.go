@@ -177,7 +177,7 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, realBroker, 4)
 			if kind == "MariaDB" {
-				s.Table = "test_" + store.NewToken().String()
+				s.Table = "test_" + store.NewOwner().String()
 				s.keepRecordsInMySQL(storetest.Server(t, "DEDUP_TEST_MARIADB"))
 				defer s.dropTable()
 			}

@@ -25,7 +25,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	server := breakables[kind].start(t)
 	breakables[kind].keep(s, server.Addr())
 	o := listener.Options{
-		BatchSize: 8, Policy: dedup.Policy{Outage: dedup.OutageHold, HoldLimit: min(dedup.DefaultHoldLimit, d/3)},
+		BatchSize: 8, Policy: dedup.Policy{OnStoreDown: dedup.WaitForStore, StoreWait: min(dedup.DefaultStoreWait, d/3)},
 	}
 	a, b, leaver := s.join(o, taking(5*time.Millisecond)), s.join(o, taking(5*time.Millisecond)),
 		s.join(o, taking(5*time.Millisecond))
@@ -74,7 +74,7 @@ func (s *scene) drainsIn(m *member, limit time.Duration) (took time.Duration) {
 	return took
 }
 
-func (m *member) held() int { return m.Stats().Held }
+func (m *member) held() int { return m.Stats().WaitingForStore }
 
 // inside are the bodies that were delivered to other members than left, and how
 // often, where not every delivery has its outcome yet.

@@ -44,12 +44,12 @@ var outages = map[string]func(*scene) (lose, mend func()){
 func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on stage) {
 		for name, outage := range outages {
-			for _, policy := range []dedup.Outage{dedup.OutageHold, dedup.OutageRetry, dedup.OutageRun} {
+			for _, policy := range []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected} {
 				t.Run(name+", "+policy.String(), func(t *testing.T) {
 					t.Parallel()
 					s := newScene(t, on, 4)
 					lose, mend := outage(s)
-					o := listener.Options{Policy: dedup.Policy{Outage: policy}, MaxReconsumeTimes: 2}
+					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
 					o.Guard.ClaimTimeout = s.brief(dedup.DefaultClaimTimeout)
 					a, b := s.join(o, taking(50*time.Millisecond)), s.join(o, taking(50*time.Millisecond))
 					f := s.startFlow("order", 20*time.Millisecond)
@@ -58,8 +58,8 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					time.Sleep(s.brief(5 * time.Second)) // what is tested is an outage of that length
 					eventually(t, "the outage is noticed", func() bool {
 						unprotected, deferred, _ := s.outage()
-						return map[dedup.Outage]int{
-							dedup.OutageHold: a.held() + b.held(), dedup.OutageRetry: deferred, dedup.OutageRun: unprotected,
+						return map[dedup.StoreDownAction]int{
+							dedup.WaitForStore: a.held() + b.held(), dedup.RetryLater: deferred, dedup.RunUnprotected: unprotected,
 						}[policy] > 0
 					})
 					mend()
@@ -78,7 +78,7 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					})
 					// On a busy machine the store may be too slow for a claim: that is an outage, too.
 					for _, e := range s.find(acknowledged)[before:] {
-						if policy == dedup.OutageRun && e.Unprotected {
+						if policy == dedup.RunUnprotected && e.Unprotected {
 							keys = slices.DeleteFunc(keys, func(k string) bool { return k == e.Key.ID })
 						}
 					}
@@ -97,17 +97,17 @@ func (l *ledger) outage() (unprotected, deferred, held int) {
 		var refused *store.Error
 		return e.Outcome == dedup.Deferred && errors.As(e.Err, &refused)
 	})
-	held = l.count(func(e dedup.Event) bool { return e.HoldTime > 0 })
+	held = l.count(func(e dedup.Event) bool { return e.StoreWaitTime > 0 })
 	return unprotected, deferred, held
 }
 
 // wantOutage wants the members to have noticed it and to have obeyed the policy.
-func (s *scene) wantOutage(policy dedup.Outage) {
+func (s *scene) wantOutage(policy dedup.StoreDownAction) {
 	s.t.Helper()
 	unprotected, deferred, held := s.outage()
-	if policy == dedup.OutageHold && (unprotected > 0 || deferred > 0 || held == 0) ||
-		policy == dedup.OutageRetry && (unprotected > 0 || deferred == 0) ||
-		policy == dedup.OutageRun && unprotected == 0 {
+	if policy == dedup.WaitForStore && (unprotected > 0 || deferred > 0 || held == 0) ||
+		policy == dedup.RetryLater && (unprotected > 0 || deferred == 0) ||
+		policy == dedup.RunUnprotected && unprotected == 0 {
 		s.t.Errorf("%v: got %d unprotected, %d deferred, %d held", policy, unprotected, deferred, held)
 	}
 	if unrecorded := s.count(func(e dedup.Event) bool { return e.Unrecorded && !e.Unprotected }); unrecorded > 0 {

@@ -62,7 +62,7 @@ func TestBrokerOnlyThePoisonOfABatchIsParked(t *testing.T) {
 	parked := func() bool {
 		k := store.Key{Application: s.Group, Topic: s.Topic, ID: "poison"}
 		r, err := records.Get(t.Context(), k)
-		return err == nil && r.Status == store.StatusParked
+		return err == nil && r.Status == store.StatusDead
 	}
 	var ran []string
 	poison := func() (n int) {

@@ -50,7 +50,7 @@ func TestBrokerACallbackLongerThanConsumeTimeoutRunsOnce(t *testing.T) {
 		s := newScene(t, on, 1)
 		timeout := s.brief(5 * time.Second)
 		s.join(listener.Options{
-			ConsumeTimeout: timeout, Policy: dedup.Policy{Lease: 2 * timeout, MaxConsume: time.Minute},
+			ConsumeTimeout: timeout, Policy: dedup.Policy{Lease: 2 * timeout, MaxConsumeTime: time.Minute},
 		}, taking(4*timeout))
 		s.send("order")
 		eventually(t, "the callback has returned", func() bool { return s.count(outcome(dedup.Ran)) == 1 })

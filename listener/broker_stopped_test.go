@@ -104,7 +104,7 @@ func TestBrokerDuplicatesStoppedEqualACounterOutside(t *testing.T) {
 				figure, since = now, time.Now()
 			}
 			quiet := open <= 0 || abandons && time.Since(since) > 8*time.Second
-			off := int(c.Stopped) - (firsts - runs)
+			off := int(c.Prevented) - (firsts - runs)
 			return quiet && messages >= sent && int(c.Ran+c.Skipped+c.Deferred) >= firsts+retries &&
 				off >= -open-twice && off <= twice
 		})

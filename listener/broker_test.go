@@ -110,7 +110,7 @@ func newScene(t *testing.T, on stage, queues int) *scene {
 func newSceneIn(t *testing.T, on stage, namespace string, queues int) *scene {
 	t.Helper()
 	s := &scene{t: t, stage: on, place: place{Namespace: namespace}}
-	name := "listener-test-" + store.NewToken().String()[:12]
+	name := "listener-test-" + store.NewOwner().String()[:12]
 	s.Topic, s.Group, s.Prefix = name, name, name+":"
 	s.enter()
 	s.findBroker()

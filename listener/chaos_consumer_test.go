@@ -164,7 +164,7 @@ func (w witness) Claim(ctx context.Context, claims []store.Claim) {
 	at := time.Now()
 	w.Store.Claim(ctx, claims)
 	for _, c := range claims {
-		if c.Err == nil && c.Verdict.State == store.Claimed {
+		if c.Err == nil && c.Result.State == store.Claimed {
 			w.sailor.diary.write(note{kind: granted, process: w.sailor.Number, key: c.Key.ID, at: at})
 		}
 	}

@@ -77,7 +77,7 @@ func (o *Outgoing) endOf(ctx context.Context, m *primitive.MessageExt) (end dedu
 		return dedup.TxUnknown, err
 	case record.Status != store.StatusDone:
 		return dedup.TxUnknown, nil
-	case record.Token != mark.token && !record.Token.IsZero():
+	case record.Owner != mark.token && !record.Owner.IsZero():
 		return dedup.TxRolledBack, nil
 	}
 	return dedup.TxCommitted, nil // at worst a copy: a store may not know the token
@@ -92,7 +92,7 @@ func (o *Outgoing) warn(m *primitive.MessageExt, what string, err error) {
 // with token.
 type mark struct {
 	key   store.Key
-	token store.Token
+	token store.Owner
 }
 
 const (
@@ -145,7 +145,7 @@ func parseMark(s string) (k mark, err error) {
 		}
 		*to = string(part)
 	}
-	if k.token, err = store.ParseToken(parts[4]); err == nil {
+	if k.token, err = store.ParseOwner(parts[4]); err == nil {
 		err = k.key.Validate()
 	}
 	if err != nil {

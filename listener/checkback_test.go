@@ -25,16 +25,16 @@ import (
 // oracle is a store that tells of one record.
 type oracle struct {
 	*memstore.Store
-	token  store.Token // of the latest transaction
+	token  store.Owner // of the latest transaction
 	commit error       // what becomes of it
 	get    func(context.Context, store.Key) (store.Record, error)
 	asked  []store.Key
 }
 
 func (o *oracle) Transact(ctx context.Context, r store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
-	o.token = r.Token
-	return store.Verdict{State: store.Claimed, Attempt: 1}, errors.Join(do(ctx, nil, 1), o.commit)
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
+	o.token = r.Owner
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, errors.Join(do(ctx, nil, 1), o.commit)
 }
 
 func (o *oracle) Get(ctx context.Context, k store.Key) (store.Record, error) {
@@ -125,22 +125,22 @@ func (b *outgoingBench) half(t *testing.T, key string) *primitive.MessageExt {
 
 func TestTheRecordTellsHowATransactionEnded(t *testing.T) {
 	t.Parallel()
-	other := store.NewToken()
+	other := store.NewOwner()
 	for name, c := range map[string]struct {
 		status store.Status
-		token  *store.Token // nil: that of the transaction
+		token  *store.Owner // nil: that of the transaction
 		err    error
 		want   primitive.LocalTransactionState
 		warns  string
 	}{
 		"done by the transaction":       {status: store.StatusDone, want: primitive.CommitMessageState},
 		"done by another":               {status: store.StatusDone, token: &other, want: primitive.RollbackMessageState},
-		"done by one it does not know":  {status: store.StatusDone, token: &store.Token{}, want: primitive.CommitMessageState},
+		"done by one it does not know":  {status: store.StatusDone, token: &store.Owner{}, want: primitive.CommitMessageState},
 		"no record":                     {err: store.ErrNoRecord, want: primitive.UnkonwnState},
-		"claimed":                       {status: store.StatusConsuming, token: &other, want: primitive.UnkonwnState},
-		"claimed by the transaction":    {status: store.StatusConsuming, want: primitive.UnkonwnState},
-		"given back":                    {status: store.StatusLapsed, token: &other, want: primitive.UnkonwnState},
-		"parked":                        {status: store.StatusParked, token: &other, want: primitive.UnkonwnState},
+		"claimed":                       {status: store.StatusRunning, token: &other, want: primitive.UnkonwnState},
+		"claimed by the transaction":    {status: store.StatusRunning, want: primitive.UnkonwnState},
+		"given back":                    {status: store.StatusRetrying, token: &other, want: primitive.UnkonwnState},
+		"parked":                        {status: store.StatusDead, token: &other, want: primitive.UnkonwnState},
 		"not understood":                {status: store.StatusCorrupt, want: primitive.UnkonwnState},
 		"nothing, with no error":        {want: primitive.UnkonwnState},
 		"the store fails":               {err: errBoom, want: primitive.UnkonwnState, warns: errBoom.Error()},
@@ -151,9 +151,9 @@ func TestTheRecordTellsHowATransactionEnded(t *testing.T) {
 			b := newOutgoingBench(t)
 			half := b.half(t, "a.b\x00ü")
 			b.records.get = func(context.Context, store.Key) (store.Record, error) {
-				r := store.Record{Status: c.status, Token: b.records.token}
+				r := store.Record{Status: c.status, Owner: b.records.token}
 				if c.token != nil {
-					r.Token = *c.token
+					r.Owner = *c.token
 				}
 				return r, c.err
 			}
@@ -303,7 +303,7 @@ func FuzzMark(f *testing.F) {
 	f.Add("a.b", "\x00\x01\x02", "", "ü=", "....")
 	f.Fuzz(func(t *testing.T, application, topic, tag, id, text string) {
 		k := store.Key{Application: application, Topic: topic, Tag: tag, ID: id}
-		token := store.NewToken()
+		token := store.NewOwner()
 		written := listener.WriteMark(k, token)
 		if strings.ContainsAny(written, "\x01\x02") {
 			t.Errorf("%q cannot be a property", written)
@@ -346,7 +346,7 @@ func TestOnlyAStoreThatTransactsAndReadsHandsOver(t *testing.T) {
 		records store.Store
 		want    error
 	}{
-		"no transactions": {mem, dedup.ErrNoTransactions},
+		"no transactions": {mem, dedup.ErrTxUnsupported},
 		"no records to read": {struct {
 			store.Store
 			store.Transactor

@@ -29,7 +29,7 @@ func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *test
 					continue
 				}
 				played++
-				t.Run(fmt.Sprint(table[:1], retries, p.Lease, p.Keep), func(t *testing.T) {
+				t.Run(fmt.Sprint(table[:1], retries, p.Lease, p.Retention), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) { play(t, newRig(t, o), o) })
 				})
 			}
@@ -78,7 +78,7 @@ func TestACrashBuriesNoMessageUnderAnAcceptedLease(t *testing.T) {
 func TestNoCopyRunsAgainAfterAnAcceptedKeep(t *testing.T) {
 	var policies []dedup.Policy
 	for _, keep := range []time.Duration{2 * time.Second, 20 * time.Second, 61 * time.Second, 3 * time.Hour} {
-		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, Keep: keep})
+		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, Retention: keep})
 	}
 	accepted(t, 1, policies, func(t *testing.T, r *rig, o listener.Options) {
 		cb := r.Each(r.handler())
@@ -101,7 +101,7 @@ func TestNoCopyRunsAgainAfterAnAcceptedKeep(t *testing.T) {
 func TestNoNeighbourHasAMessageRunAgainAfterAnAcceptedKeep(t *testing.T) {
 	var policies []dedup.Policy
 	for _, keep := range []time.Duration{20 * time.Second, 3 * time.Minute, 3 * time.Hour, 24 * time.Hour} {
-		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, MaxConsume: time.Minute, Keep: keep})
+		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, MaxConsumeTime: time.Minute, Retention: keep})
 	}
 	accepted(t, 8, policies, func(t *testing.T, r *rig, o listener.Options) {
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {

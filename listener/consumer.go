@@ -68,7 +68,7 @@ func (l *DedupConcurrentListener) consumerDefaults() []consumer.Option {
 		consumer.WithMaxReconsumeTimes(o.MaxReconsumeTimes),
 		consumer.WithConsumeTimeout(o.ConsumeTimeout),
 		// The client's default is the process id, which is the same in all containers of a host network.
-		consumer.WithInstance("dedup-consumer-" + store.NewToken().String()[:16]),
+		consumer.WithInstance("dedup-consumer-" + store.NewOwner().String()[:16]),
 	}
 }
 

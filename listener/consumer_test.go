@@ -22,7 +22,7 @@ import (
 func unstarted(more ...consumer.Option) []consumer.Option {
 	return append([]consumer.Option{
 		consumer.WithNameServer([]string{"127.0.0.1:1"}), consumer.WithGroupName("billing"),
-		consumer.WithInstance(store.NewToken().String()),
+		consumer.WithInstance(store.NewOwner().String()),
 	}, more...)
 }
 

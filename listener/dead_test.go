@@ -75,7 +75,7 @@ func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T
 	want(t, cb, retry, 0, resent)
 
 	a, _ := admin.New(r.store, admin.Options{})
-	dead, _, err := a.Select(t.Context(), admin.Selection{Status: admin.Parked})
+	dead, _, err := a.Select(t.Context(), admin.Selection{Status: admin.Dead})
 	var ids []string
 	for _, e := range dead {
 		ids = append(ids, e.Key.ID)

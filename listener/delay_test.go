@@ -79,7 +79,7 @@ func TestARetryBudgetDoesNotOverflow(t *testing.T) {
 	got := strings.Join(listener.Options{
 		Key:               listener.DefaultKey(),
 		MaxReconsumeTimes: math.MaxInt32,
-		Policy:            dedup.Policy{Keep: store.MaxDuration},
+		Policy:            dedup.Policy{Retention: store.MaxDuration},
 	}.Warnings(), "\n")
 	if got != "" {
 		t.Errorf("a message retried for ever whose record is kept for ever: got %s", got)
@@ -102,7 +102,7 @@ func TestADelayBeyondAllRecordsIsRefused(t *testing.T) {
 		t.Errorf("got %v, want it to name the level", err)
 	}
 	o.DelayLevels[1]--
-	o.Guard, o.Policy.Keep = quiet(), store.MaxDuration
+	o.Guard, o.Policy.Retention = quiet(), store.MaxDuration
 	if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
 		t.Errorf("got %v, want the longest of all delays accepted", err)
 	}
@@ -123,6 +123,6 @@ type busy struct {
 
 func (b busy) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Verdict, claims[i].Err = store.Verdict{State: store.Busy, Left: b.left}, nil
+		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Busy, LeaseLeft: b.left}, nil
 	}
 }

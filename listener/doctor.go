@@ -44,31 +44,31 @@ func (o Options) conflicts(p dedup.Policy, sends bool) (found []Conflict) {
 	if !sends {
 		conflict(p.Lease < patience && p.Lease >= o.LastWait, false, "Lease", p.Lease, "if a consumer crashes at the last "+
 			"retry, its message waits only %v and goes to the dead-letter queue without another run: shorten Lease", o.LastWait)
-		conflict(p.Lease < patience && p.MaxConsume+p.Lease > budget, false, "MaxConsume", p.MaxConsume, "all retries take "+
-			"%v; if a message runs longer, its duplicate goes to the dead-letter queue: shorten MaxConsume or raise "+
+		conflict(p.Lease < patience && p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime, "all retries take "+
+			"%v; if a message runs longer, its duplicate goes to the dead-letter queue: shorten MaxConsumeTime or raise "+
 			"MaxReconsumeTimes", budget)
 	}
 	if o.BatchSize > 1 { // all messages of a batch come again for as long as one of them fails
-		stay := more(more(table.budget(o.MaxReconsumeTimes), latest, 1), p.MaxConsume, o.MaxReconsumeTimes)
-		conflict(p.Keep <= stay, true, "Keep", p.Keep, "while another message of its batch fails, a finished one comes "+
+		stay := more(more(table.budget(o.MaxReconsumeTimes), latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
+		conflict(p.Retention <= stay, true, "Retention", p.Retention, "while another message of its batch fails, a finished one comes "+
 			"again for up to %v, and runs again when its record has expired: raise Keep above that, or set BatchSize to 1", stay)
-		latest = more(latest, p.MaxConsume, 1)
+		latest = more(latest, p.MaxConsumeTime, 1)
 	} else {
-		conflict(p.Keep <= latest, true, "Keep", p.Keep, "a retry can come after %v, when the record of its finished "+
+		conflict(p.Retention <= latest, true, "Retention", p.Retention, "a retry can come after %v, when the record of its finished "+
 			"key has expired, and run again: raise Keep above that", latest)
 	}
-	conflict(p.Horizon < latest+p.Lease, p.MaxAttempts > 0 || p.Verifier != nil, "Horizon", p.Horizon, "a retry can come "+
+	conflict(p.AttemptRetention < latest+p.Lease, p.MaxAttempts > 0 || p.Verifier != nil, "AttemptRetention", p.AttemptRetention, "a retry can come "+
 		"after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier is asked: want %v or more",
 		latest+p.Lease)
-	conflict(p.MaxConsume >= o.ConsumeTimeout, false, "MaxConsume", p.MaxConsume, "after ConsumeTimeout, %v, the client "+
-		"sends back a message that is still running: shorten MaxConsume or raise ConsumeTimeout", o.ConsumeTimeout)
-	conflict(p.BusyWait > 0 && p.MaxConsume+p.BusyWait >= o.ConsumeTimeout && p.MaxConsume < o.ConsumeTimeout, false,
-		"BusyWait", p.BusyWait, "with MaxConsume, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
-			"message that is still running: shorten BusyWait or raise ConsumeTimeout", p.MaxConsume, o.ConsumeTimeout)
-	holds := p.Outage != dedup.OutageHold || o.complete(p).Outage == dedup.OutageHold
-	conflict(!holds && p.MaxConsume < o.ConsumeTimeout, false, "HoldLimit", p.HoldLimit, "messages do not wait "+
-		"while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsume, Lease and BusyWait: raise it, "+
-		"shorten MaxConsume, or set OutageRetry if you want this", o.ConsumeTimeout)
+	conflict(p.MaxConsumeTime >= o.ConsumeTimeout, false, "MaxConsumeTime", p.MaxConsumeTime, "after ConsumeTimeout, %v, the client "+
+		"sends back a message that is still running: shorten MaxConsumeTime or raise ConsumeTimeout", o.ConsumeTimeout)
+	conflict(p.BusyWait > 0 && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout && p.MaxConsumeTime < o.ConsumeTimeout, false,
+		"BusyWait", p.BusyWait, "with MaxConsumeTime, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
+			"message that is still running: shorten BusyWait or raise ConsumeTimeout", p.MaxConsumeTime, o.ConsumeTimeout)
+	holds := p.OnStoreDown != dedup.WaitForStore || o.complete(p).OnStoreDown == dedup.WaitForStore
+	conflict(!holds && p.MaxConsumeTime < o.ConsumeTimeout, false, "StoreWait", p.StoreWait, "messages do not wait "+
+		"while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsumeTime, Lease and BusyWait: raise it, "+
+		"shorten MaxConsumeTime, or set RetryLater if you want this", o.ConsumeTimeout)
 	return found
 }
 

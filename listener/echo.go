@@ -30,14 +30,14 @@ type tickets struct {
 }
 
 // use takes a ticket from a board, and reports whether there was one.
-func (t *tickets) use(notes []store.Note, board string) bool {
+func (t *tickets) use(notes []store.Metadata, board string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.used == nil || len(t.used) >= maxTickets {
 		t.used, t.older = map[string]bool{}, t.used
 	}
 	for _, n := range notes {
-		if n.Board == board && !t.used[n.Name] && !t.older[n.Name] {
+		if n.Group == board && !t.used[n.Name] && !t.older[n.Name] {
 			t.used[n.Name] = true
 			return true
 		}
@@ -55,16 +55,16 @@ func (l *DedupConcurrentListener) announceEchoes(ctx context.Context, items []*i
 	if l.notes == nil || slices.ContainsFunc(items, func(it *item) bool { return it.result.Outcome == dedup.Failed }) {
 		return
 	}
-	var notes []store.Note
+	var notes []store.Metadata
 	for _, it := range items {
 		if it.finished() || it.result.Unrecorded {
-			notes = append(notes, store.Note{Board: it.board(), Name: store.NewToken().String(), Keep: ticketKeep})
+			notes = append(notes, store.Metadata{Group: it.board(), Name: store.NewOwner().String(), Retention: ticketKeep})
 		}
 	}
 	if len(notes) > 0 {
 		ctx, cancel := l.oneCall(ctx)
 		defer cancel()
-		_ = l.notes.Post(ctx, notes) // see above
+		_ = l.notes.PutMetadata(ctx, notes) // see above
 	}
 }
 
@@ -74,11 +74,11 @@ func (l *DedupConcurrentListener) expectEchoes(ctx context.Context, items []*ite
 		return
 	}
 	var boards []string
-	read := sync.OnceValue(func() []store.Note {
+	read := sync.OnceValue(func() []store.Metadata {
 		ctx, cancel := l.oneCall(ctx)
 		defer cancel()
 		slices.Sort(boards)
-		notes, _ := l.notes.Notes(ctx, slices.Compact(boards)) // see above
+		notes, _ := l.notes.GetMetadata(ctx, slices.Compact(boards)) // see above
 		return notes
 	})
 	for _, it := range items {

@@ -14,7 +14,7 @@ func TestMessagesThatWeSendBackCountOnceAtMost(t *testing.T) {
 	other := newRigOn(t, listener.Options{}, func(*memstore.Store) store.Store { return one.store })
 	finish := func(id string) {
 		k := store.Key{Application: "billing", Topic: "orders", ID: id}
-		if _, err := store.One(one.store).Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+		if _, err := store.One(one.store).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -20,10 +20,10 @@ var BrokerSelector = brokerSelector
 func (o Options) ClientConsumerWarnings() []string { return o.warnings(false) }
 
 // WriteMark is the property with which a message tells its transaction.
-func WriteMark(k store.Key, t store.Token) string { return mark{k, t}.String() }
+func WriteMark(k store.Key, t store.Owner) string { return mark{k, t}.String() }
 
 // ParseMark reads it back.
-func ParseMark(s string) (store.Key, store.Token, error) {
+func ParseMark(s string) (store.Key, store.Owner, error) {
 	m, err := parseMark(s)
 	return m.key, m.token, err
 }

@@ -54,7 +54,7 @@ func TestRedisHeldMessagesResumeWhenTheServerIsBack(t *testing.T) {
 			for i := range n {
 				answered.Go(func() { want(t, cb, success, 0, orders(strconv.Itoa(i))...) })
 			}
-			eventually(t, "all are held", func() bool { return r.Stats().Held == n })
+			eventually(t, "all are held", func() bool { return r.Stats().WaitingForStore == n })
 			ways.find(server)
 			found := time.Now()
 			answered.Wait()
@@ -87,7 +87,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	<-started
 	server.Pause()
 	answered.Go(func() { consume(t, cb, orders("held")...) })
-	eventually(t, "one is held", func() bool { return r.Stats().Held == 1 })
+	eventually(t, "one is held", func() bool { return r.Stats().WaitingForStore == 1 })
 	began := time.Now()
 	const limit = 3 * time.Second
 	err := shutdownAfter(r, limit, stopFunc(func() { close(finish) }))
@@ -109,11 +109,11 @@ func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
 		return h(ctx, m)
 	})
 	want(t, cb, success, 0, orders("1", "2")...)
-	if got := r.Stats().Journal; got != 2 {
+	if got := r.Stats().PendingWrites; got != 2 {
 		t.Errorf("journal: got %d, want 2", got)
 	}
 	server.Restart()
-	eventually(t, "both are recorded", func() bool { return r.Stats().Journal == 0 })
+	eventually(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })
 	if err := shutdownAfter(r, time.Minute, &stopper{}); err != nil {
 		t.Errorf("shutdown: got %v, want nothing left", err)
 	}

@@ -68,7 +68,7 @@ func TestAnOutageOfTheStoreCostsNoRetry(t *testing.T) {
 			answered.Go(func() { want(t, r.Wrap(r.callback()), success, 0, delivered("orders", ids[0]+"+", 15)) })
 		}
 		time.Sleep(10 * time.Second)
-		if got := r.Stats().Held; got != 6 {
+		if got := r.Stats().WaitingForStore; got != 6 {
 			t.Errorf("held: got %d, want 6", got)
 		}
 		time.Sleep(82 * time.Second)
@@ -123,7 +123,7 @@ func TestAMessageIsHeldSoLongThatItsCallbackHasItsTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := dedup.Policy{Lease: lease, MaxConsume: maxConsume, HoldLimit: c.limit}
+				p := dedup.Policy{Lease: lease, MaxConsumeTime: maxConsume, StoreWait: c.limit}
 				for what, o := range map[string]listener.Options{
 					"all":   {ConsumeTimeout: c.timeout, Policy: p},
 					"topic": {ConsumeTimeout: c.timeout, Topics: []listener.Topic{{Name: "orders", Policy: p}}},

@@ -17,7 +17,7 @@ import (
 )
 
 // brief holds messages for a second.
-func brief() dedup.Policy { return dedup.Policy{HoldLimit: time.Second} }
+func brief() dedup.Policy { return dedup.Policy{StoreWait: time.Second} }
 
 // losing loses l when a callback of its rig has run.
 func (r *rig) losing(l *losable, failing ...string) listener.Handler {

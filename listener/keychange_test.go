@@ -24,7 +24,7 @@ import (
 
 // deploy makes a listener and returns a function that has it consume one message, which has the value 17 wherever
 // a key is taken from. The function returns "ran", "skipped" or "refused". words are the key expression and
-// options: "shadow", "tagless", "tx", "=NAME" for SameKeyAs, and a duration for Keep.
+// options: "shadow", "tagless", "tx", "=NAME" for SameKeyAs, and a duration for Retention.
 func deploy(t *testing.T, s store.Store, words string) func() string {
 	t.Helper()
 	fields := strings.Fields(words)
@@ -40,7 +40,7 @@ func deploy(t *testing.T, s store.Store, words string) func() string {
 			topic.Policy.Mode = dedup.Shadow
 		}
 		topic.KeyWithoutTag = topic.KeyWithoutTag || word == "tagless"
-		topic.Policy.Keep, _ = time.ParseDuration(word) // 0 for other words
+		topic.Policy.Retention, _ = time.ParseDuration(word) // 0 for other words
 	}
 	l := sure(listener.NewDedupConcurrentListener("billing", s, listener.Options{
 		Topics: []listener.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
@@ -135,11 +135,11 @@ type noNotes struct {
 	err atomic.Pointer[store.Error]
 }
 
-func (s *noNotes) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+func (s *noNotes) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if err := s.err.Load(); err != nil {
 		return nil, err
 	}
-	return s.Store.Notes(ctx, boards)
+	return s.Store.GetMetadata(ctx, boards)
 }
 
 func TestARunningConsumerGoesOnWhileOnlyTheNotesAreUnreachable(t *testing.T) {

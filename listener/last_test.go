@@ -103,17 +103,17 @@ type failingDatabase struct {
 	down bool
 }
 
-func (s *failingDatabase) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+func (s *failingDatabase) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if s.down {
 		return nil, errBoom
 	}
-	return s.Store.Notes(ctx, boards)
+	return s.Store.GetMetadata(ctx, boards)
 }
 
 func (s *failingDatabase) Transact(
 	ctx context.Context, _ store.TxRequest, do func(context.Context, *sql.Tx, int) error,
-) (store.Verdict, error) {
-	return store.Verdict{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
+) (store.ClaimResult, error) {
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
 func TestATransactionThatFailsInAnOutageOnItsLastTryIsNoDeadLetter(t *testing.T) {

@@ -25,7 +25,7 @@ func (l *DedupConcurrentListener) insist(ctx context.Context, items []*item) {
 	var waiting []*item
 	for _, it := range items {
 		if l.last(it) && (worthWaiting(it) || l.failedInOutage(ctx, it)) && !l.republish(ctx, it) {
-			it.result, it.delivery.Patience = dedup.Result{}, l.options.LastWait
+			it.result, it.delivery.MaxWait = dedup.Result{}, l.options.LastWait
 			waiting = append(waiting, it)
 		}
 	}
@@ -68,7 +68,7 @@ func worthWaiting(it *item) bool {
 	err := it.result.Err
 	for _, lasting := range []error{
 		ErrKey, ErrGroup, errNoRoute, errCompressed,
-		dedup.ErrParked, dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining,
+		dedup.ErrDeadLettered, dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining,
 	} {
 		if errors.Is(err, lasting) {
 			return false
@@ -109,7 +109,7 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 	}
 	m := l.copyOf(it.msg, retryPrefix)
 	m.WithProperty(copiesProperty, strconv.Itoa(before+1))
-	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forBusy(it.result.Left, 0))
+	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forBusy(it.result.RetryAfter, 0))
 	it.moved = l.publish(ctx, it.msg, m, 0)
 	return it.moved
 }

@@ -28,7 +28,7 @@ type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.Consum
 // Handler runs one message. Return nil when the work is done, and an error to get the
 // message again. An error marked by [dedup.Permanent] sends it to the dead-letter queue.
 //
-// The context is cancelled when another consumer may run the key, after MaxConsume, and
+// The context is cancelled when another consumer may run the key, after MaxConsumeTime, and
 // when [DedupConcurrentListener.Shutdown] runs out of time. [dedup.FromContext] returns
 // the key and the number of the attempt.
 type Handler func(context.Context, *primitive.MessageExt) error
@@ -156,7 +156,7 @@ func (l *DedupConcurrentListener) SubscribeTx(
 	case h == nil:
 		return errors.New("listener: subscribe: the handler is nil")
 	case !l.guard.Transacts():
-		return fmt.Errorf("listener: subscribe to %s: %w", topic, dedup.ErrNoTransactions)
+		return fmt.Errorf("listener: subscribe to %s: %w", topic, dedup.ErrTxUnsupported)
 	}
 	if r, _ := l.ruleOf(topic); r.policy.Mode == dedup.Shadow {
 		return fmt.Errorf("listener: subscribe to %s: shadow mode has no transactions: "+

@@ -42,9 +42,9 @@ func TestMySQLALockedRecordIsBusyAndNoOutage(t *testing.T) {
 	consume(t, cb, orders("a", "locked", "b", "c")...)
 	r.wantRan(t, "locked", "a", "b", "c")
 	for _, e := range r.events[1:] {
-		if e.HoldTime > 0 || (e.Key.ID == "locked") != errors.Is(e.Err, dedup.ErrBusy) {
+		if e.StoreWaitTime > 0 || (e.Key.ID == "locked") != errors.Is(e.Err, dedup.ErrBusy) {
 			t.Errorf("%s: got %v, %v, held for %v; want the locked one busy and none held",
-				e.Key.ID, e.Outcome, e.Err, e.HoldTime)
+				e.Key.ID, e.Outcome, e.Err, e.StoreWaitTime)
 		}
 	}
 }

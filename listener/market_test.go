@@ -87,7 +87,7 @@ func newMarket(t testing.TB, db *sql.DB) *market {
 	t.Helper()
 	db.SetMaxOpenConns(24)
 	db.SetMaxIdleConns(24)
-	name := "market_" + store.NewToken().String()
+	name := "market_" + store.NewOwner().String()
 	m := &market{t: t, db: db, name: name, orders: name + "_o", stock: name + "_s", entries: name + "_e"}
 	records, err := mysqlstore.New(db, mysqlstore.Options{Table: name + "_r"})
 	if err != nil {

@@ -117,7 +117,7 @@ const turnOrders = 200
 func (m *market) turn(d delivery) time.Duration {
 	var all []string
 	for range turnOrders {
-		all = append(all, store.NewToken().String())
+		all = append(all, store.NewOwner().String())
 	}
 	m.expect(all...)
 	next := make(chan string, turnOrders)

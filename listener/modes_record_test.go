@@ -96,8 +96,8 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 func (m *market) abandon(no string, after bool) {
 	m.t.Helper()
 	v, err := store.One(m.records).Claim(context.Background(), store.Claim{
-		Key: store.Key{Application: "market", Topic: "orders", ID: no}, Token: store.NewToken(),
-		Lease: 10 * time.Millisecond, Horizon: time.Hour,
+		Key: store.Key{Application: "market", Topic: "orders", ID: no}, Owner: store.NewOwner(),
+		Lease: 10 * time.Millisecond, AttemptRetention: time.Hour,
 	})
 	if err != nil || v.State != store.Claimed {
 		m.t.Fatalf("got %v, %v, want the claim", v, err)

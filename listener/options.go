@@ -18,7 +18,7 @@ const (
 	DefaultBatchSize         = 1
 	DefaultParallel          = 16
 	DefaultLastWait          = 100 * time.Second // half of ConsumeTimeout if that is less
-	DefaultClaimDelay        = 200 * time.Microsecond
+	DefaultLinger            = 200 * time.Microsecond
 )
 
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
@@ -78,7 +78,7 @@ type Options struct {
 	// error, such a message does not run: it is retried and becomes a dead letter. It is called concurrently.
 	Decompress func(codec string, body []byte) ([]byte, error)
 
-	// Guard has the observer, the logger and the timeouts. Its ClaimDelay is DefaultClaimDelay if it is 0; -1 is none.
+	// Guard has the observer, the logger and the timeouts. Its Linger is DefaultLinger if it is 0; -1 is none.
 	Guard dedup.Options
 }
 
@@ -125,8 +125,8 @@ func (o Options) withDefaults(group string) Options {
 	if o.LastWait == 0 { // the rest is for the callback
 		o.LastWait = min(DefaultLastWait, o.ConsumeTimeout/2)
 	}
-	if o.Guard.ClaimDelay == 0 {
-		o.Guard.ClaimDelay = DefaultClaimDelay
+	if o.Guard.Linger == 0 {
+		o.Guard.Linger = DefaultLinger
 	}
 	return o
 }
@@ -175,12 +175,12 @@ func (o Options) validate(group string, s store.Store) error {
 // its callback its time before the client sends it back.
 func (o Options) complete(p dedup.Policy) dedup.Policy {
 	p = p.WithDefaults()
-	room := o.ConsumeTimeout - p.MaxConsume - p.Lease - p.BusyWait
+	room := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
 	switch {
 	case room >= store.MinDuration:
-		p.HoldLimit = min(p.HoldLimit, room)
-	case p.Outage == dedup.OutageHold:
-		p.Outage = dedup.OutageRetry
+		p.StoreWait = min(p.StoreWait, room)
+	case p.OnStoreDown == dedup.WaitForStore:
+		p.OnStoreDown = dedup.RetryLater
 	}
 	return p
 }

@@ -21,7 +21,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	_, err := listener.NewDedupConcurrentListener("", nil, listener.Options{
 		MaxReconsumeTimes: -2, ConsumeTimeout: -1, BatchSize: 2000, Parallel: -1,
 		LastWait: -1, DelayLevels: []time.Duration{0}, Policy: dedup.Policy{Lease: -1},
-		Topics: []listener.Topic{{}, {Name: "a", Policy: dedup.Policy{Keep: -1}}, {Name: "a"}},
+		Topics: []listener.Topic{{}, {Name: "a", Policy: dedup.Policy{Retention: -1}}, {Name: "a"}},
 	})
 	if err == nil {
 		t.Fatal("accepted")
@@ -30,7 +30,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 		"consumer group is empty", "store is nil", "MaxReconsumeTimes is -2",
 		"ConsumeTimeout is -1ns", "BatchSize is 2000", "Parallel is -1", "LastWait is -1ns", "DelayLevels[0] is 0s",
 		"Options.Policy: store: invalid argument: Policy.Lease", "Topics[0].Name is empty",
-		"Topics[1] (a): store: invalid argument: Policy.Keep", `Topics[2]: topic "a" is there twice`,
+		"Topics[1] (a): store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not say %q:\n%v", part, err)
@@ -65,14 +65,14 @@ func TestKeysThatNoMessageCanHaveAreRefused(t *testing.T) {
 func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
 	mem := newRig(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
-		Policy: dedup.Policy{MaxConsume: time.Minute}, // each is sound alone
+		Policy: dedup.Policy{MaxConsumeTime: time.Minute}, // each is sound alone
 		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
-	if err == nil || !strings.Contains(err.Error(), "(slow): store: invalid argument: Policy.MaxConsume (1m0s)") {
+	if err == nil || !strings.Contains(err.Error(), "(slow): store: invalid argument: Policy.MaxConsumeTime (1m0s)") {
 		t.Errorf("got %v, want the contradiction: every message of the topic would be deferred", err)
 	}
 	_, err = listener.NewDedupConcurrentListener("g", mem, listener.Options{
-		Policy: dedup.Policy{MaxConsume: 2 * time.Hour}, Guard: quiet(),
+		Policy: dedup.Policy{MaxConsumeTime: 2 * time.Hour}, Guard: quiet(),
 		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
 	if err != nil {
@@ -85,7 +85,7 @@ func TestDefaultsHaveNoConflicts(t *testing.T) {
 		"all":              {},
 		"a short timeout":  {ConsumeTimeout: 80 * time.Second},
 		"a single retry":   {MaxReconsumeTimes: 1},
-		"records for good": {Policy: dedup.Policy{Keep: store.MaxDuration, Horizon: store.MaxDuration}},
+		"records for good": {Policy: dedup.Policy{Retention: store.MaxDuration, AttemptRetention: store.MaxDuration}},
 	} {
 		o.Key, o.Guard = listener.DefaultKey(), quiet()
 		if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
@@ -103,8 +103,8 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		return listener.Options{
 			Key: key.MessageID(), MaxReconsumeTimes: 2, DelayLevels: []time.Duration{time.Minute},
 			ConsumeTimeout: time.Minute, LastWait: time.Minute - 1, Policy: dedup.Policy{
-				Lease: 50 * time.Second, MaxConsume: time.Minute - 1, Keep: time.Minute + 1,
-				Horizon: 110 * time.Second, Outage: dedup.OutageRetry,
+				Lease: 50 * time.Second, MaxConsumeTime: time.Minute - 1, Retention: time.Minute + 1,
+				AttemptRetention: 110 * time.Second, OnStoreDown: dedup.RetryLater,
 			},
 		}
 	}
@@ -116,34 +116,34 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"nothing is over": {func(*listener.Options) {}, "", false},
 		"a lease below all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes, o.LastWait = 1, 50*time.Second+1
-		}, "shorten MaxConsume or raise MaxReconsumeTimes", false},
+		}, "shorten MaxConsumeTime or raise MaxReconsumeTimes", false},
 		"a lease as long as all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes, o.LastWait = 1, 50*time.Second
 		}, "Options.Policy.Lease is 50s: after a crash of its consumer a message is retried for 50s at most", true},
-		"keep": {func(o *listener.Options) { o.Policy.Keep-- }, "raise Keep", true},
+		"keep": {func(o *listener.Options) { o.Policy.Retention-- }, "raise Retention", true},
 		"keep of a topic": {func(o *listener.Options) {
-			o.Topics = []listener.Topic{{Name: "orders", Policy: dedup.Policy{Keep: time.Second}}}
-		}, "Options.Topics[0] (orders): Policy.Keep is 1s", true},
-		"horizon":                    {func(o *listener.Options) { o.Policy.Horizon-- }, "Horizon", false},
-		"horizon, with a Verifier":   {func(o *listener.Options) { o.Policy.Horizon--; o.Policy.Verifier = verifier }, "Horizon", true},
-		"horizon, with max attempts": {func(o *listener.Options) { o.Policy.Horizon--; o.Policy.MaxAttempts = 3 }, "Horizon", true},
+			o.Topics = []listener.Topic{{Name: "orders", Policy: dedup.Policy{Retention: time.Second}}}
+		}, "Options.Topics[0] (orders): Policy.Retention is 1s", true},
+		"horizon":                    {func(o *listener.Options) { o.Policy.AttemptRetention-- }, "AttemptRetention", false},
+		"horizon, with a Verifier":   {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.Verifier = verifier }, "AttemptRetention", true},
+		"horizon, with max attempts": {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.MaxAttempts = 3 }, "AttemptRetention", true},
 		"last wait":                  {func(o *listener.Options) { o.LastWait++ }, "Options.LastWait is 1m0s, want less", true},
-		"max consume":                {func(o *listener.Options) { o.Policy.MaxConsume++ }, "shorten MaxConsume", false},
+		"max consume":                {func(o *listener.Options) { o.Policy.MaxConsumeTime++ }, "shorten MaxConsumeTime", false},
 		"a callback and its busy wait": {func(o *listener.Options) {
-			o.Policy.MaxConsume, o.Policy.BusyWait = 50*time.Second, 10*time.Second
+			o.Policy.MaxConsumeTime, o.Policy.BusyWait = 50*time.Second, 10*time.Second
 		}, "shorten BusyWait", false},
 		"time to wait": {func(o *listener.Options) {
-			o.Policy.MaxConsume, o.Policy.BusyWait = 50*time.Second, 10*time.Second-1
+			o.Policy.MaxConsumeTime, o.Policy.BusyWait = 50*time.Second, 10*time.Second-1
 		}, "", false},
 		"no time to hold": {func(o *listener.Options) {
-			o.Policy.Outage, o.Policy.MaxConsume, o.ConsumeTimeout = dedup.OutageHold, 50*time.Second, 100*time.Second
+			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime, o.ConsumeTimeout = dedup.WaitForStore, 50*time.Second, 100*time.Second
 		}, "messages do not wait while the store is down", false},
 		"no time to hold, because of the wait": {func(o *listener.Options) {
-			o.Policy.Outage, o.Policy.MaxConsume, o.Policy.BusyWait = dedup.OutageHold, 50*time.Second, 1
+			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime, o.Policy.BusyWait = dedup.WaitForStore, 50*time.Second, 1
 			o.ConsumeTimeout = 100*time.Second + time.Millisecond
 		}, "messages do not wait while the store is down", false},
 		"time to hold": {func(o *listener.Options) {
-			o.Policy.Outage, o.Policy.MaxConsume = dedup.OutageHold, 50*time.Second
+			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime = dedup.WaitForStore, 50*time.Second
 			o.ConsumeTimeout = 100*time.Second + time.Millisecond
 		}, "", false},
 	} {

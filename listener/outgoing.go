@@ -70,7 +70,7 @@ func (l *DedupConcurrentListener) Outgoing() (*Outgoing, error) {
 	records, ok := store.As[store.Getter](l.records)
 	switch {
 	case !l.guard.Transacts():
-		return nil, fmt.Errorf("listener: outgoing: %w", dedup.ErrNoTransactions)
+		return nil, fmt.Errorf("listener: outgoing: %w", dedup.ErrTxUnsupported)
 	case !ok:
 		return nil, errors.New("listener: outgoing: the store must be a store.Getter, to tell how a transaction ended")
 	}

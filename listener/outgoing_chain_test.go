@@ -242,7 +242,7 @@ type brittle struct {
 func (b brittle) Unwrap() store.Store { return b.Store }
 
 func (b brittle) Transact(ctx context.Context, r store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	v, err := b.Store.(store.Transactor).Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		if err := do(ctx, tx, attempt); err != nil {
 			return err

@@ -88,13 +88,13 @@ func TestAStepWhoseAnswerIsLostIsAskedFor(t *testing.T) {
 
 func TestACommitThatFailsOrWhoseAnswerIsLostHandsOverOnce(t *testing.T) {
 	for name, c := range map[string]struct {
-		class  store.Class
+		class  store.ErrorClass
 		after  bool // the commit has happened
 		halves int
 	}{
 		"not committed":                {store.NotApplied, false, 2},
-		"not committed, nobody knows":  {store.Unknown, false, 2},
-		"committed, but nobody knows":  {store.Unknown, true, 1},
+		"not committed, nobody knows":  {store.MaybeApplied, false, 2},
+		"committed, but nobody knows":  {store.MaybeApplied, true, 1},
 		"committed, but it was silent": {0, true, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -148,10 +148,10 @@ func TestAStepIsNotCommittedBeforeTheBrokerHasItsMessage(t *testing.T) {
 
 func TestTheBrokerIsToldHowATransactionEnded(t *testing.T) {
 	t.Parallel()
-	for class, want := range map[store.Class]state{
-		0:                primitive.CommitMessageState,
-		store.NotApplied: primitive.RollbackMessageState,
-		store.Unknown:    primitive.UnkonwnState,
+	for class, want := range map[store.ErrorClass]state{
+		0:                  primitive.CommitMessageState,
+		store.NotApplied:   primitive.RollbackMessageState,
+		store.MaybeApplied: primitive.UnkonwnState,
 	} {
 		b := newOutgoingBench(t)
 		if class != 0 {

@@ -41,7 +41,7 @@ func TestACommittedMessageThatWasGivenUpIsPublishedAsTheStepReturnedIt(t *testin
 	t.Parallel()
 	b, p := newOutgoingBench(t), &producer{}
 	m := b.givenUp(t)
-	b.finds(store.Record{Status: store.StatusDone, Token: b.records.token}, nil)
+	b.finds(store.Record{Status: store.StatusDone, Owner: b.records.token}, nil)
 	if got, _ := consume(t, b.Rescue(p), m); got != success || len(p.sent) != 1 {
 		t.Fatalf("got %v and %d messages, want success and one", got, len(p.sent))
 	}
@@ -62,7 +62,7 @@ func TestAMessageThatWasGivenUpIsLeftAloneOrComesAgain(t *testing.T) {
 		want  consumer.ConsumeResult
 	}{
 		"rolled back": {func(b *outgoingBench, _ *primitive.MessageExt) {
-			b.finds(store.Record{Status: store.StatusDone, Token: store.NewToken()}, nil)
+			b.finds(store.Record{Status: store.StatusDone, Owner: store.NewOwner()}, nil)
 		}, nil, success},
 		"of another application": {func(_ *outgoingBench, m *primitive.MessageExt) {
 			m.WithProperty("DEDUP_TX", "b3RoZXI.b3JkZXJz..YQ.000102030405060708090a0b0c0d0e0f")
@@ -90,7 +90,7 @@ func TestAMessageThatWasGivenUpIsLeftAloneOrComesAgain(t *testing.T) {
 			t.Parallel()
 			b, p := newOutgoingBench(t), &producer{err: c.send}
 			m := b.givenUp(t)
-			b.finds(store.Record{Status: store.StatusDone, Token: b.records.token}, nil)
+			b.finds(store.Record{Status: store.StatusDone, Owner: b.records.token}, nil)
 			c.alter(b, m)
 			if got, _ := consume(t, b.Rescue(p), m); got != c.want || len(p.sent) > 0 {
 				t.Errorf("got %v and %d messages, want %v and none", got, len(p.sent), c.want)

@@ -154,7 +154,7 @@ func claimKey(t *testing.T, s store.Store, k store.Key, lease time.Duration) {
 	t.Helper()
 	v, err := store.One(s).Claim(t.Context(), store.Claim{
 		Key:   k,
-		Token: store.NewToken(), Lease: lease, Horizon: time.Hour,
+		Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Hour,
 	})
 	if err != nil || v.State != store.Claimed {
 		t.Fatal(v, err)

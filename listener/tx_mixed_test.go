@@ -23,8 +23,8 @@ func TestAClaimOfAMemberThatDiedIsWaitedForByTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 	died := store.Claim{
-		Key: store.Key{Application: "shop", Topic: "orders", ID: "a"}, Token: store.NewToken(),
-		Lease: lease, Horizon: time.Hour,
+		Key: store.Key{Application: "shop", Topic: "orders", ID: "a"}, Owner: store.NewOwner(),
+		Lease: lease, AttemptRetention: time.Hour,
 	}
 	if v, err := store.One(records).Claim(t.Context(), died); err != nil || v.State != store.Claimed {
 		t.Fatalf("got %v, %v, want the claim", v, err)

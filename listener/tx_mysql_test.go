@@ -41,7 +41,7 @@ func openShop(t *testing.T) (*shop, *mysqlstore.Store) {
 	db := sql.OpenDB(mysqlstore.Connector(connectorTo(t, address, "")))
 	db.SetMaxOpenConns(24)
 	db.SetMaxIdleConns(24)
-	name := "shop_" + store.NewToken().String()
+	name := "shop_" + store.NewOwner().String()
 	s := &shop{t: t, db: db, orders: name + "_o", stock: name + "_s"}
 	records, err := mysqlstore.New(db, mysqlstore.Options{Table: name + "_r"})
 	if err != nil {
@@ -234,7 +234,7 @@ func TestTxWithoutTransactionsAcknowledgesNothing(t *testing.T) {
 			t.Errorf("got %v, %v, want the message back", result, err)
 		}
 	}
-	if err := l.SubscribeTx(nil, "orders", consumer.MessageSelector{}, ran); !errors.Is(err, dedup.ErrNoTransactions) {
-		t.Errorf("subscribe: got %v, want %v", err, dedup.ErrNoTransactions)
+	if err := l.SubscribeTx(nil, "orders", consumer.MessageSelector{}, ran); !errors.Is(err, dedup.ErrTxUnsupported) {
+		t.Errorf("subscribe: got %v, want %v", err, dedup.ErrTxUnsupported)
 	}
 }

@@ -48,7 +48,7 @@ func TestARecordInItsTransactionTakesLittleOfTheThroughput(t *testing.T) {
 func turn(orders int, book func(id string)) time.Duration {
 	ids := make(chan string, orders)
 	for range orders {
-		ids <- store.NewToken().String()
+		ids <- store.NewOwner().String()
 	}
 	close(ids)
 	began := time.Now()

@@ -54,7 +54,7 @@ func (l *DedupConcurrentListener) level(items, open []*item) int {
 	}
 	table, longest := levels(l.options.DelayLevels), 0
 	for _, it := range open {
-		longest = table.longer(longest, table.forBusy(it.result.Left, it.msg.ReconsumeTimes))
+		longest = table.longer(longest, table.forBusy(it.result.RetryAfter, it.msg.ReconsumeTimes))
 	}
 	return longest
 }

@@ -94,9 +94,9 @@ type countedPulses struct {
 
 func (c *countedPulses) Unwrap() store.Store { return c.Store }
 
-func (c *countedPulses) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (c *countedPulses) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	pulser, _ := store.As[store.Pulser](c.Store)
-	beats, err := pulser.Pulse(ctx, p)
+	beats, err := pulser.Heartbeat(ctx, p)
 	if err == nil {
 		c.answered.Add(1)
 	}

@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: DedupStoreDown
         expr: >-
-          sum by (consumer_group) (dedup_held) > 0
+          sum by (consumer_group) (dedup_waiting_for_store) > 0
           or sum by (consumer_group) (increase(dedup_store_errors_total[2m])) > 0
         for: 3m
         labels: {severity: critical}
@@ -89,7 +89,7 @@ groups:
 
       - alert: DedupDuplicateStorm
         expr: >-
-          sum by (consumer_group, topic) (rate(dedup_duplicates_stopped_total[5m]))
+          sum by (consumer_group, topic) (rate(dedup_duplicates_prevented_total[5m]))
           / sum by (consumer_group, topic) (rate(dedup_deliveries_total[5m])) > 0.5
         for: 15m
         labels: {severity: warning}

@@ -24,16 +24,16 @@ type Digest = [sha256.Size]byte
 
 // DigestQuery selects a page of digests. Limit is required.
 type DigestQuery struct {
-	After string        // "" for the first page, then next of the page before
-	Left  time.Duration // only records that do not expire for so long
-	Limit int           // how many records to read of each database, 1 to MaxScan
+	After        string        // "" for the first page, then next of the page before
+	MinExpiresIn time.Duration // only records that do not expire for so long
+	Limit        int           // how many records to read of each database, 1 to MaxScan
 }
 
 // Validate reports every field that is out of bounds. Its errors wrap [ErrInvalid].
 func (q DigestQuery) Validate() error {
 	var errs []error
-	if q.Left < 0 || q.Left > MaxDuration {
-		errs = append(errs, fmt.Errorf("%w: DigestQuery.Left is %v, want 0 to %v", ErrInvalid, q.Left, MaxDuration))
+	if q.MinExpiresIn < 0 || q.MinExpiresIn > MaxDuration {
+		errs = append(errs, fmt.Errorf("%w: DigestQuery.MinExpiresIn is %v, want 0 to %v", ErrInvalid, q.MinExpiresIn, MaxDuration))
 	}
 	if q.Limit < 1 || q.Limit > MaxScan {
 		errs = append(errs, fmt.Errorf("%w: DigestQuery.Limit is %d, want 1 to %d", ErrInvalid, q.Limit, MaxScan))

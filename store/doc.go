@@ -35,7 +35,7 @@
 //     owner does.
 //  7. A claim stores its lease and horizon in the record, and later calls use the
 //     stored ones. Every record has an expiry. One that has lost it gets a new one
-//     from a later call; a claim that does this reports Rearmed. Durations below
+//     from a later call; a claim that does this reports ExpiryRestored. Durations below
 //     1 ms are refused.
 //  8. Keys are compared byte for byte. Distinct keys never share a record.
 //     Parts that are too long are hashed, never cut.

@@ -12,27 +12,27 @@ var ErrNotOwner = errors.New("store: the token does not own the key")
 // sent to the store.
 var ErrInvalid = errors.New("store: invalid argument")
 
-// Class tells whether a failed call may have changed the record, and whether to
+// ErrorClass tells whether a failed call may have changed the record, and whether to
 // repeat it. The zero Class is invalid; [ClassOf] never returns it.
-type Class uint8
+type ErrorClass uint8
 
 // The classes of failures.
 const (
-	NotApplied Class = iota + 1 // nothing changed; repeat when the store is back
-	Unknown                     // the record may have changed; repeat with the same token
-	Permanent                   // repeating does not help; alert somebody who can fix the cause
+	NotApplied   ErrorClass = iota + 1 // nothing changed; repeat when the store is back
+	MaybeApplied                       // the record may have changed; repeat with the same token
+	NotRetryable                       // repeating does not help; alert somebody who can fix the cause
 )
 
 var classNames = [...]string{"invalid", "not applied", "outcome unknown", "permanent"}
 
 // String is the class in words, "invalid" for the zero Class.
-func (c Class) String() string { return name(classNames[:], uint8(c), "Class") }
+func (c ErrorClass) String() string { return name(classNames[:], uint8(c), "Class") }
 
 // Error is a failed call of a store.
 type Error struct {
 	Driver string // package name of the store, such as "redisstore"
 	Op     string // method in lower case, such as "claim"
-	Class  Class
+	Class  ErrorClass
 	Err    error // the cause, free of secrets and of message bodies
 }
 
@@ -44,18 +44,18 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// ClassOf returns the class of err: the Class of the [Error] that it wraps,
+// ErrorClassOf returns the class of err: the Class of the [Error] that it wraps,
 // Permanent for [ErrInvalid], NotApplied for [ErrNotOwner], and Unknown for
 // anything else, such as a context that has ended.
-func ClassOf(err error) Class {
+func ErrorClassOf(err error) ErrorClass {
 	var e *Error
 	switch {
 	case errors.As(err, &e) && e.Class != 0:
 		return e.Class
 	case errors.Is(err, ErrInvalid):
-		return Permanent
+		return NotRetryable
 	case errors.Is(err, ErrNotOwner):
 		return NotApplied
 	}
-	return Unknown
+	return MaybeApplied
 }

@@ -59,7 +59,7 @@ func ExampleVerifier() {
 	order := func(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
 	for _, id := range []string{"A1001", "A1002"} {
 		_, _ = store.One(records).Claim(ctx, store.Claim{ // and no more is heard of them
-			Key: order(id), Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Hour,
+			Key: order(id), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
 		})
 	}
 	time.Sleep(2 * time.Millisecond)

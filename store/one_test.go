@@ -16,16 +16,16 @@ func TestOneMakesEachCallForASingleKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	one, ctx, c := store.One(s), t.Context(), claim(func(*store.Claim) {})
-	wantState := func(token store.Token, want store.State) {
+	wantState := func(token store.Owner, want store.State) {
 		t.Helper()
-		c.Token = token
+		c.Owner = token
 		if v, err := one.Claim(ctx, *c); v.State != want || err != nil {
 			t.Errorf("claim: got %v, %v, want %v", v.State, err, want)
 		}
 	}
-	a, b := store.NewToken(), store.NewToken()
+	a, b := store.NewOwner(), store.NewOwner()
 	wantState(a, store.Claimed)
-	if n, err := one.Fence(ctx, key, a); n == 0 || err != nil {
+	if n, err := one.FencingToken(ctx, key, a); n == 0 || err != nil {
 		t.Errorf("fence: got %d, %v, want a number", n, err)
 	}
 	if err := errors.Join(one.Renew(ctx, key, a), one.Release(ctx, key, a, true)); err != nil {
@@ -35,10 +35,10 @@ func TestOneMakesEachCallForASingleKey(t *testing.T) {
 		t.Errorf("renew after a release: got %v, want ErrNotOwner", err)
 	}
 	wantState(b, store.Claimed)
-	if err := one.Park(ctx, key, b, time.Hour); err != nil {
+	if err := one.DeadLetter(ctx, key, b, time.Hour); err != nil {
 		t.Errorf("park: got %v", err)
 	}
-	wantState(a, store.Parked)
+	wantState(a, store.DeadLettered)
 	if found, err := one.Complete(ctx, key, b, time.Hour); found != store.Late || err != nil {
 		t.Errorf("complete: got %v, %v, want late", found, err)
 	}

@@ -35,21 +35,21 @@ type Checker interface {
 // Knower is a Store that can tell which keys are done without changing or locking a record.
 // This costs much less than a claim.
 type Knower interface {
-	// Know asks about many keys at once and writes each answer into the element that asked.
+	// LookUp asks about many keys at once and writes each answer into the element that asked.
 	// The rules of Store's methods apply.
-	Know(ctx context.Context, questions []Question)
+	LookUp(ctx context.Context, questions []DoneQuery)
 }
 
-// Question asks whether a key is done. Key is required.
-type Question struct {
+// DoneQuery asks whether a key is done. Key is required.
+type DoneQuery struct {
 	Key Key
 
-	Left time.Duration // the answer, if Err is nil: how long a claim gets Done from now on; 0 if the key is not done
-	Err  error
+	ExpiresIn time.Duration // the answer, if Err is nil: how long a claim gets Done from now on; 0 if the key is not done
+	Err       error
 }
 
 // Validate reports a field that is missing. Its errors wrap [ErrInvalid].
-func (q *Question) Validate() error { return q.Key.Validate() }
+func (q *DoneQuery) Validate() error { return q.Key.Validate() }
 
 // JavaSharer is a Store that may share its records with consumers that use the Java
 // library. Keys must then be built as that library does, without RocketMQ's

@@ -10,7 +10,7 @@ import (
 
 func TestAPulseNamesEveryFieldThatIsMissing(t *testing.T) {
 	t.Parallel()
-	err := store.Pulse{Number: -1}.Validate()
+	err := store.Heartbeat{Number: -1}.Validate()
 	if !errors.Is(err, store.ErrInvalid) {
 		t.Errorf("got %v, want ErrInvalid", err)
 	}
@@ -19,7 +19,7 @@ func TestAPulseNamesEveryFieldThatIsMissing(t *testing.T) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
 	}
-	if err := (store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1}).Validate(); err != nil {
+	if err := (store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}).Validate(); err != nil {
 		t.Errorf("got %v for a pulse that is complete", err)
 	}
 }

@@ -18,11 +18,11 @@ type Status uint8
 
 // The statuses of a record.
 const (
-	StatusConsuming Status = iota + 1 // a consumer is processing the key
-	StatusLapsed                      // the lease is over, or the claim was released; the attempts are remembered
-	StatusDone                        // done
-	StatusParked                      // does not run again until it expires
-	StatusCorrupt                     // the store cannot understand the record
+	StatusRunning  Status = iota + 1 // a consumer is processing the key
+	StatusRetrying                   // the lease is over, or the claim was released; the attempts are remembered
+	StatusDone                       // done
+	StatusDead                       // does not run again until it expires
+	StatusCorrupt                    // the store cannot understand the record
 )
 
 var statusNames = [...]string{"invalid", "CONSUMING", "LAPSED", "CONSUMED", "PARKED", "CORRUPT"}
@@ -38,13 +38,13 @@ type Record struct {
 	Hashed bool   // a part of Key is "~" and a digest: calls find this record by Locator only
 	Status Status // decides which of the fields below are set; unknown ones are zero
 
-	Token   Token         // of the latest claim, release, complete or park
-	Attempt int           // claims, the current one included, without those released before a run
-	Runs    int           // how many of the attempts were released after a run
-	Lease   time.Duration // of a claim: how long it holds without renewal
-	Horizon time.Duration // of a claim: how long it is remembered after its lease
-	Keep    time.Duration // of a done or parked key: how long it is remembered in all
-	Fence   int64         // the latest number from Fence, 0 if none
+	Owner            Owner         // of the latest claim, release, complete or park
+	Attempt          int           // claims, the current one included, without those released before a run
+	Runs             int           // how many of the attempts were released after a run
+	Lease            time.Duration // of a claim: how long it holds without renewal
+	AttemptRetention time.Duration // of a claim: how long it is remembered after its lease
+	Retention        time.Duration // of a done or parked key: how long it is remembered in all
+	FencingToken     int64         // the latest number from FencingToken, 0 if none
 
 	LeaseLeft time.Duration // of a claim: until its lease ends; negative after its end or release
 	ExpiresIn time.Duration // until the record counts as absent
@@ -54,12 +54,12 @@ type Record struct {
 // It is 0 if the store cannot tell.
 func (r Record) Age() time.Duration {
 	switch r.Status {
-	case StatusConsuming:
+	case StatusRunning:
 		return max(r.Lease-r.LeaseLeft, 0)
-	case StatusLapsed:
+	case StatusRetrying:
 		return max(-r.LeaseLeft, 0)
 	}
-	return max(r.Keep-r.ExpiresIn, 0)
+	return max(r.Retention-r.ExpiresIn, 0)
 }
 
 // Locator returns the key as [ParseKey] would read it from the log. Unlike Key, it finds the record even if
@@ -103,7 +103,7 @@ const MaxScan = 10000
 type Query struct {
 	Application string        // "" for every application
 	Status      Status        // 0 for every status
-	Overdue     time.Duration // with StatusLapsed: only records whose lease ended at least this long ago
+	Overdue     time.Duration // with StatusRetrying: only records whose lease ended at least this long ago
 	After       string        // "" for the first page, then Page.Next; only Limit may change between pages
 	Limit       int           // how many records to read, 1 to MaxScan
 }
@@ -115,9 +115,9 @@ func (q Query) Validate() error {
 	if q.Status > StatusCorrupt {
 		errs = append(errs, fmt.Errorf("%w: Query.Status is %v", ErrInvalid, q.Status))
 	}
-	if q.Overdue != 0 && (q.Overdue < 0 || q.Status != StatusLapsed) {
+	if q.Overdue != 0 && (q.Overdue < 0 || q.Status != StatusRetrying) {
 		errs = append(errs, fmt.Errorf("%w: Query.Overdue is %v with status %v, want 0 or more with %v",
-			ErrInvalid, q.Overdue, q.Status, StatusLapsed))
+			ErrInvalid, q.Overdue, q.Status, StatusRetrying))
 	}
 	if q.Limit < 1 || q.Limit > MaxScan {
 		errs = append(errs, fmt.Errorf("%w: Query.Limit is %d, want 1 to %d", ErrInvalid, q.Limit, MaxScan))

@@ -16,7 +16,7 @@ func TestQueryValidateNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 		"negative limit":         {store.Query{Limit: -1}, []string{"Limit"}},
 		"limit over the most":    {store.Query{Limit: store.MaxScan + 1}, []string{"Limit"}},
 		"unknown status":         {store.Query{Limit: 1, Status: store.StatusCorrupt + 1}, []string{"Status"}},
-		"negative overdue":       {store.Query{Limit: 1, Status: store.StatusLapsed, Overdue: -1}, []string{"Overdue"}},
+		"negative overdue":       {store.Query{Limit: 1, Status: store.StatusRetrying, Overdue: -1}, []string{"Overdue"}},
 		"overdue without status": {store.Query{Limit: 1, Overdue: time.Hour}, []string{"Overdue"}},
 		"overdue of done": {store.Query{Limit: 1, Status: store.StatusDone, Overdue: time.Hour},
 			[]string{"Overdue"}},
@@ -31,7 +31,7 @@ func TestQueryValidateNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 func TestQueryValidateAcceptsTheBounds(t *testing.T) {
 	for _, q := range []store.Query{
 		{Limit: 1}, {Limit: store.MaxScan}, {Limit: 1, Status: store.StatusCorrupt},
-		{Limit: 1, Status: store.StatusLapsed, Overdue: store.MaxDuration, Application: "billing", After: "x"},
+		{Limit: 1, Status: store.StatusRetrying, Overdue: store.MaxDuration, Application: "billing", After: "x"},
 	} {
 		if err := q.Validate(); err != nil {
 			t.Errorf("%+v: got %v, want it valid", q, err)

@@ -14,7 +14,7 @@ import (
 //
 // Use [One] to call a Store for a single key.
 type Store interface {
-	// Claim asks for the right to run each key. Run it only if Verdict.State is Claimed.
+	// Claim asks for the right to run each key. Run it only if ClaimResult.State is Claimed.
 	// After an error, claim again with the same token: if the first call had succeeded,
 	// this one is Claimed, too, with the same attempt and a fresh lease. If two claims have
 	// the same key, the second is Busy.
@@ -27,12 +27,12 @@ type Store interface {
 	// A claim that lapsed is renewed, too, unless another owner has taken it over.
 	Renew(ctx context.Context, renewals []Renewal)
 
-	// Fence returns a number for the owner of k that is higher than every earlier one, so
+	// FencingToken returns a number for the owner of k that is higher than every earlier one, so
 	// that a database can refuse writes of an earlier owner: the previous number plus one,
 	// or the store's time in milliseconds if that is larger. The numbers can fall only if the
 	// record is lost and the store's clock is set back. It returns ErrNotOwner when t does
 	// not own k now.
-	Fence(ctx context.Context, k Key, t Token) (int64, error)
+	FencingToken(ctx context.Context, k Key, t Owner) (int64, error)
 }
 
 // The bounds of every duration that a record carries.
@@ -41,22 +41,22 @@ const (
 	MaxDuration = 100 * 365 * 24 * time.Hour
 )
 
-// Claim asks for one key. All fields up to Horizon are required.
+// Claim asks for one key. All fields up to AttemptRetention are required.
 type Claim struct {
-	Key     Key
-	Token   Token
-	Lease   time.Duration // how long the claim holds without renewal
-	Horizon time.Duration // how long the claim is remembered after its lease
+	Key              Key
+	Owner            Owner
+	Lease            time.Duration // how long the claim holds without renewal
+	AttemptRetention time.Duration // how long the claim is remembered after its lease
 
 	// NoTakeOver leaves a lapsed claim of another owner as it is, so that the owner can still renew
 	// it. The answer is then Busy with Left 0. A released key is granted as usual.
 	NoTakeOver bool
 
-	// Patience is how long the store may wait for other calls, to send this one with them.
-	Patience time.Duration
+	// Linger is how long the store may wait for other calls, to send this one with them.
+	Linger time.Duration
 
-	Verdict Verdict // the answer, if Err is nil
-	Err     error
+	Result ClaimResult // the answer, if Err is nil
+	Err    error
 }
 
 // End tells how a claim ends. The zero End is invalid.
@@ -64,7 +64,7 @@ type End uint8
 
 // The ends of a claim.
 const (
-	// Complete records that the key is done, for Keep. It works even if the token has lost
+	// Complete records that the key is done, for Retention. It works even if the token has lost
 	// the key: the work has happened, and without the record it would run again.
 	Complete End = iota + 1
 
@@ -73,11 +73,11 @@ const (
 	// same release is no error.
 	Release
 
-	// Park refuses further claims for Keep: for the message that the token names, see
-	// [Token.For], or for all messages if it names none. Another message with the same key
+	// DeadLetter refuses further claims for Retention: for the message that the token names, see
+	// [Owner.For], or for all messages if it names none. Another message with the same key
 	// can still claim it, and its runs count from zero. Only the owner can park a key;
 	// anyone else gets ErrNotOwner. Parking again with the same token is no error.
-	Park
+	DeadLetter
 )
 
 var endNames = [...]string{"invalid", "complete", "release", "park"}
@@ -85,22 +85,22 @@ var endNames = [...]string{"invalid", "complete", "release", "park"}
 // String is the end in lower case, "invalid" for the zero End.
 func (e End) String() string { return name(endNames[:], uint8(e), "End") }
 
-// Settlement ends one claim. Key, Token and End are required.
+// Settlement ends one claim. Key, Owner and End are required.
 type Settlement struct {
-	Key   Key
-	Token Token
-	End   End
-	Keep  time.Duration // Complete, Park: how long the record says so; required there
-	Ran   bool          // Release: the callback was started; if not, the attempt does not count
+	Key       Key
+	Owner     Owner
+	End       End
+	Retention time.Duration // Complete, DeadLetter: how long the record says so; required there
+	Ran       bool          // Release: the callback was started; if not, the attempt does not count
 
-	Completion Completion // the answer to a Complete, if Err is nil
-	Err        error
+	Result CompleteResult // the answer to a Complete, if Err is nil
+	Err    error
 }
 
-// Renewal restarts the lease of one claim. Key and Token are required.
+// Renewal restarts the lease of one claim. Key and Owner are required.
 type Renewal struct {
 	Key   Key
-	Token Token
+	Owner Owner
 
 	Err error // the answer: nil if the lease has begun anew
 }
@@ -108,37 +108,37 @@ type Renewal struct {
 // Validate reports every field that is missing or out of bounds. Its errors
 // wrap [ErrInvalid]. Stores call it before anything else.
 func (c *Claim) Validate() error {
-	if err := ValidateOwned(c.Key, c.Token); err != nil {
+	if err := ValidateOwned(c.Key, c.Owner); err != nil {
 		return err
 	}
-	return errors.Join(checkDuration("Lease", c.Lease), checkDuration("Horizon", c.Horizon))
+	return errors.Join(checkDuration("Lease", c.Lease), checkDuration("AttemptRetention", c.AttemptRetention))
 }
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [ErrInvalid].
 func (s *Settlement) Validate() error {
-	if err := ValidateOwned(s.Key, s.Token); err != nil {
+	if err := ValidateOwned(s.Key, s.Owner); err != nil {
 		return err
 	}
 	switch s.End {
-	case Complete, Park:
-		return checkDuration("Keep", s.Keep)
+	case Complete, DeadLetter:
+		return checkDuration("Retention", s.Retention)
 	case Release:
 		return nil
 	}
-	return fmt.Errorf("%w: End is %v, want Complete, Release or Park", ErrInvalid, s.End)
+	return fmt.Errorf("%w: End is %v, want Complete, Release or DeadLetter", ErrInvalid, s.End)
 }
 
 // Validate reports a field that is missing. Its errors wrap [ErrInvalid].
-func (r *Renewal) Validate() error { return ValidateOwned(r.Key, r.Token) }
+func (r *Renewal) Validate() error { return ValidateOwned(r.Key, r.Owner) }
 
 // ValidateOwned checks the key and the token of a call about a claim. Its errors
 // wrap [ErrInvalid].
-func ValidateOwned(k Key, t Token) error {
+func ValidateOwned(k Key, t Owner) error {
 	if err := k.Validate(); err != nil {
 		return err
 	}
 	if t.IsZero() {
-		return fmt.Errorf("%w: Token is zero", ErrInvalid)
+		return fmt.Errorf("%w: Owner is zero", ErrInvalid)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 var key = store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: "1"}
 
 func claim(change func(*store.Claim)) *store.Claim {
-	c := &store.Claim{Key: key, Token: store.NewToken(), Lease: time.Second, Horizon: time.Hour}
+	c := &store.Claim{Key: key, Owner: store.NewOwner(), Lease: time.Second, AttemptRetention: time.Hour}
 	change(c)
 	return c
 }
@@ -21,13 +21,13 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 		change func(*c)
 		fields []string
 	}{
-		"zero token":          {func(c *c) { c.Token = store.Token{} }, []string{"Token"}},
+		"zero token":          {func(c *c) { c.Owner = store.Owner{} }, []string{"Owner"}},
 		"no lease":            {func(c *c) { c.Lease = 0 }, []string{"Lease"}},
 		"negative lease":      {func(c *c) { c.Lease = -time.Second }, []string{"Lease"}},
 		"lease under a ms":    {func(c *c) { c.Lease = store.MinDuration - 1 }, []string{"Lease"}},
 		"lease over the most": {func(c *c) { c.Lease = store.MaxDuration + 1 }, []string{"Lease"}},
-		"no horizon":          {func(c *c) { c.Horizon = 0 }, []string{"Horizon"}},
-		"neither":             {func(c *c) { c.Lease, c.Horizon = 0, -1 }, []string{"Lease", "Horizon"}},
+		"no horizon":          {func(c *c) { c.AttemptRetention = 0 }, []string{"AttemptRetention"}},
+		"neither":             {func(c *c) { c.Lease, c.AttemptRetention = 0, -1 }, []string{"Lease", "AttemptRetention"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantInvalid(t, claim(c.change).Validate(), "", c.fields...)
@@ -38,7 +38,7 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 
 func TestAClaimAcceptsTheBounds(t *testing.T) {
 	for _, d := range []time.Duration{store.MinDuration, store.MaxDuration} {
-		if err := claim(func(c *store.Claim) { c.Lease, c.Horizon = d, d }).Validate(); err != nil {
+		if err := claim(func(c *store.Claim) { c.Lease, c.AttemptRetention = d, d }).Validate(); err != nil {
 			t.Errorf("durations of %v: got %v, want them valid", d, err)
 		}
 	}
@@ -49,24 +49,24 @@ func TestAClaimAcceptsTheBounds(t *testing.T) {
 }
 
 func TestASettlementNamesWhatIsOutOfBounds(t *testing.T) {
-	good := store.Settlement{Key: key, Token: store.NewToken(), End: store.Complete, Keep: time.Hour}
+	good := store.Settlement{Key: key, Owner: store.NewOwner(), End: store.Complete, Retention: time.Hour}
 	type s = store.Settlement
 	for name, c := range map[string]struct {
 		change func(*s)
 		field  string // "": it is valid
 	}{
 		"complete":               {func(*s) {}, ""},
-		"park":                   {func(s *s) { s.End = store.Park }, ""},
-		"release without a keep": {func(s *s) { s.End, s.Keep = store.Release, 0 }, ""},
+		"park":                   {func(s *s) { s.End = store.DeadLetter }, ""},
+		"release without a keep": {func(s *s) { s.End, s.Retention = store.Release, 0 }, ""},
 		"no end":                 {func(s *s) { s.End = 0 }, "End"},
-		"an unknown end":         {func(s *s) { s.End = store.Park + 1 }, "End"},
-		"zero token":             {func(s *s) { s.Token = store.Token{} }, "Token"},
+		"an unknown end":         {func(s *s) { s.End = store.DeadLetter + 1 }, "End"},
+		"zero token":             {func(s *s) { s.Owner = store.Owner{} }, "Owner"},
 		"no topic":               {func(s *s) { s.Key.Topic = "" }, "Topic"},
-		"complete without keep":  {func(s *s) { s.Keep = 0 }, "Keep"},
-		"park without keep":      {func(s *s) { s.End, s.Keep = store.Park, 0 }, "Keep"},
-		"negative keep":          {func(s *s) { s.Keep = -1 }, "Keep"},
-		"keep under a ms":        {func(s *s) { s.Keep = store.MinDuration - 1 }, "Keep"},
-		"keep over the most":     {func(s *s) { s.Keep = store.MaxDuration + 1 }, "Keep"},
+		"complete without keep":  {func(s *s) { s.Retention = 0 }, "Retention"},
+		"park without keep":      {func(s *s) { s.End, s.Retention = store.DeadLetter, 0 }, "Retention"},
+		"negative keep":          {func(s *s) { s.Retention = -1 }, "Retention"},
+		"keep under a ms":        {func(s *s) { s.Retention = store.MinDuration - 1 }, "Retention"},
+		"keep over the most":     {func(s *s) { s.Retention = store.MaxDuration + 1 }, "Retention"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := good
@@ -80,10 +80,10 @@ func TestASettlementNamesWhatIsOutOfBounds(t *testing.T) {
 }
 
 func TestARenewalNamesWhatIsMissing(t *testing.T) {
-	if err := (&store.Renewal{Key: key, Token: store.NewToken()}).Validate(); err != nil {
+	if err := (&store.Renewal{Key: key, Owner: store.NewOwner()}).Validate(); err != nil {
 		t.Errorf("got %v, want it valid", err)
 	}
-	wantInvalid(t, (&store.Renewal{Key: key}).Validate(), "", "Token")
+	wantInvalid(t, (&store.Renewal{Key: key}).Validate(), "", "Owner")
 	topicless := store.Key{Application: "a", ID: "1"}
-	wantInvalid(t, (&store.Renewal{Key: topicless, Token: store.NewToken()}).Validate(), "Key.", "Topic")
+	wantInvalid(t, (&store.Renewal{Key: topicless, Owner: store.NewOwner()}).Validate(), "Key.", "Topic")
 }

@@ -7,28 +7,28 @@ import (
 	"fmt"
 )
 
-// Token names the owner of one delivery attempt: eight bytes that no other attempt has,
+// Owner names the owner of one delivery attempt: eight bytes that no other attempt has,
 // then eight that name the message, or zeros. Draw a new one for every attempt. Use it
-// again only to repeat a call, and never after a release. The zero Token is refused everywhere.
-type Token [16]byte
+// again only to repeat a call, and never after a release. The zero Owner is refused everywhere.
+type Owner [16]byte
 
 // random is where the part that names the message begins.
 const random = 8
 
-// NewToken draws a token from the operating system's random source.
-func NewToken() Token {
-	var t Token
+// NewOwner draws a token from the operating system's random source.
+func NewOwner() Owner {
+	var t Owner
 	rand.Read(t[:random]) // never fails since Go 1.24: it aborts the program instead
 	t[nodeBytes] &^= deadBit
 	return t
 }
 
-// nodeBytes is how much of a token [Token.Plus] keeps.
+// nodeBytes is how much of a token [Owner.Plus] keeps.
 const nodeBytes = 3
 
 // Plus returns the nth token after t. The first 2³⁹ of them differ, and all have the Node of t. This is
-// much cheaper than NewToken.
-func (t Token) Plus(n uint64) Token {
+// much cheaper than NewOwner.
+func (t Owner) Plus(n uint64) Owner {
 	node := [nodeBytes]byte(t[:])
 	binary.BigEndian.PutUint64(t[:], binary.BigEndian.Uint64(t[:])+n)
 	copy(t[:], node[:])
@@ -36,53 +36,53 @@ func (t Token) Plus(n uint64) Token {
 	return t
 }
 
-// deadBit marks a token as that of a dead letter. It is in the byte after the node id; [Token.AsDead] sets it.
+// deadBit marks a token as that of a dead letter. It is in the byte after the node id; [Owner.AsDead] sets it.
 const deadBit = 0x80
 
 // AsDead returns t with a mark for tools: a lapsed record with such a token belongs to a dead letter. Stores
 // treat it like any other token, so the mark keeps no message from running.
-func (t Token) AsDead() Token {
+func (t Owner) AsDead() Owner {
 	t[nodeBytes] |= deadBit
 	return t
 }
 
-// IsDead reports whether t is from [Token.AsDead].
-func (t Token) IsDead() bool { return t[nodeBytes]&deadBit != 0 }
+// IsDead reports whether t is from [Owner.AsDead].
+func (t Owner) IsDead() bool { return t[nodeBytes]&deadBit != 0 }
 
 // Node returns the six hex digits that all tokens of one guard share. Tools find its process by them.
-func (t Token) Node() string { return hex.EncodeToString(t[:nodeBytes]) }
+func (t Owner) Node() string { return hex.EncodeToString(t[:nodeBytes]) }
 
-// Message returns the number that was given to [Token.For].
-func (t Token) Message() uint64 { return binary.BigEndian.Uint64(t[random:]) }
+// Message returns the number that was given to [Owner.For].
+func (t Owner) Message() uint64 { return binary.BigEndian.Uint64(t[random:]) }
 
 // For returns t with the name of its message: a number that all deliveries of one
 // message share and no other message has, such as a hash of its ID. 0 names none.
-func (t Token) For(message uint64) Token {
+func (t Owner) For(message uint64) Owner {
 	binary.BigEndian.PutUint64(t[random:], message)
 	return t
 }
 
-// KeepsOut reports whether a key that t has parked is parked for other, too. This is
+// Blocks reports whether a key that t has parked is parked for other, too. This is
 // so if both name the same message, or if t names none.
-func (t Token) KeepsOut(other Token) bool {
+func (t Owner) Blocks(other Owner) bool {
 	return [8]byte(t[random:]) == [8]byte{} || [8]byte(t[random:]) == [8]byte(other[random:])
 }
 
-// IsZero reports whether t is the zero Token, which no call accepts.
-func (t Token) IsZero() bool { return t == Token{} }
+// IsZero reports whether t is the zero Owner, which no call accepts.
+func (t Owner) IsZero() bool { return t == Owner{} }
 
 // String is the wire form: 32 lower-case hex digits.
-func (t Token) String() string { return hex.EncodeToString(t[:]) }
+func (t Owner) String() string { return hex.EncodeToString(t[:]) }
 
-// ParseToken reads the result of [Token.String]. It refuses everything else, also
+// ParseOwner reads the result of [Owner.String]. It refuses everything else, also
 // upper-case digits and the zero token.
-func ParseToken(s string) (Token, error) {
-	var t Token
+func ParseOwner(s string) (Owner, error) {
+	var t Owner
 	if len(s) != 2*len(t) {
-		return Token{}, fmt.Errorf("store: token: %d characters, want %d hex digits", len(s), 2*len(t))
+		return Owner{}, fmt.Errorf("store: token: %d characters, want %d hex digits", len(s), 2*len(t))
 	}
 	if _, err := hex.Decode(t[:], []byte(s)); err != nil || t.String() != s || t.IsZero() {
-		return Token{}, fmt.Errorf("store: token: not 32 lower-case hex digits, or zero")
+		return Owner{}, fmt.Errorf("store: token: not 32 lower-case hex digits, or zero")
 	}
 	return t, nil
 }

@@ -13,7 +13,7 @@ import (
 type Transactor interface {
 	// Transact claims r.Key in a database transaction and, if the claim is granted,
 	// calls do, which writes the user's data through tx. Then it commits the data
-	// together with the record, which says done for r.Keep. State Claimed without an
+	// together with the record, which says done for r.Retention. State Claimed without an
 	// error means that both are committed. With any other State, do was not called
 	// and nothing has changed: Done and Parked mean the same as for a claim, Busy
 	// means that another transaction or claim has the key.
@@ -27,22 +27,22 @@ type Transactor interface {
 	// transaction that needs the same rows waits for this one. If the two deadlock,
 	// do gets the error.
 	Transact(ctx context.Context, r TxRequest,
-		do func(ctx context.Context, tx *sql.Tx, attempt int) error) (Verdict, error)
+		do func(ctx context.Context, tx *sql.Tx, attempt int) error) (ClaimResult, error)
 }
 
 // TxRequest is the request of [Transactor].Transact. All fields are required.
 type TxRequest struct {
-	Key   Key
-	Token Token         // new for every call
-	Keep  time.Duration // how long done is remembered
+	Key       Key
+	Owner     Owner         // new for every call
+	Retention time.Duration // how long done is remembered
 }
 
 // Validate reports every field that is missing or out of bounds. Its errors
 // wrap [ErrInvalid].
 func (r TxRequest) Validate() error {
 	var token error
-	if r.Token.IsZero() {
-		token = fmt.Errorf("%w: Token is zero", ErrInvalid)
+	if r.Owner.IsZero() {
+		token = fmt.Errorf("%w: Owner is zero", ErrInvalid)
 	}
-	return errors.Join(r.Key.Validate(), token, checkDuration("Keep", r.Keep))
+	return errors.Join(r.Key.Validate(), token, checkDuration("Retention", r.Retention))
 }

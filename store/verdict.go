@@ -11,11 +11,11 @@ type State uint8
 
 // The states a claim can answer.
 const (
-	Claimed State = iota + 1 // the caller owns the key and may run it
-	Busy                     // another owner's lease is running
-	Done                     // another delivery has finished the work; do not run
-	Parked                   // the message was given up; do not run
-	Corrupt                  // the record cannot be read; do not run, alert somebody
+	Claimed      State = iota + 1 // the caller owns the key and may run it
+	Busy                          // another owner's lease is running
+	Done                          // another delivery has finished the work; do not run
+	DeadLettered                  // the message was given up; do not run
+	Corrupt                       // the record cannot be read; do not run, alert somebody
 )
 
 var stateNames = [...]string{"invalid", "claimed", "busy", "done", "parked", "corrupt"}
@@ -23,31 +23,31 @@ var stateNames = [...]string{"invalid", "claimed", "busy", "done", "parked", "co
 // String is the state's name in lower case, "invalid" for the zero State.
 func (s State) String() string { return name(stateNames[:], uint8(s), "State") }
 
-// Verdict is the answer to a claim, with its details.
-type Verdict struct {
-	State   State
-	Left    time.Duration // Busy: the other owner's remaining lease, by the store's clock; see also Claim.NoTakeOver
-	Attempt int           // Claimed: the number of this attempt; above 1, an earlier one may have run without completing
-	Runs    int           // Claimed: how many earlier attempts were released after a run
-	Rearmed bool          // the record had lost its expiry and was given a new one
+// ClaimResult is the answer to a claim, with its details.
+type ClaimResult struct {
+	State          State
+	LeaseLeft      time.Duration // Busy: the other owner's remaining lease, by the store's clock; see also Claim.NoTakeOver
+	Attempt        int           // Claimed: the number of this attempt; above 1, an earlier one may have run without completing
+	Runs           int           // Claimed: how many earlier attempts were released after a run
+	ExpiryRestored bool          // the record had lost its expiry and was given a new one
 }
 
-// Completion tells which record Complete found. The zero Completion is invalid.
-type Completion uint8
+// CompleteResult tells which record Complete found. The zero CompleteResult is invalid.
+type CompleteResult uint8
 
 // The answers of a complete. With each of them the key is done now.
 const (
-	Completed   Completion = iota + 1 // the caller's own claim, or a repeat of the same complete
-	AlreadyDone                       // somebody else had completed the key
-	Late                              // the claim had been released, parked or taken over meanwhile
-	Recreated                         // the record had gone
-	Repaired                          // the record could not be read
+	Completed        CompleteResult = iota + 1 // the caller's own claim, or a repeat of the same complete
+	CompletedByOther                           // somebody else had completed the key
+	Late                                       // the claim had been released, parked or taken over meanwhile
+	Recreated                                  // the record had gone
+	Repaired                                   // the record could not be read
 )
 
 var completionNames = [...]string{"invalid", "completed", "already done", "late", "recreated", "repaired"}
 
 // String is the completion's name in lower case, "invalid" for the zero value.
-func (c Completion) String() string { return name(completionNames[:], uint8(c), "Completion") }
+func (c CompleteResult) String() string { return name(completionNames[:], uint8(c), "CompleteResult") }
 
 func name(names []string, i uint8, kind string) string {
 	if int(i) < len(names) {

@@ -13,17 +13,17 @@ func TestEveryAnswerHasItsWord(t *testing.T) {
 		want   string
 	}{
 		{store.State(0), "invalid"}, {store.Claimed, "claimed"}, {store.Busy, "busy"}, {store.Done, "done"},
-		{store.Parked, "parked"}, {store.Corrupt, "corrupt"}, {store.State(200), "State(200)"},
-		{store.Completion(0), "invalid"}, {store.Completed, "completed"}, {store.AlreadyDone, "already done"},
+		{store.DeadLettered, "parked"}, {store.Corrupt, "corrupt"}, {store.State(200), "State(200)"},
+		{store.CompleteResult(0), "invalid"}, {store.Completed, "completed"}, {store.CompletedByOther, "already done"},
 		{store.Late, "late"}, {store.Recreated, "recreated"}, {store.Repaired, "repaired"},
-		{store.Completion(200), "Completion(200)"},
-		{store.Status(0), "invalid"}, {store.StatusConsuming, "CONSUMING"}, {store.StatusLapsed, "LAPSED"},
-		{store.StatusDone, "CONSUMED"}, {store.StatusParked, "PARKED"}, {store.StatusCorrupt, "CORRUPT"},
+		{store.CompleteResult(200), "CompleteResult(200)"},
+		{store.Status(0), "invalid"}, {store.StatusRunning, "CONSUMING"}, {store.StatusRetrying, "LAPSED"},
+		{store.StatusDone, "CONSUMED"}, {store.StatusDead, "PARKED"}, {store.StatusCorrupt, "CORRUPT"},
 		{store.Status(200), "Status(200)"},
-		{store.End(0), "invalid"}, {store.Complete, "complete"}, {store.Release, "release"}, {store.Park, "park"},
+		{store.End(0), "invalid"}, {store.Complete, "complete"}, {store.Release, "release"}, {store.DeadLetter, "park"},
 		{store.End(200), "End(200)"},
-		{store.Class(0), "invalid"}, {store.NotApplied, "not applied"}, {store.Unknown, "outcome unknown"},
-		{store.Permanent, "permanent"}, {store.Class(200), "Class(200)"},
+		{store.ErrorClass(0), "invalid"}, {store.NotApplied, "not applied"}, {store.MaybeApplied, "outcome unknown"},
+		{store.NotRetryable, "permanent"}, {store.ErrorClass(200), "Class(200)"},
 	} {
 		if got := c.answer.String(); got != c.want {
 			t.Errorf("%T: got %q, want %q", c.answer, got, c.want)

@@ -29,8 +29,8 @@ type Options struct {
 	// Configuration is shown as it is. The String of a config.Config has no secrets.
 	Configuration string
 
-	// Keep is how long a key counts as done that is marked so here; 0 means admin.DefaultKeep.
-	Keep time.Duration
+	// Retention is how long a key counts as done that is marked so here; 0 means admin.DefaultRetention.
+	Retention time.Duration
 }
 
 //go:embed static pages

@@ -47,15 +47,15 @@ type site struct {
 }
 
 func newSite(t testing.TB, who string) *site {
-	s, ctx, token := &site{}, context.Background(), store.NewToken()
+	s, ctx, token := &site{}, context.Background(), store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
-	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: parked, Token: token, Lease: time.Hour, Horizon: time.Hour})
+	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: parked, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", token)
-	w.Count(store.Key{Topic: hostile}, report.Counts{Stopped: 18204})
+	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
 	w.Note(parked, report.NoteError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
-	if err = errors.Join(err, errClaim, store.One(s).Park(ctx, parked, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+	if err = errors.Join(err, errClaim, store.One(s).DeadLetter(ctx, parked, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}
@@ -85,7 +85,7 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 
 func (s *site) untouched() bool {
 	r, _ := s.Get(context.Background(), parked)
-	return r.Status == store.StatusParked
+	return r.Status == store.StatusDead
 }
 
 var forget = url.Values{"action": {"forget"}, "error": {hostile}, "q": {hostile}}.Encode()

@@ -72,13 +72,13 @@ func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, e
 		return nil, err
 	}
 	if class := v.Form.Get("error"); class != "" {
-		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Parked, Error: class})
+		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Dead, Error: class})
 	} else {
 		entries, err = c.one(ctx, v.Form.Get("key"))
 	}
 	seen := sha256.New()
 	for _, e := range entries {
-		fmt.Fprintln(seen, e.Key, e.Status, e.Record.Token)
+		fmt.Fprintln(seen, e.Key, e.Status, e.Record.Owner)
 	}
 	v.Change = change{Action: action, Count: len(entries), Seen: fmt.Sprintf("%x", seen.Sum(nil))}
 	return entries, err
@@ -99,7 +99,7 @@ func (c *console) change(ctx context.Context, v *view) error {
 	if v.request.PostFormValue("seen") != v.Change.Seen {
 		return errStale
 	}
-	wanted := admin.Change{Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Keep: c.options.Keep}
+	wanted := admin.Change{Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Retention: c.options.Retention}
 	if err := wanted.Validate(); err != nil {
 		return err
 	}

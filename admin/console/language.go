@@ -107,7 +107,7 @@ var words = map[string]string{
 	admin.Absent.NextCopy():  "会执行",
 	admin.Running.NextCopy(): "会等到这次处理结束",
 	admin.Done.NextCopy():    "会被跳过",
-	admin.Parked.NextCopy():  "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
+	admin.Dead.NextCopy():    "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
 	admin.Corrupt.NextCopy(): "不会执行，除非你删除这条记录",
 
 	admin.CachedDone.NextCopy():        "会被跳过，因为缓存仍认为这个键已完成：请再次删除记录或重新执行",

@@ -66,7 +66,7 @@ func (c *console) counts(ctx context.Context, v *view) update {
 	u := c.parts(v, "health", "today", "topics", "state")
 	u.Chart = make([][]int64, 5)
 	for _, m := range v.Stats.Minutes[:len(v.Stats.Minutes)-1] { // a minute that has just begun looks like an outage
-		for i, n := range []int64{m.Start.Unix(), m.Ran, m.Stopped, m.Deferred, m.Failed} {
+		for i, n := range []int64{m.Start.Unix(), m.Ran, m.Prevented, m.Deferred, m.Failed} {
 			u.Chart[i] = append(u.Chart[i], n)
 		}
 	}

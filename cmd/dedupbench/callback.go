@@ -42,7 +42,7 @@ func open(ctx context.Context, s stage, calls *roundTrips) (guard, error) {
 	}
 	records, err := openStore(ctx, s, calls)
 	return func(s stage, handle listener.Handler) (listener.Callback, error) {
-		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{ClaimDelay: s.ClaimDelay}}
+		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{Linger: s.Linger}}
 		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
 		if err != nil {
 			return nil, err

@@ -49,7 +49,7 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(temp)
-	s.Topic = "dedupbench-" + store.NewToken().String()
+	s.Topic = "dedupbench-" + store.NewOwner().String()
 	s.Warmup = s.Topic + "-warmup"
 	if s.Against != "" {
 		fmt.Fprintln(log, "dedupbench: build", s.Against)
@@ -96,7 +96,7 @@ func takeTurns(field []*contender, reps int, play func(*contender)) {
 // play has a contender consume the topic once, with a group and records of its own, and
 // keeps the figures. An error says why the run does not count.
 func (b *bench) play(ctx context.Context, who *contender) error {
-	s, id := b.stage, store.NewToken().String()
+	s, id := b.stage, store.NewOwner().String()
 	s.Contender, s.Group, s.Table = who.Name, "dedupbench-"+id, "dedupbench_"+id
 	s.Prefix = s.Group + ":"
 	if b.Profiles != "" { // the name may be that of a branch

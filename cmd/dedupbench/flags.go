@@ -53,8 +53,8 @@ func parse(args []string, log io.Writer) (settings, error) {
 	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.Copies, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
 	f.DurationVar(&s.Work, "work", 0, "`time` that your code takes for a message (it sleeps)")
-	f.DurationVar(&s.ClaimDelay, "claim-delay", 0,
-		"`time` that a claim of ours may wait for others (default "+listener.DefaultClaimDelay.String()+"; negative: none)")
+	f.DurationVar(&s.Linger, "claim-delay", 0,
+		"`time` that a claim of ours may wait for others (default "+listener.DefaultLinger.String()+"; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
 		"your code adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
@@ -126,7 +126,7 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
-	check(s.ClaimDelay <= dedup.MaxClaimDelay, "-claim-delay is %v, want up to %v", s.ClaimDelay, dedup.MaxClaimDelay)
+	check(s.Linger <= dedup.MaxLinger, "-claim-delay is %v, want up to %v", s.Linger, dedup.MaxLinger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)

@@ -95,7 +95,7 @@ func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
 func TestTheRecordsOfARunAreForgotten(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
-			address, id := storetest.Server(t, c.env), store.NewToken().String()
+			address, id := storetest.Server(t, c.env), store.NewOwner().String()
 			s := stage{Store: c.store, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
 			v, err := openServer(t.Context(), s, false)
 			if err != nil {

@@ -12,7 +12,7 @@ type stage struct {
 	NameServer, Topic, Warmup, Group   string
 	Messages, Distinct                 int
 	Batch, Callbacks, Rate             int
-	Work, ClaimDelay                   time.Duration
+	Work, Linger                       time.Duration
 	Transact                           bool
 	Store, Redis, Prefix, MySQL, Table string
 	Contender, Profile                 string
@@ -63,7 +63,7 @@ func (s *stage) variables() *flag.FlagSet {
 	count(&s.Callbacks, "CALLBACKS", "callbacks that run at the same time")
 	count(&s.Rate, "RATE", "most messages to begin per second; 0: no limit")
 	f.DurationVar(&s.Work, "DEDUPBENCH_WORK", s.Work, "how long to sleep for each message, such as 1ms")
-	f.DurationVar(&s.ClaimDelay, "DEDUPBENCH_CLAIM_DELAY", s.ClaimDelay, "claim_delay of this library; 0s: its default")
+	f.DurationVar(&s.Linger, "DEDUPBENCH_CLAIM_DELAY", s.Linger, "linger of this library; 0s: its default")
 	f.BoolVar(&s.Transact, "DEDUPBENCH_TX", s.Transact, "true: add a row to a table of yours for each message that runs")
 	text(&s.Store, "STORE", "where to keep records: redis, mysql, sqlite or memory")
 	text(&s.Redis, "REDIS", "host:port of Redis")

@@ -64,8 +64,8 @@ func (s *settings) load() string {
 	if s.Rate > 0 {
 		text += " at " + number(float64(s.Rate)) + "/s"
 	}
-	if s.ClaimDelay != 0 {
-		text += ", claim_delay " + max(s.ClaimDelay, 0).String()
+	if s.Linger != 0 {
+		text += ", linger " + max(s.Linger, 0).String()
 	}
 	return text
 }

@@ -39,7 +39,7 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	f.IntVar(&o.Rate, "rate", admin.DefaultRate, "keys a second")
 	switch action {
 	case admin.MarkDone:
-		f.DurationVar(&o.Keep, "keep", 0, "for how long (default: the longest keep of the configuration, or 24h)")
+		f.DurationVar(&o.Retention, "retention", 0, "for how long (default: the longest keep of the configuration, or 24h)")
 	case admin.Replay:
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", admin.DefaultDepth, "how many of the latest messages to search in each queue")
@@ -49,7 +49,7 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 }
 
 func (o *order) run(ctx context.Context, s *desk, args []string) error {
-	o.Who, o.Keep = who(), cmp.Or(o.Keep, s.longestKeep())
+	o.Who, o.Retention = who(), cmp.Or(o.Retention, s.longestKeep())
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
 	if err := o.prepare(ctx, s, args); err != nil {
 		return err
@@ -96,8 +96,8 @@ func (o *order) prepare(ctx context.Context, s *desk, args []string) error {
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the audit line")
-	case o.Action == admin.MarkDone && o.Keep == 0 && !s.onlyStore():
-		return usageError("--keep is missing: the file has mistakes, which dedupctl config validate shows")
+	case o.Action == admin.MarkDone && o.Retention == 0 && !s.onlyStore():
+		return usageError("--retention is missing: the file has mistakes, which dedupctl config validate shows")
 	case len(args) == 0 && o.keys != choice{} && s.application == "":
 		return errNoApplication
 	}

@@ -94,9 +94,9 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	}
 	for i, t := range c.Topics {
 		switch p := c.PolicyOf(t); {
-		case p.MaxConsume <= p.Lease:
-			return 0, usageError(fmt.Sprintf("consume: topics[%d].max_consume (%v) must be above lease (%v): a duplicate would "+
-				"run while the command still ends after SIGTERM", i, p.MaxConsume, p.Lease))
+		case p.MaxConsumeTime <= p.Lease:
+			return 0, usageError(fmt.Sprintf("consume: topics[%d].max_consume_time (%v) must be above lease (%v): a duplicate would "+
+				"run while the command still ends after SIGTERM", i, p.MaxConsumeTime, p.Lease))
 		case grace > p.Lease:
 			return 0, usageError(fmt.Sprintf("consume: --kill-after (%v) must not be above topics[%d].lease (%v): a duplicate "+
 				"would run while the command still ends after SIGTERM", grace, i, p.Lease))

@@ -289,7 +289,7 @@ func TestACommandThatTakesTooLongIsKilled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, append(hasty, "max_consume: 1m", "max_consume: 9s")...)
+			s := newScene(t, append(hasty, "max_consume_time: 1m", "max_consume_time: 9s")...)
 			s.write(t, "family", family)
 			s.produce(t, "K")
 			p := s.consume(t, `[ "$DEDUP_ATTEMPT" = 1 ] || exit 0; `+line, "-kill-after", "500ms")

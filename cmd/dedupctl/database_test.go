@@ -46,7 +46,7 @@ func runsEachOnce(t *testing.T, s scene, table string, open func() (*sql.DB, err
 // newTable names a table that is dropped at the end.
 func newTable(t *testing.T, open func() (*sql.DB, error)) string {
 	t.Helper()
-	table := "ctl_" + store.NewToken().String()
+	table := "ctl_" + store.NewOwner().String()
 	t.Cleanup(func() {
 		db, err := open()
 		if err == nil {

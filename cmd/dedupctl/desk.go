@@ -160,7 +160,7 @@ func (s *desk) auditFlag(c *cobra.Command) {
 // longestKeep is how long a key that is marked as done must be remembered.
 func (s *desk) longestKeep() (keep time.Duration) {
 	for _, t := range s.config.Topics {
-		keep = max(keep, s.config.PolicyOf(t).Keep)
+		keep = max(keep, s.config.PolicyOf(t).Retention)
 	}
 	return keep
 }

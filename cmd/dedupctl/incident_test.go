@@ -68,12 +68,12 @@ func incident(t *testing.T) (scene, *process) {
 	table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	mysql := "mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " + table + "}"
 	s := newScene(t, "store: {", "store: {type: layered, layered: {filter_keys: 2000}, "+mysql+", ",
-		"max_consume: 1m", "max_consume: 10m, max_attempts: 2")
+		"max_consume_time: 1m", "max_consume_time: 10m, max_attempts: 2")
 	_, records := inUse(t, "type: mysql, "+mysql)
 	yesterday := make([]store.Settlement, 1700)
 	for i := range yesterday {
 		k := store.Key{Application: "yesterday", Topic: "orders", ID: fmt.Sprint(i)}
-		yesterday[i] = store.Settlement{Key: k, Token: store.NewToken(), End: store.Complete, Keep: time.Hour}
+		yesterday[i] = store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: time.Hour}
 	}
 	records.Settle(t.Context(), yesterday)
 	return s, s.consume(t, charge)

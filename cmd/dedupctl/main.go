@@ -59,7 +59,7 @@
 //	any other: run it again later
 //
 // All processes of the command get SIGTERM when its claim is lost, when it takes longer than
-// max_consume, and when dedupctl stops and drain_timeout is over. After --kill-after they get
+// max_consume_time, and when dedupctl stops and drain_timeout is over. After --kill-after they get
 // SIGKILL. After SIGTERM only 199 means done; after any other code, also 0 and 65, the
 // message runs again. To finish the work in spite of SIGTERM, write this on the command line
 // or in a script:

@@ -162,7 +162,7 @@ var hasty = []string{"LEASE", "8s", "READ", "600ms"}
 func newScene(t *testing.T, changes ...string) scene {
 	t.Helper()
 	namesrv := storetest.Server(t, "DEDUP_TEST_NAMESRV")
-	own := "ctl-" + store.NewToken().String()[:12]
+	own := "ctl-" + store.NewOwner().String()[:12]
 	s := scene{dir: t.TempDir(), topic: own, prefix: own + ":"}
 	text := strings.NewReplacer(append(changes,
 		"NAMESRV", namesrv, "REDIS", storetest.Server(t, "DEDUP_TEST_REDIS"), "OWN", own,
@@ -184,7 +184,7 @@ rocketmq:
   consume_from: first
   delay_levels: [1s, 2s, 3s, 4s, 5s, 6s, 7s, 8s, 9s, 10s, 11s, 12s, 13s, 14s, 15s, 16s, 17s, 18s]
 store: {redis: {addrs: [REDIS], prefix: "OWN:", read_timeout: READ}}
-defaults: {lease: LEASE, max_consume: 1m}
+defaults: {lease: LEASE, max_consume_time: 1m}
 drain_timeout: 20s
 topics: [{name: OWN, key: keys}]
 `

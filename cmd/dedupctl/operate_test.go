@@ -111,7 +111,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
 	scene{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
-	scene{file: file(t, valid+"defaults: {keep: 1s}")}.answers(t, "doctor", `problem +configuration: .*keep`, `problem +redis`)
+	scene{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*keep`, `problem +redis`)
 	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
 
@@ -144,7 +144,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	t.Parallel()
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
 	reads := func(f string, s store.Store, env ...string) {
-		if _, err := store.One(s).Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+		if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
@@ -170,10 +170,10 @@ func withParked(t *testing.T, n int) string {
 	for i := range n {
 		c := store.Claim{
 			Key:   store.Key{Application: "g", Topic: "t", ID: strconv.Itoa(i)},
-			Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour,
+			Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
 		}
 		_, err := store.One(s).Claim(t.Context(), c)
-		if err = errors.Join(err, store.One(s).Park(t.Context(), c.Key, c.Token, time.Hour)); err != nil {
+		if err = errors.Join(err, store.One(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -189,9 +189,9 @@ func TestATypoMarksNothingAsDone(t *testing.T) {
 	for key, code := range map[string]int{"x:OWN:paid:1": 2, "OWN:x:paid:1": 2, "OWN:OWN:x:1": 2, "OWN:OWN:sent:1": 0} {
 		markDone(s, code, key)
 	}
-	broken := s.variant(t, "broken.yaml", "lease:", "keep: 720h, leese:")
+	broken := s.variant(t, "broken.yaml", "lease:", "retention: 720h, leese:")
 	markDone(broken, 2, "OWN:OWN:paid:1")
-	markDone(broken, 0, "OWN:OWN:paid:1", "--keep=720h")
+	markDone(broken, 0, "OWN:OWN:paid:1", "--retention=720h")
 }
 
 func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
@@ -229,10 +229,10 @@ func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {
 	consumer := s.consume(t, "sleep 0.2", "--metrics", "127.0.0.1:0")
 	s.produce(t, "K", "--count", "40", "--resend", "50")
 	v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
-	s.answers(t, "stats -o json", `"ran":40,.*"duplicates_stopped":20`)
+	s.answers(t, "stats -o json", `"ran":40,.*"duplicates_prevented":20`)
 	shows(t, v.overview, `"big">20<`)
 	shows(t, func() string { return v.text(http.Get("http://" + consumer.address(t) + "metrics")) },
-		`dedup_duplicates_stopped_total\{.*\} 20\n`, `dedup_running\{`)
+		`dedup_duplicates_prevented_total\{.*\} 20\n`, `dedup_running\{`)
 	consumer.signal(t, syscall.SIGTERM)
 	consumer.says(t, "duplicates=20")
 

@@ -69,7 +69,7 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, s := inUse(t, section(t))
-			k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A 1:" + store.NewToken().String()}
+			k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A 1:" + store.NewOwner().String()}
 			readAndForget(t, f, s, k)
 			showsDeadLetters(t, f, s)
 			k.ID += strings.Repeat("x", store.MaxPart)
@@ -91,7 +91,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 		t.Fatal(err)
 	}
 	for _, transacts := range slices.Compact([]bool{false, g.Transacts()}) {
-		d := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: store.NewToken().String()}, Message: 7}
+		d := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Message: 7}
 		deliver := func(err error) dedup.Result {
 			if transacts {
 				return g.DeliverTx(t.Context(), d, func(context.Context, *sql.Tx) error { return err })
@@ -123,8 +123,8 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	says(1, "no record", "get", "-config", f, name)
 	says(1, "no record", "forget", "-y", "--reason=test", "-config", f, name)
 
-	token := store.NewToken()
-	v, err := one.Claim(t.Context(), store.Claim{Key: k, Token: token, Lease: time.Minute, Horizon: time.Hour})
+	token := store.NewOwner()
+	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Fatalf("got %v, %v, want a claim", v.State, err)
 	}
@@ -146,7 +146,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 		t.Errorf("got %q, %v, want a done record that is kept for an hour", stdout, err)
 	}
 	says(0, "was=done", "forget", "-y", "--reason=test", name, "-config", f)
-	v, err = one.Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
+	v, err = one.Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed || v.Attempt != 1 {
 		t.Errorf("got %+v, %v, want the key to begin anew", v, err)
 	}
@@ -157,8 +157,8 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	index := "sqlite: {file: '" + filepath.Join(t.TempDir(), "records.db") + "'}"
 	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + storetest.Server(t, "DEDUP_TEST_REDIS") + "']}, " + index
 	f, s := inUse(t, layers)
-	k := store.Key{Application: "g", Topic: "t", ID: store.NewToken().String()}
-	if _, err := store.One(s).Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+	k := store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}
+	if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.(*layeredstore.Store).Wait(t.Context()); err != nil {
@@ -166,7 +166,7 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	}
 	once(t, 0, "forget", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
 	for _, want := range []store.State{store.Done, store.Claimed} {
-		v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
+		v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 		if err != nil || v.State != want {
 			t.Errorf("got %v, %v, want %v", v.State, err, want)
 		}
@@ -182,7 +182,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 	f, s := inUse(t, "type: layered, layered: {index: sqlite, recent: memory}, sqlite: {file: '"+
 		filepath.Join(t.TempDir(), "records.db")+"'}")
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
-	if _, err := store.One(s).Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+	if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	once(t, 0, "get", "-config", f, k.String())

@@ -39,7 +39,7 @@ func (p *site) run(ctx context.Context, s *desk, _ []string) error {
 	if err != nil {
 		return err
 	}
-	o := console.Options{Keep: s.longestKeep()}
+	o := console.Options{Retention: s.longestKeep()}
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}

@@ -34,7 +34,7 @@ func (t *tool) stats() *cobra.Command {
 }
 
 func printStats(w io.Writer, s *admin.Stats) {
-	fmt.Fprintf(w, "duplicates stopped since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Stopped)
+	fmt.Fprintf(w, "duplicates stopped since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Prevented)
 	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
 	if len(s.Topics) == 0 {
 		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must run l.Watch(ctx) for that.")
@@ -43,7 +43,7 @@ func printStats(w io.Writer, s *admin.Stats) {
 	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tSTOPPED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
 	for _, t := range s.Topics {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
-			t.Application, t.Name, t.Total.Ran, t.Total.Stopped, t.Total.Deferred, t.Total.Failed, t.LastMinute.Ran)
+			t.Application, t.Name, t.Total.Ran, t.Total.Prevented, t.Total.Deferred, t.Total.Failed, t.LastMinute.Ran)
 	}
 }
 
@@ -98,8 +98,8 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, older
 		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, quoted(s.file), keys)
 	}
 	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release", "KEY")
-	group(survey.Unfinished, "unfinished", "if no retry comes", "replay", "KEY")
-	for _, g := range survey.Parked {
+	group(survey.Retrying, "unfinished", "if no retry comes", "replay", "KEY")
+	for _, g := range survey.Dead {
 		keys := "--status parked --error " + quoted(g.Error)
 		if s.application == "" || s.application != s.config.KeyApplication() {
 			keys += " --application " + quoted(cmp.Or(s.application, g.Oldest[0].Key.Application))
@@ -109,7 +109,7 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, older
 		}
 		group(g, "parked: "+g.Error, "these are dead letters; when the cause is mended", "replay", keys)
 	}
-	if survey.Running.Count+survey.Unfinished.Count+len(survey.Parked) == 0 {
+	if survey.Running.Count+survey.Retrying.Count+len(survey.Dead) == 0 {
 		fmt.Fprintf(w, "No key is parked, or has been running or unfinished for %v.\n", olderThan)
 		fmt.Fprintln(w, "For messages without a record, look at the broker's lag and its dead-letter queue.")
 	}

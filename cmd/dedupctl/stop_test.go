@@ -36,9 +36,9 @@ func TestExitZeroAfterSIGTERMIsNoProof(t *testing.T) {
 		next.signal(t, syscall.SIGTERM)
 		next.exits(t, 0)
 	})
-	t.Run("max_consume over", func(t *testing.T) {
+	t.Run("max_consume_time over", func(t *testing.T) {
 		t.Parallel()
-		s := newScene(t, append(hasty, "max_consume: 1m", "max_consume: 9s")...)
+		s := newScene(t, append(hasty, "max_consume_time: 1m", "max_consume_time: 9s")...)
 		s.produce(t, "K")
 		p := s.consume(t, careless)
 		eventually(t, "it runs again and charges", func() bool { return s.read("charged") == "\n" })

@@ -131,12 +131,12 @@ func TestValidateRefusesWhatConsumeRefusesWithoutAServer(t *testing.T) {
 		kafka  = `kafka: {brokers: ["127.0.0.1:1"], group: `
 		memory = `store: {type: memory}, `
 		orders = `topics: [{name: orders, key: keys}]`
-		equal  = `topics: [{name: orders, key: keys, lease: 30s, max_consume: 30s}]`
+		equal  = `topics: [{name: orders, key: keys, lease: 30s, max_consume_time: 30s}]`
 		dsn    = `mysql: {dsn: "u:hunter2@tcp(127.0.0.1:1)/d?`
 	)
 	for _, row := range []struct{ settings, want string }{
-		{rocket + memory + equal, "topics[0].max_consume (30s)"},
-		{kafka + `g}, ` + memory + equal, "topics[0].max_consume (30s)"},
+		{rocket + memory + equal, "topics[0].max_consume_time (30s)"},
+		{kafka + `g}, ` + memory + equal, "topics[0].max_consume_time (30s)"},
 		{kafka + `g, retry_topic: x, dead_letter_topic: x}, ` + memory + orders, "kafka.retry_topic and kafka.dead_letter"},
 		{kafka + `g, retry_topic: g-dead}, ` + memory + orders, "kafka.retry_topic"},
 		{kafka + `g, retry_topic: orders}, ` + memory + orders, "kafka.retry_topic"},

@@ -28,7 +28,7 @@ func onServers(t *testing.T) config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := "open-" + store.NewToken().String()[:12]
+	own := "open-" + store.NewOwner().String()[:12]
 	c.RocketMQ.NameServers = []string{net.JoinHostPort("localhost", port)} // a name on purpose
 	c.RocketMQ.Group = own
 	c.RocketMQ.ConsumeMessageBatchMaxSize = 1 // or finished messages come back with others, and end twice

@@ -22,7 +22,7 @@ func TestRecordsOfAJavaCompatibleConfigurationAreTheOriginals(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
 	c := at(addr)
-	c.Application = "open-java-" + store.NewToken().String()
+	c.Application = "open-java-" + store.NewOwner().String()
 	c.RocketMQ.Namespace = "shop"
 	c.Store.Redis.Prefix, c.Store.Redis.JavaCompatible = "", true
 	c.Topics = []config.Topic{{Name: "orders", Key: "message_id"}, {Name: "refunds", Key: "keys"}}

@@ -29,9 +29,9 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
-	o, stopFilter := layeredstore.Options{Keep: layers.Keep}, func() {}
+	o, stopFilter := layeredstore.Options{Retention: layers.Retention}, func() {}
 	if layers.FilterKeys > 0 {
-		keeper, err := filter.NewKeeper(index.(store.Digester), uint64(layers.FilterKeys), filter.KeeperOptions{})
+		keeper, err := filter.NewManager(index.(store.Digester), uint64(layers.FilterKeys), filter.ManagerOptions{})
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeRecent(), closeIndex())
 		}
@@ -80,14 +80,14 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 		return nil, nil, err
 	}
 	if layers.Recent == "memory" {
-		return behindMemory{index.(layeredstore.Index), layers.Keep}, closeIndex, nil
+		return behindMemory{index.(layeredstore.Index), layers.Retention}, closeIndex, nil
 	}
 	client, recent, err := overClient(c.Redis, store.MaxDuration)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
 	closeBoth := func() error { return errors.Join(client.Close(), closeIndex()) }
-	s, err := layeredstore.New(index.(layeredstore.Index), recent, layeredstore.Options{Keep: layers.Keep})
+	s, err := layeredstore.New(index.(layeredstore.Index), recent, layeredstore.Options{Retention: layers.Retention})
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeBoth())
 	}
@@ -113,4 +113,6 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 }
 
 // Cache tells package admin of the layer in front, which it cannot reach.
-func (b behindMemory) Cache() report.Cache { return report.Cache{Keep: b.keep, Memory: "consumers"} }
+func (b behindMemory) Cache() report.Cache {
+	return report.Cache{Retention: b.keep, Memory: "consumers"}
+}

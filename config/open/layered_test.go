@@ -30,15 +30,15 @@ func inLayers(t *testing.T, redis string) config.Config {
 // finish completes a new key.
 func finish(t *testing.T, s store.Store) store.Key {
 	t.Helper()
-	k := store.Key{Application: "app", Topic: "orders", ID: store.NewToken().String()}
-	_, err := store.One(s).Complete(t.Context(), k, store.NewToken(), time.Hour)
+	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
+	_, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour)
 	must(t, err)
 	return k
 }
 
 func claims(t *testing.T, s store.Store, k store.Key, want store.State) {
 	t.Helper()
-	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
+	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != want {
 		t.Errorf("got %v, %v, want %v", v.State, err, want)
 	}
@@ -133,7 +133,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 			return err
 		}))
 	for range 2 {
-		m := &primitive.MessageExt{OffsetMsgId: store.NewToken().String()}
+		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
 		m.Topic = "orders"
 		m.WithKeys([]string{"A1"})
 		if got, err := callbacks["orders"](t.Context(), m); err != nil || got != consumer.ConsumeSuccess {
@@ -149,7 +149,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 
 func TestTheConfigurationKnowsTheDefaultOfTheLayers(t *testing.T) {
 	t.Parallel()
-	if got := config.Default().Store.Layered.Keep; got != layeredstore.DefaultKeep {
-		t.Errorf("got %v, want %v", got, layeredstore.DefaultKeep)
+	if got := config.Default().Store.Layered.Retention; got != layeredstore.DefaultRetention {
+		t.Errorf("got %v, want %v", got, layeredstore.DefaultRetention)
 	}
 }

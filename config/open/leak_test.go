@@ -103,7 +103,7 @@ func live(c config.Config) error {
 
 // someOrders are a batch of which one fails.
 func someOrders() (msgs []*primitive.MessageExt) {
-	own := store.NewToken().String()
+	own := store.NewOwner().String()
 	for i, id := range []string{own, "", "fails", own} {
 		m := &primitive.MessageExt{OffsetMsgId: own + strconv.Itoa(i)}
 		m.Topic, m.Body = "orders", []byte(own)

@@ -51,8 +51,8 @@ func Guard(c config.Config, o dedup.Options) dedup.Options {
 		o.CallTimeout = cmp.Or(o.CallTimeout, lockedCallTimeout)
 		o.ClaimTimeout = cmp.Or(o.ClaimTimeout, lockedClaimTimeout)
 	}
-	o.ClaimDelay = delay(o.ClaimDelay, c.ClaimDelay)
-	o.JournalLimit = cmp.Or(o.JournalLimit, c.JournalLimit)
+	o.Linger = delay(o.Linger, c.Linger)
+	o.MaxPendingWrites = cmp.Or(o.MaxPendingWrites, c.MaxPendingWrites)
 	return o
 }
 

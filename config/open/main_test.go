@@ -53,7 +53,7 @@ func (b *buffer) String() string {
 }
 
 // prefix keeps what one run of these tests writes apart from everything else.
-var prefix = "open-test-" + store.NewToken().String() + ":"
+var prefix = "open-test-" + store.NewOwner().String() + ":"
 
 // clean removes what these tests have left on the shared server.
 func clean() error {

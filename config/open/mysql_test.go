@@ -26,7 +26,7 @@ func atMySQL(t *testing.T, address string) config.Config {
 	c.Store.Type = "mysql"
 	m := &c.Store.MySQL
 	m.Address, m.Database, m.Username, m.Migrate = address, "dedup", "root", true
-	m.Table = "open_" + store.NewToken().String()
+	m.Table = "open_" + store.NewOwner().String()
 	return c
 }
 
@@ -146,7 +146,7 @@ func leaveExpired(t *testing.T, c config.Config) {
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
 	k := store.Key{Application: "app", Topic: "orders", ID: "expired"}
-	_, err = store.One(s).Complete(t.Context(), k, store.NewToken(), time.Millisecond)
+	_, err = store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Millisecond)
 	must(t, err)
 	must(t, closeStore())
 }
@@ -157,7 +157,7 @@ func TestAConsumerWithItsRecordsInADatabase(t *testing.T) {
 		db := tables(t, c)
 		b := rmqtest.Start(t, rmqtest.Options{})
 		c.RocketMQ.NameServers, c.RocketMQ.DelayLevels = []string{b.NameServer()}, b.DelayLevels()
-		c.RocketMQ.Group = "open-" + store.NewToken().String()[:12]
+		c.RocketMQ.Group = "open-" + store.NewOwner().String()[:12]
 		c.RocketMQ.ConsumeMessageBatchMaxSize = 1
 		c.Defaults.Lease = 2 * time.Second
 		produce(t, c, [][3]string{

@@ -36,10 +36,10 @@ func unusual() config.Config {
 	c.RocketMQ.ConsumeTimeout = 77 * time.Second
 	c.RocketMQ.MaxReconsumeTimes = 9
 	c.RocketMQ.DelayLevels = []time.Duration{time.Second, time.Minute, time.Hour}
-	c.Defaults = config.Policy{Lease: 20 * time.Second, MaxConsume: time.Minute, MaxAttempts: 4}
+	c.Defaults = config.Policy{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4}
 	c.Topics = []config.Topic{
 		{Name: "orders", Key: "keys", Tags: "paid || refunded"},
-		{Name: "refunds", Policy: config.Policy{Lease: 40 * time.Second, MaxAttempts: config.NoLimit, Outage: "run"}},
+		{Name: "refunds", Policy: config.Policy{Lease: 40 * time.Second, MaxAttempts: config.NoLimit, OnStoreDown: "run"}},
 	}
 	return c
 }
@@ -113,8 +113,8 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []dedup.Policy{
-		{Lease: 20 * time.Second, MaxConsume: time.Minute, MaxAttempts: 4},
-		{Lease: 40 * time.Second, MaxConsume: time.Minute, Outage: dedup.OutageRun}, // no limit
+		{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4},
+		{Lease: 40 * time.Second, MaxConsumeTime: time.Minute, OnStoreDown: dedup.RunUnprotected}, // no limit
 	}
 	for i, topic := range l.Topics {
 		// As the listener does it: whatever it has for other topics must not show.
@@ -128,11 +128,11 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 func TestTheJournalIsAsLongAsTheConfigurationSays(t *testing.T) {
 	t.Parallel()
 	c := unusual()
-	c.JournalLimit = 7
+	c.MaxPendingWrites = 7
 	for own, want := range map[int]int{0: 7, 3: 3} {
-		l, err := open.ListenerOptions(c, open.Options{Guard: dedup.Options{JournalLimit: own}})
-		if err != nil || l.Guard.JournalLimit != want {
-			t.Errorf("options say %d: got %d, %v; want %d", own, l.Guard.JournalLimit, err, want)
+		l, err := open.ListenerOptions(c, open.Options{Guard: dedup.Options{MaxPendingWrites: own}})
+		if err != nil || l.Guard.MaxPendingWrites != want {
+			t.Errorf("options say %d: got %d, %v; want %d", own, l.Guard.MaxPendingWrites, err, want)
 		}
 	}
 }
@@ -141,9 +141,9 @@ func TestTheClaimDelayIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
 	t.Parallel()
 	for configured, want := range map[time.Duration]time.Duration{7 * time.Millisecond: 7 * time.Millisecond, 0: -1} {
 		c := unusual()
-		c.ClaimDelay = configured
-		if l, err := open.ListenerOptions(c, open.Options{}); err != nil || l.Guard.ClaimDelay != want {
-			t.Errorf("%v: got %v, %v; want %v", configured, l.Guard.ClaimDelay, err, want)
+		c.Linger = configured
+		if l, err := open.ListenerOptions(c, open.Options{}); err != nil || l.Guard.Linger != want {
+			t.Errorf("%v: got %v, %v; want %v", configured, l.Guard.Linger, err, want)
 		}
 	}
 }

@@ -47,4 +47,4 @@ func credentials(m config.RocketMQ) primitive.Credentials {
 	return primitive.Credentials{AccessKey: m.AccessKey, SecretKey: m.SecretKey.Reveal()}
 }
 
-func unique(prefix string) string { return prefix + store.NewToken().String()[:16] }
+func unique(prefix string) string { return prefix + store.NewOwner().String()[:16] }

@@ -27,13 +27,13 @@ func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	works(t, c)
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
-	k, token := store.Key{Application: "app", Topic: "orders", ID: "A1"}, store.NewToken()
+	k, token := store.Key{Application: "app", Topic: "orders", ID: "A1"}, store.NewOwner()
 	_, err = store.One(s).Complete(t.Context(), k, token, time.Hour)
 	must(t, err)
 	must(t, closeStore())
 	s, closeStore, err = open.Store(t.Context(), c)
 	must(t, err)
-	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Token: store.NewToken(), Lease: time.Minute, Horizon: time.Hour})
+	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Done {
 		t.Errorf("got %v, %v, want done", v.State, err)
 	}

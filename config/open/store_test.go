@@ -35,10 +35,10 @@ func works(t *testing.T, c config.Config) {
 	if err != nil {
 		t.Fatalf("Store: %v", err)
 	}
-	k := store.Key{Application: "app", Topic: "orders", ID: store.NewToken().String()}
-	token := store.NewToken()
+	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
+	token := store.NewOwner()
 	one := store.One(s)
-	v, err := one.Claim(ctx, store.Claim{Key: k, Token: token, Lease: time.Minute, Horizon: time.Hour})
+	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Errorf("claim: got %v, %v, want claimed", v.State, err)
 	}

@@ -14,8 +14,8 @@ store:
 
 defaults: # for every topic that does not say otherwise
   lease: 30s
-  max_consume: 5m
-  keep: 72h
+  max_consume_time: 5m
+  retention: 72h
 
 topics:
   - name: orders
@@ -26,4 +26,4 @@ topics:
     key: "{tag}:{property:SHIPMENT_ID}"
     lease: 1m
     max_attempts: 5
-    outage: run
+    on_store_down: run

@@ -36,24 +36,24 @@ store:
   mongo: hunter2
 defaults:
   lease: 10
-  max_consume: -5m
-  keep: 24
-  horizon: 1 hour
+  max_consume_time: -5m
+  retention: 24
+  attempt_retention: 1 hour
   max_attempts: -2
-  outage: wait
+  on_store_down: pause
 redis:
   password: hunter2
 lease: 30s
 topics:
   - name: orders
     key: order.no
-    keep: 100us
+    retention: 100us
   - name: orders
     nme: orders
     key: "{topic}"
     tags: a, b
     lease: 1h
-    max_consume: 5m
+    max_consume_time: 5m
   - key: json:order.no
     keys: keys
   - refunds

@@ -26,7 +26,7 @@ func TestABookTellsTheNextProcessWhatWasRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := store.Key{Application: "demo", Topic: "orders", ID: "A"}
-	if _, err := store.One(noted{records, first}).Complete(t.Context(), key, store.NewToken(), time.Hour); err != nil {
+	if _, err := store.One(noted{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 

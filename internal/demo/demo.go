@@ -20,7 +20,7 @@ func Run(ctx context.Context, s Settings, records store.Store, out, progress io.
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	name, ledger := "quickstart-"+store.NewToken().String()[:12], (*book)(nil)
+	name, ledger := "quickstart-"+store.NewOwner().String()[:12], (*book)(nil)
 	if s.Ledger != "" {
 		if ledger, err = openBook(s.Ledger); err != nil {
 			return fmt.Errorf("ledger: %w", err)

@@ -52,7 +52,7 @@ func (m *member) callback() (listener.Callback, error) {
 			Name:       m.name,
 			Key:        key.JSON("order.no"),  // what makes two messages the same order
 			MissingKey: key.MissingDeadLetter, // without a number nobody could tell
-			Policy:     dedup.Policy{Lease: Lease, Keep: m.settings.keep()},
+			Policy:     dedup.Policy{Lease: Lease, Retention: m.settings.keep()},
 		}},
 		DelayLevels: m.broker.delays,
 		Guard:       dedup.Options{Observer: m, Logger: slog.New(slog.DiscardHandler)},
@@ -88,7 +88,7 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 
 // join starts a consumer.
 func (s *scene) join() error {
-	m := &member{scene: s, instance: store.NewToken().String(), buried: make(chan struct{})}
+	m := &member{scene: s, instance: store.NewOwner().String(), buried: make(chan struct{})}
 	cb, err := m.callback()
 	if err != nil {
 		return err

@@ -56,5 +56,5 @@ func (s mortal) Renew(ctx context.Context, renewals []store.Renewal) {
 
 // refusal is of the class that the engine does not repeat.
 func refusal(op string) error {
-	return &store.Error{Driver: "demo", Op: op, Class: store.Permanent, Err: errGone}
+	return &store.Error{Driver: "demo", Op: op, Class: store.NotRetryable, Err: errGone}
 }

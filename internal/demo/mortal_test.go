@@ -18,35 +18,35 @@ func TestADeadConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 	}
 	var gone atomic.Bool
 	s, ctx := store.One(mortal{records, &gone}), t.Context()
-	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Token: store.NewToken()}
-	request := func(id string, token store.Token) store.Claim {
+	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Owner: store.NewOwner()}
+	request := func(id string, token store.Owner) store.Claim {
 		key := store.Key{Application: "demo", Topic: "orders", ID: id}
-		return store.Claim{Key: key, Token: token, Lease: time.Hour, Horizon: time.Hour}
+		return store.Claim{Key: key, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour}
 	}
-	if v, err := s.Claim(ctx, request("A", held.Token)); err != nil || v.State != store.Claimed {
+	if v, err := s.Claim(ctx, request("A", held.Owner)); err != nil || v.State != store.Claimed {
 		t.Fatalf("alive: got %v, %v, want the claim", v, err)
 	}
-	if err := s.Renew(ctx, held.Key, held.Token); err != nil {
+	if err := s.Renew(ctx, held.Key, held.Owner); err != nil {
 		t.Errorf("alive: renew: %v", err)
 	}
 
 	gone.Store(true)
-	_, claim := s.Claim(ctx, request("B", store.NewToken()))
+	_, claim := s.Claim(ctx, request("B", store.NewOwner()))
 	for op, err := range map[string]error{
 		"claim":   claim,
-		"renew":   s.Renew(ctx, held.Key, held.Token),
-		"release": s.Release(ctx, held.Key, held.Token, true),
+		"renew":   s.Renew(ctx, held.Key, held.Owner),
+		"release": s.Release(ctx, held.Key, held.Owner, true),
 	} {
-		if !errors.Is(err, errGone) || store.ClassOf(err) != store.Permanent {
+		if !errors.Is(err, errGone) || store.ErrorClassOf(err) != store.NotRetryable {
 			t.Errorf("dead: %s: got %v, want a permanent refusal", op, err)
 		}
 	}
 	for id, want := range map[string]store.State{"A": store.Busy, "B": store.Claimed} {
-		if v, err := store.One(records).Claim(ctx, request(id, store.NewToken())); err != nil || v.State != want {
+		if v, err := store.One(records).Claim(ctx, request(id, store.NewOwner())); err != nil || v.State != want {
 			t.Errorf("the next consumer finds %s: %v, %v, want %v", id, v, err, want)
 		}
 	}
-	if c, err := s.Complete(ctx, held.Key, held.Token, time.Hour); err != nil || c != store.Completed {
+	if c, err := s.Complete(ctx, held.Key, held.Owner, time.Hour); err != nil || c != store.Completed {
 		t.Errorf("dead: complete: got %v, %v, want what was charged to be recorded", c, err)
 	}
 }

@@ -46,7 +46,7 @@ func (s *scene) produce(ctx context.Context) error {
 	p, err := rocketmq.NewProducer(
 		producer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),
 		producer.WithGroupName(s.name),
-		producer.WithInstanceName(store.NewToken().String()),
+		producer.WithInstanceName(store.NewOwner().String()),
 	)
 	if err == nil {
 		err = p.Start()

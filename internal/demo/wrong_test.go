@@ -30,7 +30,7 @@ type forgetful struct{ store.Store }
 
 func (forgetful) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Verdict, claims[i].Err = store.Verdict{State: store.Claimed, Attempt: 1}, nil
+		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Claimed, Attempt: 1}, nil
 	}
 }
 
@@ -39,7 +39,7 @@ type boastful struct{ store.Store }
 
 func (boastful) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Verdict, claims[i].Err = store.Verdict{State: store.Done}, nil
+		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Done}, nil
 	}
 }
 

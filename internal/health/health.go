@@ -70,8 +70,8 @@ type Reporter struct {
 	keys               *keyStore   // nil until ProtectKeys, and if the store keeps no notes
 	log                *slog.Logger
 
-	saving  sync.Mutex            // guards unsaved, and is held while the store is called
-	unsaved map[string]store.Note // by board and name
+	saving  sync.Mutex                // guards unsaved, and is held while the store is called
+	unsaved map[string]store.Metadata // by board and name
 
 	mu        sync.Mutex // guards what follows
 	resets    int64
@@ -86,7 +86,7 @@ var _ store.Gauger = (*Reporter)(nil)
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
 func NewReporter(application, group string, s store.Store, log *slog.Logger) *Reporter {
 	r := &Reporter{
-		application: application, group: group, log: log, unsaved: map[string]store.Note{}, blocked: map[string]int{},
+		application: application, group: group, log: log, unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
 	}
 	r.notes, _ = store.As[store.Noter](s)
 	return r

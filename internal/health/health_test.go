@@ -21,11 +21,11 @@ type unreachable struct {
 	down bool
 }
 
-func (s *unreachable) Post(ctx context.Context, notes []store.Note) error {
+func (s *unreachable) PutMetadata(ctx context.Context, notes []store.Metadata) error {
 	if s.down {
 		return errors.New("the store is unreachable")
 	}
-	return s.Store.Post(ctx, notes)
+	return s.Store.PutMetadata(ctx, notes)
 }
 
 func TestWhatTheStoreMissedIsSavedWhenItIsBack(t *testing.T) {

@@ -22,7 +22,7 @@ func (r *Reporter) LoadHistory(ctx context.Context, board string) (map[string]st
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	notes, err := r.notes.Notes(ctx, []string{board})
+	notes, err := r.notes.GetMetadata(ctx, []string{board})
 	if err != nil {
 		return nil, fmt.Errorf("ask the store whether the group has read the topic before: %w", err)
 	}
@@ -36,15 +36,15 @@ func (r *Reporter) LoadHistory(ctx context.Context, board string) (map[string]st
 // SaveHistory saves what a group has seen of a topic, because brokers forget that with the topic. Names are those
 // of a [store.Note]. After an error, [Reporter.Flush] tries again.
 func (r *Reporter) SaveHistory(ctx context.Context, board string, texts map[string]string) {
-	var notes []store.Note
+	var notes []store.Metadata
 	for name, text := range texts {
-		notes = append(notes, store.Note{Board: board, Name: name, Text: text, Keep: historyKeep})
+		notes = append(notes, store.Metadata{Group: board, Name: name, Text: text, Retention: historyKeep})
 	}
 	r.save(ctx, notes...)
 }
 
 // save writes notes to the store. If that fails, it logs a warning and keeps them for Flush.
-func (r *Reporter) save(ctx context.Context, notes ...store.Note) {
+func (r *Reporter) save(ctx context.Context, notes ...store.Metadata) {
 	if r.notes == nil || len(notes) == 0 {
 		return
 	}
@@ -52,7 +52,7 @@ func (r *Reporter) save(ctx context.Context, notes ...store.Note) {
 	defer r.saving.Unlock()
 	failing := len(r.unsaved) > 0
 	for _, n := range notes {
-		r.unsaved[n.Board+" "+n.Name] = n
+		r.unsaved[n.Group+" "+n.Name] = n
 	}
 	if failing { // each caller would wait for the store in turn
 		return
@@ -76,7 +76,7 @@ func (r *Reporter) Flush(ctx context.Context) {
 func (r *Reporter) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	err := r.notes.Post(ctx, slices.Collect(maps.Values(r.unsaved)))
+	err := r.notes.PutMetadata(ctx, slices.Collect(maps.Values(r.unsaved)))
 	if err == nil {
 		clear(r.unsaved)
 	}

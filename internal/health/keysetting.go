@@ -107,7 +107,7 @@ type topicKey struct {
 
 // grace is how much longer than a record the note is kept, to cover records written after its last renewal.
 func (k *topicKey) grace() time.Duration {
-	return keyMaxAge + k.Policy.MaxConsume + k.Policy.Lease + k.Policy.HoldLimit
+	return keyMaxAge + k.Policy.MaxConsumeTime + k.Policy.Lease + k.Policy.StoreWait
 }
 
 func (k *topicKey) renewedWithin(d time.Duration) bool {
@@ -117,7 +117,7 @@ func (k *topicKey) renewedWithin(d time.Duration) bool {
 
 // compare returns an error if the notes name a setting that does not fit.
 func (k *topicKey) compare(ctx context.Context, from store.Noter) error {
-	notes, err := from.Notes(ctx, []string{k.board})
+	notes, err := from.GetMetadata(ctx, []string{k.board})
 	if err != nil {
 		return err
 	}
@@ -147,5 +147,5 @@ func (k *topicKey) post(ctx context.Context, to store.Noter, keep time.Duration)
 	text, _ := json.Marshal(k.KeySetting) // texts never fail
 	keep = min(keep+k.grace(), store.MaxDuration)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", text, keep))
-	return to.Post(ctx, []store.Note{{Board: k.board, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Keep: keep}})
+	return to.PutMetadata(ctx, []store.Metadata{{Group: k.board, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: keep}})
 }

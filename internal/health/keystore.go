@@ -17,7 +17,7 @@ const cacheTimeout = 100 * time.Millisecond
 
 // layered is a store with a cache. The cache keeps its records when the database is emptied or replaced.
 type layered interface {
-	RecentNotes() (store.Noter, time.Duration)
+	CachedMetadata() (store.Noter, time.Duration)
 }
 
 // keyStore passes calls on only while the store has a note of the topic's key setting, and none that conflicts.
@@ -40,7 +40,7 @@ func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySett
 	}
 	r.keys = &keyStore{Store: s, application: r.application, notes: r.notes, setting: setting}
 	if l, ok := store.As[layered](s); ok {
-		r.keys.cache, r.keys.cacheKeep = l.RecentNotes()
+		r.keys.cache, r.keys.cacheKeep = l.CachedMetadata()
 	}
 	switch s := s.(type) {
 	case store.Transactor:
@@ -72,7 +72,7 @@ func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 		}
 		if errors.Is(err, errKeyChanged) {
 			errs = append(errs, err)
-		} else if err != nil && store.ClassOf(err) == store.Permanent {
+		} else if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
 			return fmt.Errorf("the key setting cannot be compared with the store's notes; "+
 				"a Redis user needs +hset +hgetall, and MySQL the tables of Migrate: %w", err)
 		}
@@ -144,7 +144,7 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 		func() error { return s.renewInCache(ctx, k, true) },
 		func() error {
 			k.began = time.Now()
-			return k.post(ctx, s.notes, max(k.Policy.Keep, k.Policy.Horizon))
+			return k.post(ctx, s.notes, max(k.Policy.Retention, k.Policy.AttemptRetention))
 		},
 		compare,
 	}
@@ -153,7 +153,7 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 		if errors.Is(err, errKeyChanged) {
 			k.step = 0
 			k.conflict.Store(true)
-			return &store.Error{Driver: "dedup", Op: "key setting", Class: store.Permanent, Err: err}
+			return &store.Error{Driver: "dedup", Op: "key setting", Class: store.NotRetryable, Err: err}
 		}
 		if err != nil {
 			return err
@@ -238,9 +238,9 @@ type keyTransactor struct {
 // Transact implements [store.Transactor].
 func (s keyTransactor) Transact(
 	ctx context.Context, r store.TxRequest, do func(context.Context, *sql.Tx, int) error,
-) (store.Verdict, error) {
+) (store.ClaimResult, error) {
 	if err := s.admit(ctx, r.Key.Topic); err != nil {
-		return store.Verdict{}, err
+		return store.ClaimResult{}, err
 	}
 	return s.transactor.Transact(ctx, r, do)
 }

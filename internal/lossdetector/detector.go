@@ -24,7 +24,7 @@ type Loss struct {
 }
 
 type vital struct {
-	store.Beat
+	store.HeartbeatReply
 	number         int64 // of the pulse that was answered
 	sent, answered time.Duration
 	open           []int64 // numbers without an answer, which may arrive late
@@ -33,7 +33,7 @@ type vital struct {
 // Checkup is one pulse and its answers.
 type Checkup struct {
 	Number         int64
-	Beats          []store.Beat
+	Beats          []store.HeartbeatReply
 	Complete       bool          // all parts have answered
 	Sent, Answered time.Duration // by the caller's monotonic clock
 }
@@ -52,7 +52,7 @@ func (v *Vitals) Judge(c Checkup) (found []Loss) {
 	before, now := *v, Vitals{}
 	for _, b := range c.Beats {
 		was := before[b.Part]
-		next := &vital{Beat: b, number: c.Number, sent: c.Sent, answered: c.Answered}
+		next := &vital{HeartbeatReply: b, number: c.Number, sent: c.Sent, answered: c.Answered}
 		if was != nil {
 			next.open = was.open
 			if l, lost := was.compare(b, c, before.moved(was, b, c)); lost {
@@ -74,7 +74,7 @@ func (v *Vitals) Judge(c Checkup) (found []Loss) {
 
 // moved reports whether the part went to another server of a cluster with all
 // that it had: the old one is still there, or the new one was there before.
-func (v Vitals) moved(was *vital, b store.Beat, c Checkup) bool {
+func (v Vitals) moved(was *vital, b store.HeartbeatReply, c Checkup) bool {
 	for _, other := range c.Beats {
 		if other.Run == was.Run {
 			return true
@@ -89,7 +89,7 @@ func (v Vitals) moved(was *vital, b store.Beat, c Checkup) bool {
 }
 
 // compare tells what a part has lost since it answered last.
-func (was *vital) compare(b store.Beat, c Checkup, moved bool) (l Loss, lost bool) {
+func (was *vital) compare(b store.HeartbeatReply, c Checkup, moved bool) (l Loss, lost bool) {
 	l = Loss{Part: b.Part, Server: b.Server}
 	same := b.Run == was.Run
 	if b.Before < was.number && !was.late(b.Before) && !was.outlived(b, c) {
@@ -113,13 +113,13 @@ func (was *vital) late(number int64) bool {
 
 // outlived reports whether the store may have forgotten the number by itself: by
 // its own clock or by ours. They differ when one was set, or a machine slept.
-func (was *vital) outlived(b store.Beat, c Checkup) bool {
-	return max(c.Answered-was.sent, b.Time.Sub(was.Time)) >= store.PulseKeep
+func (was *vital) outlived(b store.HeartbeatReply, c Checkup) bool {
+	return max(c.Answered-was.sent, b.Time.Sub(was.Time)) >= store.HeartbeatRetention
 }
 
 // jump is by how much the store's clock went on beyond what it can have, or fell
 // short of what it must, between two of its answers; 0 within the tolerance.
-func (was *vital) jump(b store.Beat, c Checkup) time.Duration {
+func (was *vital) jump(b store.HeartbeatReply, c Checkup) time.Duration {
 	passed, least, most := b.Time.Sub(was.Time), c.Sent-was.answered, c.Answered-was.sent
 	switch {
 	case passed > most+clockTolerance:

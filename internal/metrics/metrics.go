@@ -48,7 +48,7 @@ var counters = [...]Counter{
 	skipped:     {deliveries, deliveriesHelp, "skipped"},
 	deferred:    {deliveries, deliveriesHelp, "deferred"},
 	failed:      {deliveries, deliveriesHelp, "failed"},
-	stopped:     {"duplicates_stopped_total", "Duplicates that would have run without this library.", ""},
+	stopped:     {"duplicates_prevented_total", "Duplicates that would have run without this library.", ""},
 	dead:        {"given_up_total", "Deliveries that are parked, failed for good, or waited in vain.", ""},
 	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
 	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},
@@ -111,7 +111,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(skipped, e.Outcome == dedup.Skipped)
 	count(deferred, e.Outcome == dedup.Deferred)
 	count(failed, e.Outcome == dedup.Failed)
-	count(stopped, e.Stopped)
+	count(stopped, e.Prevented)
 	count(unprotected, e.Unprotected && !e.Shadow)
 	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
 	count(cancelled, e.Cancelled)

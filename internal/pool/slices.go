@@ -20,7 +20,7 @@ func (p *Slices[T]) Take(n int) *[]T {
 	return s
 }
 
-// Give takes s back. Keep no pointer into it.
+// Give takes s back. Retention no pointer into it.
 func (p *Slices[T]) Give(s *[]T) {
 	clear(*s)
 	*s = (*s)[:0]

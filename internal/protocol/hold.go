@@ -45,7 +45,7 @@ func (m *Machine) abandoned(in Input) Action {
 	case in.Err == nil, errors.Is(in.Err, store.ErrNotOwner):
 		m.unsure = false
 		return m.claimAnew(in.Now)
-	case m.holds(in.Now) && store.ClassOf(in.Err) != store.Permanent:
+	case m.holds(in.Now) && store.ErrorClassOf(in.Err) != store.NotRetryable:
 		return m.hold(in.Now, in.Err)
 	}
 	return m.refuse(in.Err)

@@ -48,7 +48,7 @@ type Machine struct {
 // Terms are the settings that the protocol depends on. All but the flags, Hold, Grace and
 // MaxAttempts are required.
 type Terms struct {
-	Lease, MaxConsume, Horizon, Keep time.Duration
+	Lease, MaxConsumeTime, AttemptRetention, Retention time.Duration
 
 	ClaimTimeout  time.Duration // how long a claim is repeated before Hold and Bare decide
 	SettleTimeout time.Duration // how long the end of a delivery is repeated
@@ -129,9 +129,9 @@ type Input struct {
 	Jitter        float64       // in [0,1), spreads repeats
 	Aborted       error         // why the caller's context has ended: nothing is repeated or started; else nil
 	Err           error
-	Verdict       store.Verdict
+	Verdict       store.ClaimResult
 	Finding       store.Finding
-	Completion    store.Completion
+	Completion    store.CompleteResult
 	Ending        Ending // of a callback that returned err
 }
 
@@ -163,7 +163,7 @@ const (
 	Run
 	Complete
 	Release
-	Park
+	DeadLetter
 	Journal // have the journal record the success, and wait for that at most after long
 	End     // Result is final
 	Renew   // send a renewal
@@ -215,7 +215,7 @@ func (m *Machine) Step(in Input) Action {
 
 // renewable reports whether the lease of this claim is renewed at all.
 func (m *Machine) renewable() bool {
-	return m.Terms.Lease < m.Terms.MaxConsume && !m.lost && !m.Result.Unprotected
+	return m.Terms.Lease < m.Terms.MaxConsumeTime && !m.lost && !m.Result.Unprotected
 }
 
 // occupied reports whether a callback or a Verifier holds the claim.

@@ -25,7 +25,7 @@ func (m *Machine) journaled(in Input) Action {
 	if in.Err != nil {
 		return m.unrecorded(in)
 	}
-	m.Result.Completion, m.Result.Left, m.Result.Err = in.Completion, 0, nil
+	m.Result.CompleteResult, m.Result.RetryAfter, m.Result.Err = in.Completion, 0, nil
 	return m.finish()
 }
 
@@ -37,7 +37,7 @@ func (m *Machine) unrecorded(in Input) Action {
 	if m.Result.Unprotected {
 		return m.finish()
 	}
-	m.Result.Left = max(0, m.held+m.Terms.Lease-in.Now)
+	m.Result.RetryAfter = max(0, m.held+m.Terms.Lease-in.Now)
 	if m.Terms.Verifies || in.Aborted != nil && !m.Terms.Shadow {
 		m.Result.Outcome = Deferred
 	}

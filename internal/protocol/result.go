@@ -35,27 +35,27 @@ func (o Outcome) Finished() bool { return o == Ran || o == Skipped }
 // Result describes how one delivery ended. Its fields are those of dedup.Result, where they
 // are explained.
 type Result struct {
-	Outcome    Outcome
-	Err        error
-	Left       time.Duration
-	Attempt    int
-	Completion store.Completion
+	Outcome        Outcome
+	Err            error
+	RetryAfter     time.Duration
+	Attempt        int
+	CompleteResult store.CompleteResult
 
-	Unprotected bool
-	Shadow      bool
-	Unrecorded  bool
-	Cancelled   bool
-	Rearmed     bool
+	Unprotected    bool
+	Shadow         bool
+	Unrecorded     bool
+	Cancelled      bool
+	ExpiryRestored bool
 }
 
 // The reasons that the protocol finds by itself. Package dedup explains them.
 var (
-	ErrLeaseLost  = errors.New("dedup: lease lost")
-	ErrMaxConsume = errors.New("dedup: max consume exceeded")
-	ErrBusy       = errors.New("dedup: key is busy")
-	ErrGrace      = fmt.Errorf("%w: its lease has ended, but its owner may be coming back from an outage", ErrBusy)
-	ErrParked     = errors.New("dedup: key is parked")
-	ErrCorrupt    = errors.New("dedup: the record is damaged: remove it, or its message goes to the dead-letter queue " +
+	ErrLeaseLost      = errors.New("dedup: lease lost")
+	ErrMaxConsumeTime = errors.New("dedup: max consume exceeded")
+	ErrBusy           = errors.New("dedup: key is busy")
+	ErrGrace          = fmt.Errorf("%w: its lease has ended, but its owner may be coming back from an outage", ErrBusy)
+	ErrDeadLettered   = errors.New("dedup: key is parked")
+	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the dead-letter queue " +
 		"without a run")
 	ErrUnverified = errors.New("dedup: the Verifier could not tell whether the work is done")
 	ErrNoVerdict  = errors.New("dedup: the store returned neither a verdict nor an error")

@@ -9,7 +9,7 @@ import (
 
 // dead reports whether no retry can mend the message.
 func (d *simDelivery) dead() bool {
-	return d.hopeless || errors.Is(d.machine.Result.Err, ErrParked)
+	return d.hopeless || errors.Is(d.machine.Result.Err, ErrDeadLettered)
 }
 
 func (d *simDelivery) finished() bool { return d.moved || d.machine.Result.Outcome.Finished() }
@@ -56,9 +56,9 @@ func (b *simBatch) insists() bool {
 		case !d.excused():
 		case s.plan.producer:
 			d.moved = true
-			s.broker.publish(&simMessage{key: d.key, sent: d.message.sent}, simLevels[s.broker.covering(d.machine.Result.Left)])
+			s.broker.publish(&simMessage{key: d.key, sent: d.message.sent}, simLevels[s.broker.covering(d.machine.Result.RetryAfter)])
 		default:
-			waits = min(max(100*time.Millisecond, d.machine.Result.Left), 5*time.Second)
+			waits = min(max(100*time.Millisecond, d.machine.Result.RetryAfter), 5*time.Second)
 		}
 	}
 	if waits > 0 {
@@ -100,7 +100,7 @@ func (b *simBatch) bury(d *simDelivery) {
 func (b *simBatch) sendBack() {
 	s, level := b.p.s, 0
 	for _, d := range b.members {
-		if left := d.machine.Result.Left; left > 0 {
+		if left := d.machine.Result.RetryAfter; left > 0 {
 			level = max(level, s.broker.covering(left))
 		}
 	}

@@ -35,7 +35,7 @@ func (b simBug) distort(in Input) Input {
 		in.Sent = in.Now
 	}
 	if b.silenceIsAGrant && in.Err != nil {
-		in.Err, in.Verdict = nil, store.Verdict{State: store.Claimed, Attempt: 1}
+		in.Err, in.Verdict = nil, store.ClaimResult{State: store.Claimed, Attempt: 1}
 	}
 	return in
 }

@@ -44,7 +44,7 @@ func (d *simDelivery) sendCount(after time.Duration) {
 		c := d.countOf()
 		switch {
 		case c.parked:
-			in.Verdict.State = store.Parked
+			in.Verdict.State = store.DeadLettered
 			return
 		case c.released[token]:
 			in.Err = store.ErrNotOwner
@@ -60,7 +60,7 @@ func (d *simDelivery) sendCount(after time.Duration) {
 				c.open[token] = true
 			}
 		}
-		in.Verdict = store.Verdict{State: store.Claimed, Attempt: c.attempt, Runs: c.runs}
+		in.Verdict = store.ClaimResult{State: store.Claimed, Attempt: c.attempt, Runs: c.runs}
 	})
 }
 

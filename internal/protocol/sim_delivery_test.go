@@ -150,7 +150,7 @@ func (d *simDelivery) perform(a Action) {
 			d.callback.cancel(d.p)
 		}
 		d.tickLater()
-	case Complete, Release, Park, Abandon:
+	case Complete, Release, DeadLetter, Abandon:
 		if a.Kind == Complete && s.bug.endBeforeComplete {
 			d.step(Input{Kind: Settled, Completion: store.Completed})
 			return

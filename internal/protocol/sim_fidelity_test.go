@@ -27,7 +27,7 @@ type pair struct {
 	s       *sim
 	key     *simKey
 	shipped store.Single
-	tokens  [5]store.Token
+	tokens  [5]store.Owner
 }
 
 func newPair(t *testing.T, seed uint64) *pair {
@@ -37,7 +37,7 @@ func newPair(t *testing.T, seed uint64) *pair {
 	}
 	p := &pair{s: newSim(seed, simBug{}, nil), key: &simKey{}, shipped: store.One(shipped)}
 	for i := range p.tokens {
-		p.tokens[i] = store.NewToken().For(uint64(i % 3))
+		p.tokens[i] = store.NewOwner().For(uint64(i % 3))
 	}
 	return p
 }
@@ -61,7 +61,7 @@ func (p *pair) step(t *testing.T) {
 		got = s.store.complete(p.key, n)
 		want, wantErr = p.shipped.Complete(ctx, k, token, simKeep)
 	case 1:
-		gotErr, wantErr = s.store.park(p.key, n), p.shipped.Park(ctx, k, token, simKeep)
+		gotErr, wantErr = s.store.park(p.key, n), p.shipped.DeadLetter(ctx, k, token, simKeep)
 	case 2, 3:
 		gotErr, wantErr = s.store.release(p.key, n, ran), p.shipped.Release(ctx, k, token, ran)
 	case 4, 5:
@@ -71,7 +71,7 @@ func (p *pair) step(t *testing.T) {
 		c := simClaim{n, n % 3, lease.Truncate(time.Millisecond), horizon.Truncate(time.Millisecond), s.chance(30)}
 		got, gotErr = s.store.claim(p.key, c)
 		want, wantErr = p.shipped.Claim(ctx, store.Claim{
-			Key: k, Token: token, Lease: c.lease, Horizon: c.horizon, NoTakeOver: c.noTakeOver,
+			Key: k, Owner: token, Lease: c.lease, AttemptRetention: c.horizon, NoTakeOver: c.noTakeOver,
 		})
 	}
 	if got != want || gotErr != wantErr {

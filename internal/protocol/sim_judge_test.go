@@ -93,11 +93,11 @@ func (j *simJudge) answers(d *simDelivery, in Input, a Action) {
 
 // acts is asked before an answer is followed.
 func (j *simJudge) acts(d *simDelivery, a Action) {
-	if a.Kind == Park && errors.Is(d.machine.Result.Err, ErrParked) && d.robbed == "" && a.After == 0 {
+	if a.Kind == DeadLetter && errors.Is(d.machine.Result.Err, ErrDeadLettered) && d.robbed == "" && a.After == 0 {
 		j.parks(d)
 	}
 	switch a.Kind {
-	case Run, Complete, Release, Park, Journal, End:
+	case Run, Complete, Release, DeadLetter, Journal, End:
 		if d.callback != nil {
 			j.broken("running is held", "action %d while the callback of key %d runs", a.Kind, d.key.id)
 		}

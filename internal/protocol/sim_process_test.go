@@ -32,7 +32,7 @@ func (s *sim) newProcess(id int) *simProcess {
 	p := &simProcess{s: s, id: id, epoch: s.upTo(time.Hour), reach: new(Reachability)}
 	p.journal = simJournal{p: p, room: 1 + s.rng.IntN(3), entries: map[*simKey]*simEntry{}}
 	p.terms = Terms{
-		Lease: s.plan.lease, MaxConsume: 20 * time.Second, Keep: simKeep, Horizon: s.plan.horizon,
+		Lease: s.plan.lease, MaxConsumeTime: 20 * time.Second, Retention: simKeep, AttemptRetention: s.plan.horizon,
 		ClaimTimeout: s.between(time.Second, 4*time.Second), SettleTimeout: 20 * time.Second, RecordLimit: 30 * time.Second,
 	}
 	if !s.bug.takeOverAtOnce && (s.plan.outages || s.chance(50)) { // a store in memory needs none
@@ -46,7 +46,7 @@ func (s *sim) newProcess(id int) *simProcess {
 	}
 	if s.plan.mixed && s.chance(50) {
 		p.terms.Lease = s.between(time.Second, 10*time.Second)
-		p.terms.Horizon = s.between(10*time.Minute, 40*time.Minute)
+		p.terms.AttemptRetention = s.between(10*time.Minute, 40*time.Minute)
 	}
 	return p
 }

@@ -78,7 +78,7 @@ type simClaim struct {
 	noTakeOver     bool
 }
 
-func (st *simStore) claim(k *simKey, c simClaim) (store.Verdict, error) {
+func (st *simStore) claim(k *simKey, c simClaim) (store.ClaimResult, error) {
 	r, rearmed := st.meet(k)
 	left := st.leased(r)
 	if st.s.bug.ownHorizon && r.state == 'P' {
@@ -86,22 +86,22 @@ func (st *simStore) claim(k *simKey, c simClaim) (store.Verdict, error) {
 	}
 	switch {
 	case r.state == 'D':
-		return store.Verdict{State: store.Done, Rearmed: rearmed}, nil
+		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed}, nil
 	case r.state == 'X' && (r.message == 0 || r.message == c.message):
-		return store.Verdict{State: store.Parked, Rearmed: rearmed}, nil
+		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: rearmed}, nil
 	case r.state == 'X':
 		r.runs = 0
 	case r.state == 'R' && r.token == c.token && !st.s.bug.releasedCopyRuns:
-		return store.Verdict{}, store.ErrNotOwner
+		return store.ClaimResult{}, store.ErrNotOwner
 	case r.state == 'P' && r.token == c.token:
 		return st.grant(k, c, r.attempt), nil
 	case r.state == 'P' && (left > 0 || c.noTakeOver):
-		return store.Verdict{State: store.Busy, Left: left, Rearmed: rearmed}, nil
+		return store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: rearmed}, nil
 	}
 	return st.grant(k, c, r.attempt+1), nil
 }
 
-func (st *simStore) grant(k *simKey, c simClaim, attempt int) store.Verdict {
+func (st *simStore) grant(k *simKey, c simClaim, attempt int) store.ClaimResult {
 	st.s.judge.grants(k, c.token, attempt, c.lease)
 	r := simRecord{
 		state: 'P', token: c.token, message: c.message, attempt: attempt, runs: k.record.runs,
@@ -114,7 +114,7 @@ func (st *simStore) grant(k *simKey, c simClaim, attempt int) store.Verdict {
 		r.state, r.keep, k.holder = 'D', simKeep, 0
 	}
 	st.write(k, r)
-	return store.Verdict{State: store.Claimed, Attempt: attempt, Runs: r.runs}
+	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: r.runs}
 }
 
 // own lets act change the record if token owns it, and accepts a repeat.
@@ -166,7 +166,7 @@ func (st *simStore) park(k *simKey, token int) error {
 	})
 }
 
-func (st *simStore) complete(k *simKey, token int) store.Completion {
+func (st *simStore) complete(k *simKey, token int) store.CompleteResult {
 	r, _ := st.meet(k)
 	found, keep := store.Late, simKeep
 	switch {
@@ -174,7 +174,7 @@ func (st *simStore) complete(k *simKey, token int) store.Completion {
 		found = store.Recreated
 	case r.state == 'D':
 		keep = max(keep, r.expires-st.now())
-		if found = store.AlreadyDone; r.token == token {
+		if found = store.CompletedByOther; r.token == token {
 			found = store.Completed
 		}
 		token = r.token

@@ -9,7 +9,7 @@ import (
 
 var (
 	errCut     = &store.Error{Class: store.NotApplied, Err: errors.New("refused")}
-	errTimeout = &store.Error{Class: store.Unknown, Err: errors.New("timeout")}
+	errTimeout = &store.Error{Class: store.MaybeApplied, Err: errors.New("timeout")}
 )
 
 const simCallTimeout = time.Second
@@ -18,7 +18,7 @@ func (d *simDelivery) sendClaim(after time.Duration) {
 	c, sent := d.claim(), d.p.s.now+after
 	unrecorded := d.p.journal.entries[d.key] != nil
 	if unrecorded && d.machine.Terms.Bare {
-		d.feed(after, Input{Kind: Claimed, Verdict: store.Verdict{State: store.Done}})
+		d.feed(after, Input{Kind: Claimed, Verdict: store.ClaimResult{State: store.Done}})
 		return
 	}
 	if (unrecorded || d.p.journal.full()) && !d.machine.Terms.Bare {
@@ -38,7 +38,7 @@ func (d *simDelivery) sendClaim(after time.Duration) {
 }
 
 func (d *simDelivery) claim() simClaim {
-	return simClaim{d.token, d.message.sent, d.machine.Terms.Lease, d.machine.Terms.Horizon, d.machine.NoTakeOver()}
+	return simClaim{d.token, d.message.sent, d.machine.Terms.Lease, d.machine.Terms.AttemptRetention, d.machine.NoTakeOver()}
 }
 
 func (d *simDelivery) sendRenewal() {
@@ -57,11 +57,11 @@ func (d *simDelivery) sendEnd(a Action) {
 		counter = 0
 	}
 	d.send(a.After, Settled, func(in *Input) {
-		d.settleCount(a.Kind == Park, blames, counter)
+		d.settleCount(a.Kind == DeadLetter, blames, counter)
 		switch a.Kind {
 		case Complete:
 			in.Completion = st.complete(d.key, token)
-		case Park:
+		case DeadLetter:
 			in.Err = st.park(d.key, token)
 		default:
 			in.Err = st.release(d.key, token, ran)

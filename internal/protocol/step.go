@@ -12,7 +12,7 @@ func (m *Machine) claimed(in Input) Action {
 	if in.Err != nil {
 		return m.claimFailed(in)
 	}
-	m.Result.Rearmed = m.Result.Rearmed || in.Verdict.Rearmed
+	m.Result.ExpiryRestored = m.Result.ExpiryRestored || in.Verdict.ExpiryRestored
 	if m.shadowed(in.Verdict) {
 		return m.runBare(in.Now)
 	}
@@ -22,13 +22,13 @@ func (m *Machine) claimed(in Input) Action {
 	case store.Done:
 		return m.end(Skipped, nil)
 	case store.Busy:
-		if in.Verdict.Left == 0 && m.NoTakeOver() && in.Aborted == nil {
+		if in.Verdict.LeaseLeft == 0 && m.NoTakeOver() && in.Aborted == nil {
 			return m.lapsed(in)
 		}
-		m.Result.Left = in.Verdict.Left
+		m.Result.RetryAfter = in.Verdict.LeaseLeft
 		return m.end(Deferred, ErrBusy)
-	case store.Parked:
-		return m.end(Deferred, ErrParked)
+	case store.DeadLettered:
+		return m.end(Deferred, ErrDeadLettered)
 	case store.Corrupt:
 		return m.end(Deferred, ErrCorrupt)
 	}
@@ -39,13 +39,13 @@ func (m *Machine) claimed(in Input) Action {
 // claimFailed repeats the claim with the same token, which is safe whatever
 // became of the earlier call, and lets the outage policy decide in the end.
 func (m *Machine) claimFailed(in Input) Action {
-	class := store.ClassOf(in.Err)
+	class := store.ErrorClassOf(in.Err)
 	m.takesOver = false
-	m.unsure = m.unsure || class == store.Unknown && !m.Terms.Transacts
+	m.unsure = m.unsure || class == store.MaybeApplied && !m.Terms.Transacts
 	if in.Aborted != nil {
 		return m.refuse(in.Err)
 	}
-	if class != store.Permanent && !errors.Is(in.Err, store.ErrNotOwner) {
+	if class != store.NotRetryable && !errors.Is(in.Err, store.ErrNotOwner) {
 		if wait := m.backoff(in.Jitter); in.Now+wait < m.giveUp && !(in.Down && m.holds(in.Now)) {
 			return Action{Kind: Claim, After: wait}
 		}
@@ -130,7 +130,7 @@ func (m *Machine) alone() bool { return m.deaths > 0 || m.died && m.Terms.MaxAtt
 
 // exhausted reports whether the message has no run left. One of which no run has ever ended gets
 // one more: it may have been counted when another one killed the process.
-func (m *Machine) exhausted(v store.Verdict) bool {
+func (m *Machine) exhausted(v store.ClaimResult) bool {
 	most := m.Terms.MaxAttempts
 	if v.Runs == 0 {
 		most++
@@ -142,13 +142,13 @@ func (m *Machine) exhausted(v store.Verdict) bool {
 func (m *Machine) mark(in Input) Action {
 	v := in.Verdict
 	counted := in.Err == nil && v.State == store.Claimed
-	m.Counted = m.Counted || counted || in.Err != nil && store.ClassOf(in.Err) == store.Unknown
+	m.Counted = m.Counted || counted || in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied
 	switch {
 	case m.phase == counting:
 		return m.giveUpClaim(in.Now)
-	case counted && m.exhausted(v), in.Err == nil && v.State == store.Parked:
-		m.Result.Outcome, m.Result.Err = Deferred, ErrParked
-		return m.settle(parking, Park, in.Now+m.Terms.SettleTimeout)
+	case counted && m.exhausted(v), in.Err == nil && v.State == store.DeadLettered:
+		m.Result.Outcome, m.Result.Err = Deferred, ErrDeadLettered
+		return m.settle(parking, DeadLetter, in.Now+m.Terms.SettleTimeout)
 	case counted:
 		if m.deaths = v.Attempt - 1 - v.Runs; m.alone() && !in.Turn {
 			m.Counted = false
@@ -181,7 +181,7 @@ func (m *Machine) returned(in Input) Action {
 	}
 	m.hopeless = in.Ending == Hopeless && !m.Result.Unprotected
 	m.excused = in.Aborted != nil || in.Ending == Shared || m.cause == ErrLeaseLost ||
-		m.cause == ErrMaxConsume && m.late()
+		m.cause == ErrMaxConsumeTime && m.late()
 	switch {
 	case m.lost && !m.Counted, m.Terms.Transacts, m.Result.Unprotected && !m.unsure:
 		return m.finish()
@@ -195,14 +195,14 @@ func (m *Machine) returned(in Input) Action {
 // giveUpClaim ends the claim of a callback that has failed.
 func (m *Machine) giveUpClaim(now time.Duration) Action {
 	if m.hopeless {
-		return m.settle(parking, Park, now+m.Terms.SettleTimeout)
+		return m.settle(parking, DeadLetter, now+m.Terms.SettleTimeout)
 	}
 	return m.settle(releasing, Release, m.releaseBy(now))
 }
 
-// late reports whether the callback had less than half of MaxConsume, which counts from the
+// late reports whether the callback had less than half of MaxConsumeTime, which counts from the
 // claim: others of its batch took the rest.
-func (m *Machine) late() bool { return m.begunAt-m.Granted > m.Terms.MaxConsume/2 }
+func (m *Machine) late() bool { return m.begunAt-m.Granted > m.Terms.MaxConsumeTime/2 }
 
 // Blames reports whether the run counts against its message.
 func (m *Machine) Blames() bool { return m.HasRun && !m.excused }
@@ -216,7 +216,7 @@ func (m *Machine) transacted(in Input) Action {
 	if m.Result.Outcome == 0 {
 		m.Result.Outcome = Ran
 	}
-	m.Result.Completion = store.Completed
+	m.Result.CompleteResult = store.Completed
 	return m.finish()
 }
 
@@ -229,13 +229,13 @@ func (m *Machine) tick(now time.Duration) Action {
 	case m.cause != nil && now >= m.cancelAt+m.Terms.Lease:
 		m.orphaned = true
 		return Action{Kind: Orphan}
-	case m.cause == nil && now >= m.Granted+m.Terms.MaxConsume:
-		return m.cancel(now, ErrMaxConsume)
+	case m.cause == nil && now >= m.Granted+m.Terms.MaxConsumeTime:
+		return m.cancel(now, ErrMaxConsumeTime)
 	case m.cause == nil && !m.Result.Unprotected && now >= m.leaseEnds():
 		if m.renewable() {
 			return m.cancel(now, ErrLeaseLost)
 		}
-		return m.cancel(now, ErrMaxConsume)
+		return m.cancel(now, ErrMaxConsumeTime)
 	case m.renewable() && !m.renewing && now+m.renewSlack() >= m.renewAt:
 		m.renewing = true
 		return Action{Kind: Renew}
@@ -248,7 +248,7 @@ func (m *Machine) Wake() time.Duration {
 	if !m.occupied() || m.orphaned {
 		return Never
 	}
-	at := m.Granted + m.Terms.MaxConsume
+	at := m.Granted + m.Terms.MaxConsumeTime
 	switch {
 	case m.cause != nil:
 		at = m.cancelAt + m.Terms.Lease
@@ -290,7 +290,7 @@ func (m *Machine) renewed(in Input) Action {
 
 func (m *Machine) cancel(now time.Duration, cause error) Action {
 	if m.Terms.Shadow {
-		m.lost, m.Result.Unprotected, m.Granted = true, true, Never-m.Terms.MaxConsume
+		m.lost, m.Result.Unprotected, m.Granted = true, true, Never-m.Terms.MaxConsumeTime
 		return Action{}
 	}
 	m.cause, m.cancelAt = cause, now
@@ -306,8 +306,8 @@ func (m *Machine) settled(in Input) Action {
 	}
 	switch {
 	case in.Err == nil, m.phase != completing && errors.Is(in.Err, store.ErrNotOwner):
-		m.Result.Completion = in.Completion
-		m.Result.Left = 0
+		m.Result.CompleteResult = in.Completion
+		m.Result.RetryAfter = 0
 		return m.finish()
 	case m.repeatable(in.Err):
 		if wait := m.backoff(in.Jitter); in.Now+wait < m.giveUp && !(in.Down && m.phase == completing) {
@@ -329,7 +329,7 @@ func (m *Machine) repeatable(err error) bool {
 	if m.phase == completing {
 		return !errors.Is(err, store.ErrInvalid)
 	}
-	return store.ClassOf(err) != store.Permanent
+	return store.ErrorClassOf(err) != store.NotRetryable
 }
 
 func settleAction(p phase) ActionKind {
@@ -337,7 +337,7 @@ func settleAction(p phase) ActionKind {
 	case completing:
 		return Complete
 	case parking:
-		return Park
+		return DeadLetter
 	}
 	return Release
 }
@@ -351,7 +351,7 @@ func (m *Machine) giveBack(now time.Duration, err error) Action {
 	if m.lost && !m.Counted || m.Terms.Transacts {
 		return m.finish()
 	}
-	m.Result.Left = max(0, m.held+m.Terms.Lease-now)
+	m.Result.RetryAfter = max(0, m.held+m.Terms.Lease-now)
 	return m.settle(releasing, Release, m.releaseBy(now))
 }
 
@@ -363,7 +363,7 @@ func (m *Machine) refuse(err error) Action {
 	if !m.unsure {
 		return m.finish()
 	}
-	m.Result.Left = m.Terms.Lease
+	m.Result.RetryAfter = m.Terms.Lease
 	return m.settle(releasing, Release, 0)
 }
 
@@ -393,12 +393,12 @@ func (m *Machine) finish() Action {
 
 // runBare runs the callback without a claim.
 func (m *Machine) runBare(now time.Duration) Action {
-	m.Result.Unprotected, m.Result.Left = true, 0
+	m.Result.Unprotected, m.Result.RetryAfter = true, 0
 	m.phase, m.Granted = running, now
 	return Action{Kind: Run}
 }
 
 // shadowed reports whether a claim was answered with what counts in no shadow mode.
-func (m *Machine) shadowed(v store.Verdict) bool {
+func (m *Machine) shadowed(v store.ClaimResult) bool {
 	return m.Terms.Shadow && v.State != 0 && v.State != store.Claimed
 }

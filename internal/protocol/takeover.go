@@ -42,7 +42,7 @@ func (r *Reachability) NoteClaim(in Input, lease time.Duration) {
 
 // isOutage reports whether err may say that the store is unreachable.
 func isOutage(err error) bool {
-	return err != nil && !errors.Is(err, store.ErrNotOwner) && store.ClassOf(err) != store.Permanent
+	return err != nil && !errors.Is(err, store.ErrNotOwner) && store.ErrorClassOf(err) != store.NotRetryable
 }
 
 // NoTakeOver reports whether the next claim must leave a lapsed claim to its owner.
@@ -56,7 +56,7 @@ func (m *Machine) lapsed(in Input) Action {
 		m.GraceEnds = in.Now + m.Terms.Grace
 	}
 	if left := min(m.GraceEnds, in.StoreReturned+m.Terms.Grace) - in.Now; in.StoreReturned > 0 && left > 0 {
-		m.Result.Left = left
+		m.Result.RetryAfter = left
 		return m.end(Deferred, ErrGrace)
 	}
 	m.takesOver = true

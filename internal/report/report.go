@@ -16,24 +16,24 @@ import (
 
 // Counts tell how deliveries ended.
 type Counts struct {
-	Ran      int64 `json:"ran"`
-	Skipped  int64 `json:"skipped"`
-	Deferred int64 `json:"deferred"`
-	Failed   int64 `json:"failed"`
-	Stopped  int64 `json:"duplicates_stopped"` // see Event.Stopped of package dedup
+	Ran       int64 `json:"ran"`
+	Skipped   int64 `json:"skipped"`
+	Deferred  int64 `json:"deferred"`
+	Failed    int64 `json:"failed"`
+	Prevented int64 `json:"duplicates_prevented"` // see Event.Prevented of package dedup
 }
 
 // Plus returns the sum of c and d.
 func (c Counts) Plus(d Counts) Counts {
 	return Counts{
-		c.Ran + d.Ran, c.Skipped + d.Skipped, c.Deferred + d.Deferred, c.Failed + d.Failed, c.Stopped + d.Stopped,
+		c.Ran + d.Ran, c.Skipped + d.Skipped, c.Deferred + d.Deferred, c.Failed + d.Failed, c.Prevented + d.Prevented,
 	}
 }
 
 // Report is what one process has done in one hour, and its state when it wrote last.
 type Report struct {
 	Application string `json:"application"`
-	Node        string `json:"node"`    // see store.Token.Node
+	Node        string `json:"node"`    // see store.Owner.Node
 	Process     string `json:"process"` // host name and process id
 
 	Topics     map[string]Counts `json:"topics"`      // of the hour
@@ -56,12 +56,12 @@ type State struct {
 
 // Cache describes the layer in which a consumer looks for done keys before it asks the store.
 type Cache struct {
-	Keep   time.Duration `json:"keep"`             // how long it remembers a key
-	Memory string        `json:"memory,omitempty"` // names a cache in the memory of one process
+	Retention time.Duration `json:"keep"`             // how long it remembers a key
+	Memory    string        `json:"memory,omitempty"` // names a cache in the memory of one process
 }
 
 // Shared reports whether there is a cache that other processes can reach.
-func (c Cache) Shared() bool { return c.Keep > 0 && c.Memory == "" }
+func (c Cache) Shared() bool { return c.Retention > 0 && c.Memory == "" }
 
 // Cacher is a store with a [Cache].
 type Cacher interface {
@@ -87,10 +87,10 @@ func Read(ctx context.Context, s store.Noter) ([]Report, error) {
 		hour := now.Add(time.Duration(i) * time.Hour)
 		boards, hours[hourBoard(hour)] = append(boards, hourBoard(hour)), hour
 	}
-	notes, err := s.Notes(ctx, boards)
+	notes, err := s.GetMetadata(ctx, boards)
 	var all []Report
 	for _, n := range notes {
-		r := Report{Hour: hours[n.Board], Age: n.Age}
+		r := Report{Hour: hours[n.Group], Age: n.Age}
 		if json.Unmarshal([]byte(n.Text), &r) == nil { // a damaged one must not hide the others
 			all = append(all, r)
 		}
@@ -104,7 +104,7 @@ func hourBoard(hour time.Time) string { return "hour " + hour.UTC().Format("2006
 // The names of the notes on the board of a key.
 const (
 	NoteError    = "error"    // the class of its last error
-	NoteParked   = "parked"   // why it was parked without an error
+	NoteDead     = "parked"   // why it was parked without an error
 	NoteOperator = "operator" // the last change that a person made
 	NoteMemories = "memories" // each Cache.Memory that may still call it done, although it was forgotten
 )

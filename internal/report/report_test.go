@@ -18,12 +18,12 @@ import (
 func Example() {
 	ctx := context.Background()
 	records, _ := memstore.New(memstore.Options{})
-	w := report.NewWriter(records, "billing", store.NewToken())
-	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Stopped: 1})
+	w := report.NewWriter(records, "billing", store.NewOwner())
+	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Prevented: 1})
 	_ = w.Send(ctx, report.State{})
 
 	all, _ := report.Read(ctx, records)
-	fmt.Println(all[0].Application, all[0].Topics["orders"].Stopped, all[0].Alive())
+	fmt.Println(all[0].Application, all[0].Topics["orders"].Prevented, all[0].Alive())
 	// Output: billing 1 true
 }
 
@@ -34,18 +34,18 @@ type unreliable struct {
 	posts          int
 }
 
-func (u *unreliable) Post(ctx context.Context, notes []store.Note) error {
+func (u *unreliable) PutMetadata(ctx context.Context, notes []store.Metadata) error {
 	if u.posts++; u.request != nil {
 		return u.request
 	}
-	return errors.Join(u.Noter.Post(ctx, notes), u.reply)
+	return errors.Join(u.Noter.PutMetadata(ctx, notes), u.reply)
 }
 
 func bubble(t *testing.T, test func(*testing.T, *unreliable, *report.Writer)) {
 	synctest.Test(t, func(t *testing.T) {
 		records, _ := memstore.New(memstore.Options{})
 		s := &unreliable{Noter: records}
-		test(t, s, report.NewWriter(s, "billing", store.NewToken()))
+		test(t, s, report.NewWriter(s, "billing", store.NewOwner()))
 	})
 }
 
@@ -76,7 +76,7 @@ func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 		if c, latest := sum(t, s); c.Ran != 6 || latest.LastMinute["orders"].Ran != 1 || latest.Minutes[30][0] != 1 {
 			t.Errorf("got %+v and %+v, want 6 runs, one of them in the last minute", c, latest)
 		}
-		if notes, _ := s.Notes(t.Context(), []string{report.KeyBoard(k)}); len(notes) != 1 {
+		if notes, _ := s.GetMetadata(t.Context(), []string{report.KeyBoard(k)}); len(notes) != 1 {
 			t.Errorf("got %v, want the class of the error", notes)
 		}
 	})
@@ -103,7 +103,7 @@ func TestNoTopicAndNoGaugeMakesAReportTooLong(t *testing.T) {
 		bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
 			for range 60 {
 				for i := range 100 {
-					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Stopped: 1e6})
+					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Prevented: 1e6})
 				}
 				if err := w.Send(t.Context(), report.State{Gauges: map[string]float64{"x": math.NaN()}}); err != nil {
 					t.Fatal(err)
@@ -118,7 +118,7 @@ func TestNoTopicAndNoGaugeMakesAReportTooLong(t *testing.T) {
 }
 
 func BenchmarkCount(b *testing.B) {
-	w := report.NewWriter(nil, "billing", store.NewToken())
+	w := report.NewWriter(nil, "billing", store.NewOwner())
 	b.ReportAllocs()
 	for b.Loop() {
 		w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})

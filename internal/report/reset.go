@@ -59,15 +59,15 @@ func (r Reset) Advice() (why, fix string) {
 const resetBoard = "offset resets"
 
 // Note returns the note that keeps r for a day. A later reset of the same queue and group replaces it.
-func (r Reset) Note() store.Note {
+func (r Reset) Note() store.Metadata {
 	text, _ := json.Marshal(r) // strings and numbers never fail
 	name := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q", r.Application, r.Group, r.Topic, r.Queue)))
-	return store.Note{Board: resetBoard, Name: name, Text: string(text), Keep: keep}
+	return store.Metadata{Group: resetBoard, Name: name, Text: string(text), Retention: keep}
 }
 
 // Resets returns the resets of all applications for about the last day, the latest first.
 func Resets(ctx context.Context, s store.Noter) ([]Reset, error) {
-	notes, err := s.Notes(ctx, []string{resetBoard})
+	notes, err := s.GetMetadata(ctx, []string{resetBoard})
 	var all []Reset
 	for _, n := range notes {
 		r := Reset{Age: n.Age}

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Bounds that keep a report below store.MaxNote, and memory small while the store is down.
+// Bounds that keep a report below store.MaxMetadata, and memory small while the store is down.
 const (
 	topicRoom = 5000 // bytes for all topics; each is in a report twice
 	topicSize = 110  // bytes of the counts of one topic
@@ -29,18 +29,18 @@ type Writer struct {
 	store store.Noter
 	name  string // of its notes
 
-	mu     sync.Mutex            // guards the next four
-	tagged bool                  // see Report
-	counts map[string]*Counts    // since the last Send
-	used   int                   // of topicRoom
-	causes map[string]store.Note // not yet saved, by board and name
+	mu     sync.Mutex                // guards the next four
+	tagged bool                      // see Report
+	counts map[string]*Counts        // since the last Send
+	used   int                       // of topicRoom
+	causes map[string]store.Metadata // not yet saved, by board and name
 
 	sending sync.Mutex // guards the rest
 	report  Report
 	recent  []tick
-	unsent  map[string]store.Note // reports, by board
-	latest  string                // the text that was last put there
-	at      time.Time             // when that was
+	unsent  map[string]store.Metadata // reports, by board
+	latest  string                    // the text that was last put there
+	at      time.Time                 // when that was
 }
 
 // tick is what one topic has counted between two calls of Send.
@@ -51,11 +51,11 @@ type tick struct {
 }
 
 // NewWriter returns a writer for the process whose tokens follow node. It does no I/O.
-func NewWriter(s store.Noter, application string, node store.Token) *Writer {
+func NewWriter(s store.Noter, application string, node store.Owner) *Writer {
 	host, _ := os.Hostname() // the process id alone still helps
 	return &Writer{
-		store: s, name: store.NewToken().String(),
-		counts: map[string]*Counts{}, causes: map[string]store.Note{}, unsent: map[string]store.Note{},
+		store: s, name: store.NewOwner().String(),
+		counts: map[string]*Counts{}, causes: map[string]store.Metadata{}, unsent: map[string]store.Metadata{},
 		report: Report{Application: application, Node: node.Node(), Process: fmt.Sprintf("%s/%d", host, os.Getpid())},
 	}
 }
@@ -89,11 +89,11 @@ func (w *Writer) admit(topic string) *Counts {
 
 // Note has the next Send save a note about k. While 10,000 are waiting, further ones are dropped.
 func (w *Writer) Note(k store.Key, name, text string, keep time.Duration) {
-	n := store.Note{Board: KeyBoard(k), Name: name, Text: text, Keep: keep}
+	n := store.Metadata{Group: KeyBoard(k), Name: name, Text: text, Retention: keep}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.causes) < maxCauses {
-		w.causes[n.Board+" "+name] = n
+		w.causes[n.Group+" "+name] = n
 	}
 }
 
@@ -109,10 +109,10 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 		return err
 	}
 	if board := hourBoard(w.report.Hour); text != w.latest || now.Sub(w.at) >= idleEvery {
-		w.unsent[board], w.latest, w.at = store.Note{Board: board, Name: w.name, Text: text, Keep: keep}, text, now
+		w.unsent[board], w.latest, w.at = store.Metadata{Group: board, Name: w.name, Text: text, Retention: keep}, text, now
 	}
 	if len(w.unsent) > 0 {
-		if err := w.store.Post(ctx, slices.Collect(maps.Values(w.unsent))); err != nil {
+		if err := w.store.PutMetadata(ctx, slices.Collect(maps.Values(w.unsent))); err != nil {
 			return err
 		}
 		clear(w.unsent)
@@ -133,7 +133,7 @@ func (w *Writer) collect(now time.Time) {
 	for topic, c := range w.counts {
 		if *c != (Counts{}) {
 			r.Topics[topic], w.recent = r.Topics[topic].Plus(*c), append(w.recent, tick{now, topic, *c})
-			*minute = [4]int64{minute[0] + c.Ran, minute[1] + c.Stopped, minute[2] + c.Deferred, minute[3] + c.Failed}
+			*minute = [4]int64{minute[0] + c.Ran, minute[1] + c.Prevented, minute[2] + c.Deferred, minute[3] + c.Failed}
 			*c = Counts{}
 		}
 	}
@@ -148,7 +148,7 @@ func (w *Writer) collect(now time.Time) {
 func (w *Writer) encode(s State) (string, error) {
 	w.report.State = s
 	text, err := json.Marshal(&w.report)
-	if err != nil || len(text) > store.MaxNote {
+	if err != nil || len(text) > store.MaxMetadata {
 		w.report.State = State{Ended: s.Ended, Cache: s.Cache}
 		text, err = json.Marshal(&w.report)
 	}
@@ -160,12 +160,12 @@ func (w *Writer) sendCauses(ctx context.Context) error {
 	all := slices.Collect(maps.Values(w.causes))
 	w.mu.Unlock()
 	for part := range slices.Chunk(all, atOnce) {
-		if err := w.store.Post(ctx, part); err != nil {
+		if err := w.store.PutMetadata(ctx, part); err != nil {
 			return err
 		}
 		w.mu.Lock()
 		for _, n := range part {
-			if id := n.Board + " " + n.Name; w.causes[id] == n {
+			if id := n.Group + " " + n.Name; w.causes[id] == n {
 				delete(w.causes, id)
 			}
 		}

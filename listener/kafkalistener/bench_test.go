@@ -25,7 +25,7 @@ func BenchmarkConsume(b *testing.B) {
 	seeds := kgo.SeedBrokers(storetest.Server(b, "DEDUP_TEST_KAFKA"))
 	remote := redis.NewClient(redisstore.ClientOptions(storetest.Server(b, "DEDUP_TEST_REDIS")))
 	b.Cleanup(func() { _ = remote.Close() })
-	records, err := redisstore.New(remote, redisstore.Options{Prefix: "bench:" + store.NewToken().String() + ":"})
+	records, err := redisstore.New(remote, redisstore.Options{Prefix: "bench:" + store.NewOwner().String() + ":"})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func BenchmarkConsume(b *testing.B) {
 	b.Run("ours", func(b *testing.B) {
 		consume(b, seeds, func(ctx context.Context, topic, group string, ran func()) error {
 			l, err := kafkalistener.New(group, records, kafkalistener.Options{
-				Key: body, Policy: dedup.Policy{Keep: 40 * time.Second}, Retries: []time.Duration{},
+				Key: body, Policy: dedup.Policy{Retention: 40 * time.Second}, Retries: []time.Duration{},
 				Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 			})
 			if err != nil {
@@ -60,7 +60,7 @@ func BenchmarkConsume(b *testing.B) {
 }
 
 func consume(b *testing.B, seeds kgo.Opt, run func(ctx context.Context, topic, group string, ran func()) error) {
-	topic := "bench-" + store.NewToken().String()
+	topic := "bench-" + store.NewOwner().String()
 	producer, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic(topic))
 	if err != nil {
 		b.Fatal(err)

@@ -61,7 +61,7 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	kafka := storetest.Server(t, "DEDUP_TEST_KAFKA")
 	r := newRig(t, 4, kgo.SeedBrokers(kafka))
 	m := member{
-		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewToken().String(),
+		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: kafka, Redis: storetest.Server(t, "DEDUP_TEST_REDIS"),
 	}
 	if kind == "MariaDB" {
@@ -86,7 +86,7 @@ type tale struct {
 func survive(t *testing.T, mode mode, d time.Duration) {
 	r := newRig(t, 8, kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA")))
 	m := member{
-		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewToken().String(),
+		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: storetest.Server(t, "DEDUP_TEST_KAFKA"), Redis: storetest.Server(t, "DEDUP_TEST_REDIS"),
 		Diary: filepath.Join(t.TempDir(), "diary"),
 	}

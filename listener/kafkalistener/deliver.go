@@ -141,9 +141,9 @@ func (o *Options) judge(r *dedup.Result, it *item) (fate, time.Duration) {
 	case errors.Is(r.Err, ErrTopic):
 		return again, foreignPause
 	case errors.Is(r.Err, dedup.ErrBusy) && o.Order == OrderNone:
-		return moved, r.Left
+		return moved, r.RetryAfter
 	case interrupted, r.Outcome != dedup.Failed && !lasting(r.Err):
-		return again, min(max(r.Left, shortPause), longPause)
+		return again, min(max(r.RetryAfter, shortPause), longPause)
 	case dedup.IsNotStarted(r.Err):
 		return o.retry(), longPause
 	case it.retries >= len(o.Retries):

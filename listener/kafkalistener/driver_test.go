@@ -48,7 +48,7 @@ type driver struct {
 func newDriver(t *testing.T) *driver {
 	seeds := kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA"))
 	d := &driver{
-		t: t, group: "billing-" + store.NewToken().String(), seeds: seeds,
+		t: t, group: "billing-" + store.NewOwner().String(), seeds: seeds,
 		kafka: []kgo.Opt{
 			seeds, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()),
 			kgo.SessionTimeout(45 * time.Second), kgo.HeartbeatInterval(3 * time.Second),

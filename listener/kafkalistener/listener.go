@@ -22,7 +22,7 @@ import (
 // again. An error marked by [dedup.Permanent] sends it to the dead-letter topic. Do not change
 // the record.
 //
-// The context is cancelled when another consumer may run the key, after MaxConsume, and when
+// The context is cancelled when another consumer may run the key, after MaxConsumeTime, and when
 // [Listener.Run] runs out of time at its end. [dedup.FromContext] returns the key and the
 // number of the attempt.
 type Handler func(context.Context, *kgo.Record) error
@@ -116,7 +116,7 @@ func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 		return errors.New("kafkalistener: subscribe: the handler is nil")
 	}
 	if !l.guard.Transacts() {
-		return fmt.Errorf("kafkalistener: subscribe to %s: %w", topic, dedup.ErrNoTransactions)
+		return fmt.Errorf("kafkalistener: subscribe to %s: %w", topic, dedup.ErrTxUnsupported)
 	}
 	if r, ok := l.rules[topic]; ok && r.policy.Mode == dedup.Shadow || !ok && l.other.policy.Mode == dedup.Shadow {
 		return fmt.Errorf("kafkalistener: subscribe to %s: shadow mode has no transactions: "+

@@ -16,7 +16,7 @@ const (
 	DefaultParallel     = 32
 	DefaultWindow       = 10_000
 	DefaultDrainTimeout = 30 * time.Second
-	DefaultClaimDelay   = 200 * time.Microsecond
+	DefaultLinger       = 200 * time.Microsecond
 	DefaultBusyWait     = time.Second // of policies, with OrderNone
 )
 
@@ -92,7 +92,7 @@ type Options struct {
 
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: DefaultDrainTimeout
 
-	// Guard has the observer, the logger and the timeouts. Its ClaimDelay is DefaultClaimDelay if it is 0; -1 is none.
+	// Guard has the observer, the logger and the timeouts. Its Linger is DefaultLinger if it is 0; -1 is none.
 	Guard dedup.Options
 }
 
@@ -105,7 +105,7 @@ func (o Options) withDefaults(group string) Options {
 	or(&o.RetryTopic, group+"-retry")
 	or(&o.DeadLetterTopic, group+"-dead")
 	or(&o.DrainTimeout, DefaultDrainTimeout)
-	or(&o.Guard.ClaimDelay, DefaultClaimDelay)
+	or(&o.Guard.Linger, DefaultLinger)
 	if o.Key == nil {
 		o.Key = DefaultKey()
 	}
@@ -115,14 +115,14 @@ func (o Options) withDefaults(group string) Options {
 	return o
 }
 
-// complete gives a policy without Horizon one that fits Retries. Before a duplicate moves to the retry
+// complete gives a policy without AttemptRetention one that fits Retries. Before a duplicate moves to the retry
 // topic, it waits for a moment: most handlers are quick.
 func (o Options) complete(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
 		or(&p.BusyWait, DefaultBusyWait)
 	}
-	if p.Horizon == 0 && len(o.Retries) > 0 {
-		p.Horizon = max(dedup.DefaultHorizon, slices.Max(o.Retries)+p.WithDefaults().Lease)
+	if p.AttemptRetention == 0 && len(o.Retries) > 0 {
+		p.AttemptRetention = max(dedup.DefaultAttemptRetention, slices.Max(o.Retries)+p.WithDefaults().Lease)
 	}
 	return p.WithDefaults()
 }
@@ -199,17 +199,17 @@ func (o Options) check(name string, r rule) error {
 	if _, err := r.key.Expression(); err != nil {
 		errs = append(errs, err)
 	}
-	if len(o.Retries) > 0 && r.policy.Horizon < slices.Max(o.Retries)+r.policy.Lease {
-		errs = append(errs, fmt.Errorf("Policy.Horizon is %v, want %v or more: the longest of Retries and Policy.Lease",
-			r.policy.Horizon, slices.Max(o.Retries)+r.policy.Lease))
+	if len(o.Retries) > 0 && r.policy.AttemptRetention < slices.Max(o.Retries)+r.policy.Lease {
+		errs = append(errs, fmt.Errorf("Policy.AttemptRetention is %v, want %v or more: the longest of Retries and Policy.Lease",
+			r.policy.AttemptRetention, slices.Max(o.Retries)+r.policy.Lease))
 	}
 	stay := r.policy.Lease
 	for _, pause := range o.Retries {
 		stay += pause
 	}
-	if r.policy.Keep <= stay {
-		errs = append(errs, fmt.Errorf("Policy.Keep is %v, want more than %v, all Retries and Policy.Lease: "+
-			"finished records behind a failing one can come again for that long", r.policy.Keep, stay))
+	if r.policy.Retention <= stay {
+		errs = append(errs, fmt.Errorf("Policy.Retention is %v, want more than %v, all Retries and Policy.Lease: "+
+			"finished records behind a failing one can come again for that long", r.policy.Retention, stay))
 	}
 	if len(errs) == 0 {
 		return nil

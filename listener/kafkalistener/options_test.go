@@ -25,8 +25,8 @@ func TestNewListsEveryMistake(t *testing.T) {
 	_, err = kafkalistener.New("", records, kafkalistener.Options{
 		Order: 9, Parallel: -1, Window: -1, DrainTimeout: -1, MissingKey: 7, Key: key.JSON(""),
 		Retries: []time.Duration{-1}, RetryTopic: "a b", DeadLetterTopic: "a b",
-		Topics: []kafkalistener.Topic{{}, {Name: "orders", Policy: dedup.Policy{Horizon: time.Millisecond, Lease: time.Minute}}},
-		Policy: dedup.Policy{Keep: time.Second},
+		Topics: []kafkalistener.Topic{{}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
+		Policy: dedup.Policy{Retention: time.Second},
 	})
 	if err == nil {
 		t.Fatal("got no error")
@@ -34,7 +34,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 	for _, part := range []string{
 		"consumer group is empty", "Options.Order is Order(9)", "Options.Parallel is -1", "Options.Window is -1",
 		"Options.DrainTimeout is -1ns", "MissingKey is Missing(7)", "key.JSON: the path is empty", "Options.Retries[0] is -1ns",
-		`Options.RetryTopic is "a b"`, "both", "Topics[0].Name", "Policy.Horizon is 1ms", "Policy.Keep is 1s",
+		`Options.RetryTopic is "a b"`, "both", "Topics[0].Name", "Policy.AttemptRetention is 1ms", "Policy.Retention is 1s",
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("got %v\nwant %q", err, part)
@@ -75,7 +75,7 @@ func TestSubscribeRefusesWhatCannotWork(t *testing.T) {
 		"an impossible topic":   {l.Subscribe("a b", handle), "want a topic of letters"},
 		"the dead-letter topic": {l.Subscribe("billing-dead", handle), "neither"},
 		"no transactions": {
-			l.SubscribeTx("orders", func(context.Context, *sql.Tx, *kgo.Record) error { return nil }), dedup.ErrNoTransactions.Error(),
+			l.SubscribeTx("orders", func(context.Context, *sql.Tx, *kgo.Record) error { return nil }), dedup.ErrTxUnsupported.Error(),
 		},
 		"the first time":  {l.Subscribe("orders", handle), ""},
 		"the second time": {l.Subscribe("orders", handle), "it has a handler already"},

@@ -41,15 +41,15 @@ type transacting struct {
 
 func (s *transacting) Transact(
 	ctx context.Context, _ store.TxRequest, do func(context.Context, *sql.Tx, int) error,
-) (store.Verdict, error) {
-	return store.Verdict{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
+) (store.ClaimResult, error) {
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
-func (s *transacting) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if s.down.Load() {
 		return nil, errDown
 	}
-	return s.Noter.Notes(ctx, boards)
+	return s.Noter.GetMetadata(ctx, boards)
 }
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {

@@ -64,7 +64,7 @@ func newFakeRig(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) 
 }
 
 func newRig(t *testing.T, partitions int32, kafka ...kgo.Opt) *rig {
-	id := store.NewToken().String()[:8]
+	id := store.NewOwner().String()[:8]
 	r := &rig{T: t, kafka: kafka, orders: "orders-" + id, group: "billing-" + id}
 	patient := kgo.UnknownTopicRetries(-1) // a busy broker shows a new topic late
 	var err error

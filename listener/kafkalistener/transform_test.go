@@ -147,7 +147,7 @@ func TestATransformThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- transform.Run(ctx, r.kafka...) }()
 			r.eventually("two tries fail", func() bool {
-				r.send("a" + store.NewToken().String())
+				r.send("a" + store.NewOwner().String())
 				time.Sleep(200 * time.Millisecond)
 				return len(seen.all()) > 1
 			})

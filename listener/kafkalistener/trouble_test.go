@@ -411,7 +411,7 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 				o := kafkalistener.Options{Order: order, Retries: []time.Duration{5 * time.Second, 5 * time.Second}}
 				stop := r.start(o, func(_ context.Context, m *kgo.Record) error { failed.add(string(m.Value)); return errTry })
 				r.eventually("a record fails", func() bool {
-					r.send("a" + store.NewToken().String())
+					r.send("a" + store.NewOwner().String())
 					time.Sleep(200 * time.Millisecond)
 					return len(failed.all()) > 0
 				})
@@ -463,7 +463,7 @@ func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 			return nil
 		})
 		r.send("a", "b")
-		time.Sleep(5 * dedup.DefaultHoldLimit)
+		time.Sleep(5 * dedup.DefaultStoreWait)
 		if got, lag := ran.all(), r.lag(); len(got) != 1 || lag != 2 {
 			t.Errorf("got the runs %v and %d uncommitted records, want one run and no commit", got, lag)
 		}

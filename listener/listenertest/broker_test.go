@@ -35,7 +35,7 @@ const (
 func TestMessagesLookAsOnARealBroker(t *testing.T) {
 	server := storetest.Server(t, "DEDUP_TEST_NAMESRV")
 	rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
-	name := "listenertest-" + store.NewToken().String()[:12]
+	name := "listenertest-" + store.NewOwner().String()[:12]
 	createTopics(t, server, name)
 
 	sent := primitive.NewMessage(name, []byte("hello, broker")).WithTag("eu").WithKeys([]string{"7"})

@@ -43,7 +43,7 @@ func (p *process) lapse() {
 	p.claims = nil
 	p.run.mu.Unlock()
 	for _, c := range claims {
-		err := store.One(p.run.Records).Release(context.Background(), c.Key, c.Token, true)
+		err := store.One(p.run.Records).Release(context.Background(), c.Key, c.Owner, true)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) {
 			p.run.fail(fmt.Errorf("ending the claim of %v: %w", c.Key, err))
 		}

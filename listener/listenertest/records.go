@@ -29,7 +29,7 @@ func (records) Instant() {}
 func (y records) Claim(ctx context.Context, claims []store.Claim) {
 	if fault := y.claim(ctx, claims); fault != nil {
 		for i := range claims {
-			claims[i].Verdict, claims[i].Err = store.Verdict{}, fault
+			claims[i].Result, claims[i].Err = store.ClaimResult{}, fault
 		}
 	}
 }
@@ -49,7 +49,7 @@ func (y records) claim(ctx context.Context, claims []store.Claim) error {
 func (y records) Settle(ctx context.Context, settlements []store.Settlement) {
 	if fault := y.settle(ctx, settlements); fault != nil {
 		for i := range settlements {
-			settlements[i].Completion, settlements[i].Err = 0, fault
+			settlements[i].Result, settlements[i].Err = 0, fault
 		}
 	}
 }
@@ -90,11 +90,11 @@ func (y records) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-func (y records) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
+func (y records) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	if y.process.crashed() {
 		return 0, errDown
 	}
-	return y.Store.Fence(ctx, k, t)
+	return y.Store.FencingToken(ctx, k, t)
 }
 
 // afterwards is what becomes of the reply of a call that has been applied.
@@ -106,7 +106,7 @@ func (y records) afterwards(ctx context.Context, op string, fault Fault) error {
 		return errDown
 	case ReplyLost:
 		t.note("reply lost")
-		return &store.Error{Driver: "listenertest", Op: op, Class: store.Unknown, Err: ErrReplyLost}
+		return &store.Error{Driver: "listenertest", Op: op, Class: store.MaybeApplied, Err: ErrReplyLost}
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (y records) granted(claims []store.Claim) (granted bool) {
 	y.process.run.mu.Lock()
 	defer y.process.run.mu.Unlock()
 	for _, c := range claims {
-		if c.Err == nil && c.Verdict.State == store.Claimed {
+		if c.Err == nil && c.Result.State == store.Claimed {
 			y.process.claims = append(y.process.claims, c)
 			granted = true
 		}

@@ -83,8 +83,8 @@ func TestADeadProcessDoesNotReachItsStore(t *testing.T) {
 			one := store.One(records)
 			return c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context,
 				_ ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-				k, token := store.Key{Application: "billing", Topic: "orders", ID: "7"}, store.NewToken()
-				v, err := one.Claim(ctx, store.Claim{Key: k, Token: token, Lease: hour, Horizon: hour})
+				k, token := store.Key{Application: "billing", Topic: "orders", ID: "7"}, store.NewOwner()
+				v, err := one.Claim(ctx, store.Claim{Key: k, Owner: token, Lease: hour, AttemptRetention: hour})
 				if err != nil || v.State != store.Claimed {
 					return consumer.ConsumeSuccess, err
 				}
@@ -182,7 +182,7 @@ func TestAFenceKeepsALateOwnerOut(t *testing.T) {
 			w.handle(func(ctx context.Context) error {
 				owners++
 				me := owners
-				fence, err := dedup.Fence(ctx)
+				fence, err := dedup.FencingToken(ctx)
 				if err != nil {
 					return err
 				}

@@ -51,12 +51,12 @@ func Example() {
 	var all metricdata.ResourceMetrics
 	check(reader.Collect(ctx, &all))
 	for _, m := range all.ScopeMetrics[0].Metrics {
-		if m.Name == "dedup_duplicates_stopped" || m.Name == "dedup_losses" {
+		if m.Name == "dedup_duplicates_prevented" || m.Name == "dedup_losses" {
 			fmt.Println(m.Name, m.Data.(metricdata.Sum[float64]).DataPoints[0].Value)
 		}
 	}
 	// Output:
-	// dedup_duplicates_stopped 2
+	// dedup_duplicates_prevented 2
 	// dedup_losses 0
 }
 

@@ -32,7 +32,7 @@ func Example() {
 	}
 	families, _ := registry.Gather()
 	for _, f := range families {
-		if f.GetName() == "dedup_duplicates_stopped_total" {
+		if f.GetName() == "dedup_duplicates_prevented_total" {
 			fmt.Println(f.Metric[0].Counter.GetValue())
 		}
 	}

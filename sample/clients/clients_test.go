@@ -80,7 +80,7 @@ func TestOtherKafkaClientsChargeEachOrderOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			address, topic := storetest.Server(t, "DEDUP_TEST_KAFKA"), "clients-"+store.NewToken().String()
+			address, topic := storetest.Server(t, "DEDUP_TEST_KAFKA"), "clients-"+store.NewOwner().String()
 			send(t, address, topic)
 			b := &ledger{charges: map[string]int{}, failed: map[string]bool{}, all: make(chan struct{})}
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)

@@ -31,5 +31,5 @@ func HandleView[M View](
 	if r.Outcome.Finished() {
 		return c.Ack(ctx, m)
 	}
-	return c.ChangeInvisibleDuration(m, max(r.Left, 10*time.Second))
+	return c.ChangeInvisibleDuration(m, max(r.RetryAfter, 10*time.Second))
 }

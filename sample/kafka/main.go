@@ -81,7 +81,7 @@ func (b *ledger) charged() int {
 }
 
 func run(ctx context.Context, kafka, redisAddress string, orders int) error {
-	topic := "orders-" + store.NewToken().String()
+	topic := "orders-" + store.NewOwner().String()
 	if err := send(ctx, kafka, topic, orders); err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func main() {
 func run(ctx context.Context, dir string, port net.Listener) {
 	index := must(sqlitestore.Open(ctx, filepath.Join(dir, "records.db"), sqlitestore.Options{}))
 	defer index.Close()
-	keeper := must(filter.NewKeeper(index, 10_000, filter.KeeperOptions{}))
+	keeper := must(filter.NewManager(index, 10_000, filter.ManagerOptions{}))
 	records := must(layeredstore.New(index, nil, layeredstore.Options{Filter: keeper}))
 	sweeper := must(sweep.New(index, sweep.Options{}))
 	reconciler := must(reconcile.New(records, reconcile.Options{Application: "billing", Verifier: lookUp, Retry: resend}))

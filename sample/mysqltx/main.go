@@ -67,7 +67,7 @@ func newConsumer(s settings, records store.Store, shop *shop) (stop func() error
 	l, err := listener.NewDedupConcurrentListener(s.Name, records, listener.Options{
 		Key:        key.Keys(),            // what makes two messages the same order
 		MissingKey: key.MissingDeadLetter, // without a number nobody could tell
-		Policy:     dedup.Policy{Keep: 3 * time.Hour},
+		Policy:     dedup.Policy{Retention: 3 * time.Hour},
 		Guard:      dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	})
 	if err != nil {

@@ -44,7 +44,7 @@ func open(t *testing.T) *world {
 	}
 	pool := sql.OpenDB(mysqlstore.Connector(connector))
 	pool.SetMaxOpenConns(2) // one for a transaction, and that which deliver takes
-	name := "orm_" + store.NewToken().String()
+	name := "orm_" + store.NewOwner().String()
 	t.Cleanup(func() {
 		for _, table := range []string{"_r", "_o", "_s"} {
 			if _, err := pool.Exec("DROP TABLE IF EXISTS " + name + table); err != nil {

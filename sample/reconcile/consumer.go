@@ -22,7 +22,7 @@ const keep = 3 * time.Hour // of consumers and reconciler
 // it is how long a crash blocks its key. Let it be longer than a write of a process
 // that is dead may still be on its way to the database.
 func policy(shop *shop) dedup.Policy {
-	return dedup.Policy{Lease: 3 * time.Second, Keep: keep, Verifier: shop.verify}
+	return dedup.Policy{Lease: 3 * time.Second, Retention: keep, Verifier: shop.verify}
 }
 
 // byCheckOut reports whether an order comes without a message.
@@ -42,7 +42,7 @@ func newReconciler(s settings, records store.Store, shop *shop, p publisher) (*r
 		Retry:       p.publish,
 		Overdue:     3 * time.Second,
 		Every:       time.Second,
-		Keep:        keep,
+		Retention:   keep,
 	})
 }
 

@@ -48,7 +48,7 @@ func newChain(ctx context.Context, s settings, records store.Store, shop *shop) 
 	p, err := rocketmq.NewTransactionProducer(out,
 		producer.WithGroupName(s.Name+"-out"), // the broker asks any process that has it
 		producer.WithNameServer(primitive.NamesrvAddr{s.NameServer}),
-		producer.WithInstanceName(store.NewToken().String()), // else the broker asks in vain
+		producer.WithInstanceName(store.NewOwner().String()), // else the broker asks in vain
 	)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func newStep(s settings, topic string, records store.Store) (step, error) {
 	l, err := listener.NewDedupConcurrentListener(topic, records, listener.Options{
 		Key:        key.Keys(),            // what makes two messages the same order
 		MissingKey: key.MissingDeadLetter, // without a number nobody could tell
-		Policy:     dedup.Policy{Keep: 3 * time.Hour},
+		Policy:     dedup.Policy{Retention: 3 * time.Hour},
 		Guard:      dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	})
 	if err != nil {

@@ -131,7 +131,7 @@ func BenchmarkRate(b *testing.B) {
 
 // One key in ten is new. The SHA-256 is most of it.
 func BenchmarkSeen(b *testing.B) {
-	k, err := filter.NewKeeper(nothing{}, manyKeys/10, filter.KeeperOptions{})
+	k, err := filter.NewManager(nothing{}, manyKeys/10, filter.ManagerOptions{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -9,4 +9,4 @@ import (
 func (f *Bloom) Offset() uintptr { return reflect.ValueOf(&f.blocks[0]).Pointer() % blockBytes }
 
 // Hurry has Run look more often than options allow.
-func (k *Keeper) Hurry(every time.Duration) { k.options.Every = every }
+func (k *Manager) Hurry(every time.Duration) { k.options.Every = every }

@@ -5,7 +5,7 @@
 // any other key ask the store, and never skip a message because of a filter. A filter does not know the
 // keys of other processes until you add them, so the store must still refuse a second claim.
 //
-// Start with [NewKeeper] if you use transactions with layeredstore: a [Keeper] learns from the store which
+// Start with [NewManager] if you use transactions with layeredstore: a [Manager] learns from the store which
 // keys are done, and makes a new filter when the old one is nearly full.
 //
 // The filters themselves are [NewBloom], which takes any key, and [NewBitset] for keys whose IDs are numbers

@@ -12,17 +12,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// Keeper is a [Bloom] that looks after itself: it reads from the store which keys are done, and makes a
-// new filter before the old one is full. Make one with [NewKeeper], call [Keeper.Run], and pass it to
+// Manager is a [Bloom] that looks after itself: it reads from the store which keys are done, and makes a
+// new filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to
 // layeredstore as Options.Filter. Its methods are safe for concurrent use.
 //
-// It learns which keys other processes have done within KeeperOptions.Every, if all records are kept for
+// It learns which keys other processes have done within ManagerOptions.Every, if all records are kept for
 // the same time. Otherwise it may learn some only with the next filter, and until then a duplicate of these
 // costs a transaction instead of a read.
-type Keeper struct {
+type Manager struct {
 	index   store.Digester
 	least   uint64 // keys that a filter is made for
-	options KeeperOptions
+	options ManagerOptions
 	running atomic.Bool
 	filters atomic.Pointer[filters]
 
@@ -34,7 +34,7 @@ type Keeper struct {
 	told    time.Time // when the log had the progress last
 
 	mu    sync.Mutex // guards stats
-	stats KeeperStats
+	stats ManagerStats
 }
 
 // filters are the one that answers and, while a new one is filled, that one. New keys are added to both.
@@ -46,11 +46,11 @@ type planned struct {
 	keys uint64
 }
 
-// NewKeeper returns an empty filter for so many keys: as many as the index has at a time. See [Plan] for its
+// NewManager returns an empty filter for so many keys: as many as the index has at a time. See [Plan] for its
 // memory. If there are more, it grows. The error lists all mistakes in the arguments.
-func NewKeeper(index store.Digester, keys uint64, o KeeperOptions) (*Keeper, error) {
+func NewManager(index store.Digester, keys uint64, o ManagerOptions) (*Manager, error) {
 	o = o.withDefaults()
-	k := &Keeper{index: index, least: keys, options: o}
+	k := &Manager{index: index, least: keys, options: o}
 	first, err := k.make(keys)
 	if index == nil {
 		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Digester", store.ErrInvalid), err)
@@ -59,17 +59,17 @@ func NewKeeper(index store.Digester, keys uint64, o KeeperOptions) (*Keeper, err
 		return nil, err
 	}
 	k.use(first)
-	k.stats = KeeperStats{Planned: keys, Bytes: first.Size()}
+	k.stats = ManagerStats{Planned: keys, Bytes: first.Size()}
 	return k, nil
 }
 
-func (k *Keeper) make(keys uint64) (*planned, error) {
+func (k *Manager) make(keys uint64) (*planned, error) {
 	f, err := NewBloom(keys, k.options.Rate, Options{MaxBytes: k.options.MaxBytes})
 	return &planned{f, keys}, err
 }
 
 // use has f answer from now on.
-func (k *Keeper) use(f *planned) {
+func (k *Manager) use(f *planned) {
 	k.filters.Store(&filters{now: f})
 	// A filter that could not become larger is replaced when a fifth of it may be out of date.
 	k.alarm = max(f.keys*4/5, k.filled*6/5) + 1
@@ -77,7 +77,7 @@ func (k *Keeper) use(f *planned) {
 }
 
 // Seen adds a key, and reports whether it may have been added before. It never waits.
-func (k *Keeper) Seen(key store.Key) bool {
+func (k *Manager) Seen(key store.Key) bool {
 	f := k.filters.Load()
 	number := f.now.Number(key)
 	if f.next != nil {
@@ -91,8 +91,8 @@ func (k *Keeper) Seen(key store.Key) bool {
 }
 
 // Run fills the filter from the index and looks after it until ctx ends; then it returns nil. If the index
-// cannot be read, Run tries again after KeeperOptions.Every. Run returns an error if it is running already.
-func (k *Keeper) Run(ctx context.Context) error {
+// cannot be read, Run tries again after ManagerOptions.Every. Run returns an error if it is running already.
+func (k *Manager) Run(ctx context.Context) error {
 	if !k.running.CompareAndSwap(false, true) {
 		return errors.New("filter: the keeper is running already: call Run only once")
 	}

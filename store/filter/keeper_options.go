@@ -9,17 +9,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The defaults of [KeeperOptions].
+// The defaults of [ManagerOptions].
 const (
 	DefaultRate  = 0.001
 	DefaultEvery = time.Minute
 )
 
-// MaxEvery is the highest Every of [KeeperOptions].
+// MaxEvery is the highest Every of [ManagerOptions].
 const MaxEvery = 5 * time.Minute
 
-// KeeperOptions tune a [Keeper]. The zero value works.
-type KeeperOptions struct {
+// ManagerOptions tune a [Manager]. The zero value works.
+type ManagerOptions struct {
 	// Rate is the share of new keys that may be taken for known ones; see [Plan]. 0 means DefaultRate.
 	Rate float64
 
@@ -31,16 +31,16 @@ type KeeperOptions struct {
 	// DefaultEvery.
 	Every time.Duration
 
-	// Left leaves out records that expire sooner than this. If records are kept for 7 days, 5 days leave
+	// MinExpiresIn leaves out records that expire sooner than this. If records are kept for 7 days, 5 days leave
 	// those of the last 2. 0 takes all records, and store.MaxDuration none.
-	Left time.Duration
+	MinExpiresIn time.Duration
 
 	// Logger gets a line when the filter is nearly full, when a new one is in use, and when something
 	// fails. nil means slog.Default().
 	Logger *slog.Logger
 }
 
-func (o KeeperOptions) withDefaults() KeeperOptions {
+func (o ManagerOptions) withDefaults() ManagerOptions {
 	if o.Rate == 0 {
 		o.Rate = DefaultRate
 	}
@@ -54,15 +54,15 @@ func (o KeeperOptions) withDefaults() KeeperOptions {
 }
 
 // validate leaves Rate and MaxBytes to NewBloom.
-func (o KeeperOptions) validate() error {
+func (o ManagerOptions) validate() error {
 	var errs []error
 	if o.Every < DefaultEvery || o.Every > MaxEvery {
-		errs = append(errs, fmt.Errorf("filter: %w: KeeperOptions.Every is %v, want %v to %v, or 0 for %v",
+		errs = append(errs, fmt.Errorf("filter: %w: ManagerOptions.Every is %v, want %v to %v, or 0 for %v",
 			store.ErrInvalid, o.Every, DefaultEvery, MaxEvery, DefaultEvery))
 	}
-	if o.Left < 0 || o.Left > store.MaxDuration {
-		errs = append(errs, fmt.Errorf("filter: %w: KeeperOptions.Left is %v, want 0 to %v",
-			store.ErrInvalid, o.Left, store.MaxDuration))
+	if o.MinExpiresIn < 0 || o.MinExpiresIn > store.MaxDuration {
+		errs = append(errs, fmt.Errorf("filter: %w: ManagerOptions.Left is %v, want 0 to %v",
+			store.ErrInvalid, o.MinExpiresIn, store.MaxDuration))
 	}
 	return errors.Join(errs...)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// KeeperStats are the numbers of a [Keeper]. Keys, Fill and Rate are up to KeeperOptions.Every old.
-type KeeperStats struct {
+// ManagerStats are the numbers of a [Manager]. Keys, Fill and Rate are up to ManagerOptions.Every old.
+type ManagerStats struct {
 	Keys    uint64  // in the filter, to about 1 %
 	Planned uint64  // keys that the filter is made for
 	Fill    float64 // Keys of Planned, 0 to 1; more if the filter is too small
@@ -20,17 +20,17 @@ type KeeperStats struct {
 }
 
 // Stats returns the latest numbers. It is cheap.
-func (k *Keeper) Stats() KeeperStats {
+func (k *Manager) Stats() ManagerStats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.stats
 }
 
 // Gauges returns the numbers of Stats for metrics and tools.
-func (k *Keeper) Gauges() []store.Gauge { return k.Stats().Gauges() }
+func (k *Manager) Gauges() []store.Gauge { return k.Stats().Gauges() }
 
 // Gauges returns s for metrics and tools.
-func (s KeeperStats) Gauges() []store.Gauge {
+func (s ManagerStats) Gauges() []store.Gauge {
 	return []store.Gauge{
 		{Name: "filter_keys", Help: "Keys in the filter.", Value: float64(s.Keys)},
 		{Name: "filter_fill_ratio", Help: "Keys in the filter, as a share of those it was made for.", Value: s.Fill},
@@ -39,9 +39,9 @@ func (s KeeperStats) Gauges() []store.Gauge {
 }
 
 // measure reads the whole filter.
-func (k *Keeper) measure() {
+func (k *Manager) measure() {
 	f := k.filters.Load()
-	s := KeeperStats{Keys: f.now.Count(), Planned: f.now.keys, Rate: f.now.Rate(), Bytes: f.now.Size()}
+	s := ManagerStats{Keys: f.now.Count(), Planned: f.now.keys, Rate: f.now.Rate(), Bytes: f.now.Size()}
 	s.Fill = float64(s.Keys) / float64(s.Planned)
 	if f.next != nil {
 		s.Bytes += f.next.Size()
@@ -53,7 +53,7 @@ func (k *Keeper) measure() {
 }
 
 // rebuilt is how much of the next filter is filled. The index may have more records by now.
-func (k *Keeper) rebuilt() float64 {
+func (k *Manager) rebuilt() float64 {
 	if k.records == 0 {
 		return 0
 	}
@@ -61,7 +61,7 @@ func (k *Keeper) rebuilt() float64 {
 }
 
 // progress notes how much of the next filter is filled, and tells it now and then.
-func (k *Keeper) progress(ctx context.Context) {
+func (k *Manager) progress(ctx context.Context) {
 	done := k.rebuilt()
 	k.mu.Lock()
 	k.stats.Rebuild = done
@@ -72,19 +72,19 @@ func (k *Keeper) progress(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) tell(ctx context.Context, event string) {
+func (k *Manager) tell(ctx context.Context, event string) {
 	s := k.Stats()
 	k.options.Logger.LogAttrs(ctx, slog.LevelInfo, event, slog.Uint64("keys", s.Keys), slog.Uint64("planned", s.Planned),
 		slog.Uint64("bytes", s.Bytes), slog.Float64("rebuild", s.Rebuild))
 }
 
-func (k *Keeper) refused(ctx context.Context, err error) {
+func (k *Manager) refused(ctx context.Context, err error) {
 	k.options.Logger.LogAttrs(ctx, slog.LevelWarn, "filter: it cannot grow, and more new keys cost a read: raise MaxBytes",
 		slog.Any("error", err))
 }
 
 // note keeps the outcome of a turn, and logs an error that the turn before did not have, and the end of errors.
-func (k *Keeper) note(ctx context.Context, err error) {
+func (k *Manager) note(ctx context.Context, err error) {
 	k.mu.Lock()
 	before := k.stats.Err
 	k.stats.Err = err

@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
 
-var _ layeredstore.Filter = (*filter.Keeper)(nil)
+var _ layeredstore.Filter = (*filter.Manager)(nil)
 
 // table is an index whose records are all kept for a day.
 type table struct {
@@ -73,7 +73,7 @@ func (x *table) Digests(ctx context.Context, q store.DigestQuery) (page []store.
 	}
 	at, _ := strconv.Atoi(q.After) // "" is the first
 	for ; at < len(x.rows) && len(page) < q.Limit; at++ {
-		if time.Until(x.rows[at].expires) > q.Left {
+		if time.Until(x.rows[at].expires) > q.MinExpiresIn {
 			page = append(page, x.rows[at].digest)
 		}
 	}
@@ -81,13 +81,13 @@ func (x *table) Digests(ctx context.Context, q store.DigestQuery) (page []store.
 }
 
 // kept runs a test beside a keeper, in a bubble.
-func kept(t *testing.T, x *table, keys uint64, o filter.KeeperOptions,
-	test func(t *testing.T, k *filter.Keeper)) (log string) {
+func kept(t *testing.T, x *table, keys uint64, o filter.ManagerOptions,
+	test func(t *testing.T, k *filter.Manager)) (log string) {
 	t.Helper()
 	var lines bytes.Buffer
 	o.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 	synctest.Test(t, func(t *testing.T) {
-		k, err := filter.NewKeeper(x, keys, o)
+		k, err := filter.NewManager(x, keys, o)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func kept(t *testing.T, x *table, keys uint64, o filter.KeeperOptions,
 }
 
 // unseen counts keys that the keeper does not know.
-func unseen(k *filter.Keeper, first, n int) (count int) {
+func unseen(k *filter.Manager, first, n int) (count int) {
 	for i := range n {
 		if !k.Seen(key(first + i)) {
 			count++
@@ -119,7 +119,7 @@ func unseen(k *filter.Keeper, first, n int) (count int) {
 func TestAKeeperLearnsFromTheIndex(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	kept(t, x, 50_000, filter.KeeperOptions{}, func(t *testing.T, k *filter.Keeper) {
+	kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
 		if n := unseen(k, 0, 100); n != 100 {
 			t.Errorf("%d of 100 keys are new, want all", n)
 		}
@@ -143,11 +143,11 @@ func TestAKeeperBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]int{0: 0, day - time.Hour: 1000, store.MaxDuration: 2000} {
 		x := &table{}
-		kept(t, x, 50_000, filter.KeeperOptions{}, func(t *testing.T, _ *filter.Keeper) {
+		kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, _ *filter.Manager) {
 			x.complete(0, 1000)
 			time.Sleep(2 * time.Hour)
 			x.complete(1000, 1000)
-			k, err := filter.NewKeeper(x, 50_000, filter.KeeperOptions{Left: left})
+			k, err := filter.NewManager(x, 50_000, filter.ManagerOptions{MinExpiresIn: left})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +166,7 @@ func TestAKeeperBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	log := kept(t, x, 1000, filter.KeeperOptions{}, func(t *testing.T, k *filter.Keeper) {
+	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
 		x.complete(0, 790)
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -196,7 +196,7 @@ func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	kept(t, x, 500, filter.KeeperOptions{Every: 5 * time.Minute}, func(t *testing.T, k *filter.Keeper) {
+	kept(t, x, 500, filter.ManagerOptions{Every: 5 * time.Minute}, func(t *testing.T, k *filter.Manager) {
 		for hour := range 8 * 24 {
 			x.complete(hour*50, 50)
 			time.Sleep(time.Hour)
@@ -214,7 +214,7 @@ func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 func TestAFilterThatMayNotGrowIsReplacedByOneOfItsSize(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	log := kept(t, x, 1000, filter.KeeperOptions{MaxBytes: 2200, Every: 5 * time.Minute}, func(t *testing.T, k *filter.Keeper) {
+	log := kept(t, x, 1000, filter.ManagerOptions{MaxBytes: 2200, Every: 5 * time.Minute}, func(t *testing.T, k *filter.Manager) {
 		for hour := range 4 * 24 {
 			x.complete(hour*40, 40)
 			time.Sleep(time.Hour)
@@ -234,7 +234,7 @@ func TestAPageThatFailsIsReadAgainLater(t *testing.T) {
 	x := &table{}
 	x.complete(0, 25_000)
 	x.set(errors.New("connection refused"), false)
-	log := kept(t, x, 50_000, filter.KeeperOptions{}, func(t *testing.T, k *filter.Keeper) {
+	log := kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
 		time.Sleep(10*time.Minute + time.Second)
 		if got := k.Stats(); got.Err == nil || got.Keys != 0 || len(x.asked()) != 11 {
 			t.Errorf("got %+v and %d queries in 10 minutes, want an error and 11", got, len(x.asked()))
@@ -253,7 +253,7 @@ func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 	t.Parallel()
 	x := &table{broken: "10000"}
 	x.complete(0, 25_000)
-	log := kept(t, x, 1000, filter.KeeperOptions{}, func(t *testing.T, k *filter.Keeper) {
+	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
 		x.set(errors.New("connection refused"), false)
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -274,7 +274,7 @@ func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 func TestTheEndOfTheContextEndsAQueryAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, err := filter.NewKeeper(&table{silent: true}, 1000, filter.KeeperOptions{})
+		k, err := filter.NewManager(&table{silent: true}, 1000, filter.ManagerOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -289,7 +289,7 @@ func TestTheEndOfTheContextEndsAQueryAtOnce(t *testing.T) {
 
 func TestAKeeperRunsOnce(t *testing.T) {
 	t.Parallel()
-	kept(t, &table{}, 1000, filter.KeeperOptions{}, func(t *testing.T, k *filter.Keeper) {
+	kept(t, &table{}, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
 		if err := k.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "running already") {
 			t.Errorf("the second Run: got %v, want an error", err)
 		}
@@ -298,7 +298,7 @@ func TestAKeeperRunsOnce(t *testing.T) {
 
 func TestNewKeeperReportsAllMistakes(t *testing.T) {
 	t.Parallel()
-	_, err := filter.NewKeeper(nil, 0, filter.KeeperOptions{Every: time.Second, Left: -1})
+	_, err := filter.NewManager(nil, 0, filter.ManagerOptions{Every: time.Second, MinExpiresIn: -1})
 	for _, want := range []string{"index is nil", "keys is 0", "Every is 1s", "Left is -1ns"} {
 		if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to mention %q", err, want)

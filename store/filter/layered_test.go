@@ -57,7 +57,7 @@ func onMariaDB(t *testing.T, address string) place {
 	db := sql.OpenDB(mysqlstore.Connector(connector))
 	db.SetMaxOpenConns(40)
 	db.SetMaxIdleConns(40)
-	table := "test_" + store.NewToken().String()
+	table := "test_" + store.NewOwner().String()
 	s, err := mysqlstore.New(db, mysqlstore.Options{Table: table})
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func runOnce(t *testing.T, keys int, p place) {
 // consume is the life of a consumer with 16 callers.
 func consume(t *testing.T, p place, keys int, messages []int) {
 	planned := uint64(keys / 10)
-	k, err := filter.NewKeeper(p.index, planned, filter.KeeperOptions{Logger: slog.New(slog.DiscardHandler)})
+	k, err := filter.NewManager(p.index, planned, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Error(err)
 		return
@@ -124,7 +124,7 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 		t.Error(err)
 		return
 	}
-	s, err := layeredstore.New(p.index, recent, layeredstore.Options{Filter: k, Keep: time.Second})
+	s, err := layeredstore.New(p.index, recent, layeredstore.Options{Filter: k, Retention: time.Second})
 	if err != nil {
 		t.Error(err)
 		return
@@ -158,9 +158,9 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 
 // transact takes a message again until it is done, as the broker would send it.
 func transact(t *testing.T, s *layeredstore.Store, runs string, id int) {
-	r := store.TxRequest{Key: key(id), Keep: day}
+	r := store.TxRequest{Key: key(id), Retention: day}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		r.Token = store.NewToken()
+		r.Owner = store.NewOwner()
 		v, err := s.Transact(t.Context(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO "+runs+" (id) VALUES (?)", id)
 			return err

@@ -10,7 +10,7 @@ import (
 
 // turn adds to the newest filter what is new in the index, and makes another one if it is time. That one
 // is filled in the next turn: until then, transactions end that have added their keys to the old one only.
-func (k *Keeper) turn(ctx context.Context) error {
+func (k *Manager) turn(ctx context.Context) error {
 	f := k.filters.Load()
 	if f.next == nil {
 		err := k.fill(ctx, f.now)
@@ -29,7 +29,7 @@ func (k *Keeper) turn(ctx context.Context) error {
 }
 
 // fill adds the records of the index that the newest filter does not have yet.
-func (k *Keeper) fill(ctx context.Context, newest *planned) error {
+func (k *Manager) fill(ctx context.Context, newest *planned) error {
 	var numbers []uint64
 	return k.read(ctx, &k.after, func(page []store.Digest) {
 		numbers = numbers[:0]
@@ -43,7 +43,7 @@ func (k *Keeper) fill(ctx context.Context, newest *planned) error {
 }
 
 // renew makes a filter for half as many keys again as the index has.
-func (k *Keeper) renew(ctx context.Context, old *planned) error {
+func (k *Manager) renew(ctx context.Context, old *planned) error {
 	k.tell(ctx, "filter: nearly full, making a new one")
 	after, records := "", uint64(0)
 	err := k.read(ctx, &after, func(page []store.Digest) { records += uint64(len(page)) })
@@ -63,6 +63,6 @@ func (k *Keeper) renew(ctx context.Context, old *planned) error {
 	return nil
 }
 
-func (k *Keeper) read(ctx context.Context, after *string, take func([]store.Digest)) error {
-	return pages.Read(ctx, k.index, k.options.Left, after, func(page []store.Digest) error { take(page); return nil })
+func (k *Manager) read(ctx context.Context, after *string, take func([]store.Digest)) error {
+	return pages.Read(ctx, k.index, k.options.MinExpiresIn, after, func(page []store.Digest) error { take(page); return nil })
 }

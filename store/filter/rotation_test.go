@@ -18,7 +18,7 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	const callers, replacements, most = 4, 5, 50 * time.Millisecond
 	const every = 50 * time.Millisecond // a caller may be held up for longer between adding a key and its commit
 	x := &table{}
-	k, err := filter.NewKeeper(x, 1000, filter.KeeperOptions{Logger: slog.New(slog.DiscardHandler)})
+	k, err := filter.NewManager(x, 1000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

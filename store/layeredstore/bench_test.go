@@ -37,7 +37,7 @@ func claims(b *testing.B, s store.Store, _ string, k store.Key) {
 	one := store.One(s)
 	v, err := one.Claim(ctx, r)
 	if err == nil && v.State == store.Claimed {
-		_, err = one.Complete(ctx, k, r.Token, keepTime)
+		_, err = one.Complete(ctx, k, r.Owner, keepTime)
 	}
 	if err != nil {
 		b.Error(err)
@@ -45,7 +45,7 @@ func claims(b *testing.B, s store.Store, _ string, k store.Key) {
 }
 
 func inserts(b *testing.B, s store.Store, table string, k store.Key) {
-	r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: keepTime}
+	r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime}
 	_, err := s.(store.Transactor).Transact(context.Background(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO "+table+" (id) VALUES (?)", k.ID)
 		return err

@@ -143,7 +143,7 @@ func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 	db := sql.OpenDB(mysqlstore.Connector(connector))
 	db.SetMaxOpenConns(64)
 	db.SetMaxIdleConns(64)
-	table := "test_" + store.NewToken().String()
+	table := "test_" + store.NewOwner().String()
 	s, err := mysqlstore.New(db, mysqlstore.Options{Table: table})
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 func onRedis(t testing.TB) layeredstore.Recent {
 	t.Helper()
 	client := redis.NewClient(redisstore.ClientOptions(storetest.Server(t, "DEDUP_TEST_REDIS")))
-	prefix := "layeredstore-test-" + store.NewToken().String() + ":"
+	prefix := "layeredstore-test-" + store.NewOwner().String() + ":"
 	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix})
 	if err != nil {
 		t.Fatal(err)

@@ -36,15 +36,15 @@ type watched struct {
 // Unwrap returns the index.
 func (w *watched) Unwrap() store.Store { return w.Store }
 
-// Pulse passes the pulse on to the index.
-func (w *watched) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
-	if p.Doubt {
+// Heartbeat passes the pulse on to the index.
+func (w *watched) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if p.LossSuspected {
 		w.doubt.note(time.Now())
 	}
-	beats, err := w.pulser.Pulse(ctx, p)
+	beats, err := w.pulser.Heartbeat(ctx, p)
 	for _, b := range beats {
-		if b.Doubt >= 0 {
-			w.doubt.note(time.Now().Add(-b.Doubt))
+		if b.SinceLossSuspected >= 0 {
+			w.doubt.note(time.Now().Add(-b.SinceLossSuspected))
 		}
 	}
 	return beats, err

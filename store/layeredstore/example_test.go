@@ -38,8 +38,8 @@ func Example() {
 
 	one, key := store.One(records), store.Key{Application: "billing", Topic: "orders", ID: "A1001"}
 	for range 2 {
-		token := store.NewToken()
-		verdict, err := one.Claim(ctx, store.Claim{Key: key, Token: token, Lease: 30 * time.Second, Horizon: 3 * time.Hour})
+		token := store.NewOwner()
+		verdict, err := one.Claim(ctx, store.Claim{Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour})
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -45,13 +45,13 @@ type recent struct {
 // news are that a key is done.
 type news struct {
 	key     store.Key
-	token   store.Token
+	token   store.Owner
 	since   time.Time // not after the moment when the index saved this
 	expires time.Time // not after the end of the record in the index
 }
 
 // hearsay is the news that the index has called k done, which leave open until when.
-func hearsay(k store.Key, t store.Token) news { return news{key: k, token: t} }
+func hearsay(k store.Key, t store.Owner) news { return news{key: k, token: t} }
 
 func newRecent(layer Recent, index store.Knower, keep time.Duration) *recent {
 	_, instant := layer.(store.Instant)
@@ -69,7 +69,7 @@ func own(k store.Key) store.Key {
 
 // ask answers the questions, and returns how many keys are done. Those that recent cannot
 // answer look as if they were not done.
-func (r *recent) ask(ctx context.Context, questions []store.Question) (done int) {
+func (r *recent) ask(ctx context.Context, questions []store.DoneQuery) (done int) {
 	if len(questions) == 0 || r.pauses() {
 		return 0
 	}
@@ -79,11 +79,11 @@ func (r *recent) ask(ctx context.Context, questions []store.Question) (done int)
 		asked, cancel = context.WithTimeout(ctx, askTime)
 		defer cancel()
 	}
-	named := make([]store.Question, len(questions))
+	named := make([]store.DoneQuery, len(questions))
 	for i := range questions {
 		named[i].Key = own(questions[i].Key)
 	}
-	r.layer.Know(asked, named)
+	r.layer.LookUp(asked, named)
 	failures := 0
 	for i := range named {
 		q := &questions[i]
@@ -93,10 +93,10 @@ func (r *recent) ask(ctx context.Context, questions []store.Question) (done int)
 			}
 			continue
 		}
-		if q.Left = named[i].Left; q.Left > 0 {
+		if q.ExpiresIn = named[i].ExpiresIn; q.ExpiresIn > 0 {
 			done++
 		}
-		r.worth.count(&q.Key, q.Left > 0)
+		r.worth.count(&q.Key, q.ExpiresIn > 0)
 	}
 	r.asked.Add(uint64(len(questions)))
 	r.known.Add(uint64(done))
@@ -162,10 +162,10 @@ func (r *recent) tellAll() {
 
 // confirm asks the index until when the keys of hearsay are done.
 func (r *recent) confirm(all []news) {
-	var questions []store.Question
+	var questions []store.DoneQuery
 	for _, n := range all {
 		if n.expires.IsZero() {
-			questions = append(questions, store.Question{Key: n.key})
+			questions = append(questions, store.DoneQuery{Key: n.key})
 		}
 	}
 	if len(questions) == 0 {
@@ -174,10 +174,10 @@ func (r *recent) confirm(all []news) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.within/4)
 	defer cancel()
 	began := time.Now()
-	r.index.Know(ctx, questions)
+	r.index.LookUp(ctx, questions)
 	for i := range all {
 		if n := &all[i]; n.expires.IsZero() {
-			n.since, n.expires = began, began.Add(questions[0].Left) // which is 0 beside an error
+			n.since, n.expires = began, began.Add(questions[0].ExpiresIn) // which is 0 beside an error
 			questions = questions[1:]
 		}
 	}
@@ -190,7 +190,7 @@ func (r *recent) send(all []news) {
 		// Half of what is left: the news may take a while, and must not outlive the record.
 		keep := min(r.keep, time.Until(n.expires)/2)
 		if time.Since(n.since) < r.within-sending && keep >= r.within {
-			settlements = append(settlements, store.Settlement{Key: own(n.key), Token: n.token, End: store.Complete, Keep: keep})
+			settlements = append(settlements, store.Settlement{Key: own(n.key), Owner: n.token, End: store.Complete, Retention: keep})
 		}
 	}
 	if len(settlements) == 0 {
@@ -220,9 +220,9 @@ func (forgetful) Instant() {}
 
 func (forgetful) Settle(context.Context, []store.Settlement) {}
 
-func (forgetful) Know(_ context.Context, questions []store.Question) {
+func (forgetful) LookUp(_ context.Context, questions []store.DoneQuery) {
 	for i := range questions {
-		questions[i].Left, questions[i].Err = 0, nil
+		questions[i].ExpiresIn, questions[i].Err = 0, nil
 	}
 }
 

@@ -35,17 +35,17 @@ type Filter interface {
 	Seen(k store.Key) bool
 }
 
-// DefaultKeep is the Keep that zero [Options] mean.
-const DefaultKeep = 15 * time.Minute
+// DefaultRetention is the Keep that zero [Options] mean.
+const DefaultRetention = 15 * time.Minute
 
 // Options tune a [Store]. The zero value works.
 type Options struct {
-	// Keep is how long recent remembers a done key, 0 means DefaultKeep. It is never more
+	// Retention is how long recent remembers a done key, 0 means DefaultRetention. It is never more
 	// than half of the time for which the index keeps the record. Each new key takes memory
 	// for this long: about 400 bytes in memstore, 200 in Redis.
-	Keep time.Duration
+	Retention time.Duration
 
-	// Filter is optional and used by Transact only. A Keeper of package filter is one.
+	// Filter is optional and used by Transact only. A Manager of package filter is one.
 	Filter Filter
 }
 
@@ -91,21 +91,21 @@ func New(index Index, front Recent, o Options) (*Store, error) {
 		errs = append(errs, errors.New("recent shares its records with the Java original, whose names of two keys can be"+
 			" the same; make it with redisstore.New"))
 	}
-	if o.Keep == 0 {
-		o.Keep = DefaultKeep
+	if o.Retention == 0 {
+		o.Retention = DefaultRetention
 	}
-	if o.Keep < tellTime || o.Keep > store.MaxDuration {
-		errs = append(errs, fmt.Errorf("Options.Keep is %v, want %v to %v, or 0 for %v",
-			o.Keep, tellTime, store.MaxDuration, DefaultKeep))
+	if o.Retention < tellTime || o.Retention > store.MaxDuration {
+		errs = append(errs, fmt.Errorf("Options.Retention is %v, want %v to %v, or 0 for %v",
+			o.Retention, tellTime, store.MaxDuration, DefaultRetention))
 	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
-	s := &Store{index: index, recent: newRecent(front, index, o.Keep), filter: o.Filter, outer: index}
+	s := &Store{index: index, recent: newRecent(front, index, o.Retention), filter: o.Filter, outer: index}
 	if _, none := front.(forgetful); !none {
-		s.cache.Keep = o.Keep
+		s.cache.Retention = o.Retention
 		if s.recent.instant {
-			s.cache.Memory = store.NewToken().String()[:16]
+			s.cache.Memory = store.NewOwner().String()[:16]
 		}
 	}
 	if pulser, ok := store.As[store.Pulser](index); ok {
@@ -117,9 +117,9 @@ func New(index Index, front Recent, o Options) (*Store, error) {
 // Unwrap returns the index, for [store.As].
 func (s *Store) Unwrap() store.Store { return s.outer }
 
-// RecentNotes returns the notes of the layer in front, or nil if it has none, and how long that layer remembers
+// CachedMetadata returns the notes of the layer in front, or nil if it has none, and how long that layer remembers
 // a key. Listeners use it to notice a changed key setting after the index was emptied or replaced.
-func (s *Store) RecentNotes() (store.Noter, time.Duration) {
+func (s *Store) CachedMetadata() (store.Noter, time.Duration) {
 	notes, _ := store.As[store.Noter](s.recent.layer)
 	return notes, s.recent.keep
 }
@@ -130,10 +130,10 @@ func (s *Store) Wait(ctx context.Context) error { return s.recent.background.Wai
 
 // Claim answers Done for the keys that recent knows, and asks the index for all others.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
-	questions, places := make([]store.Question, 0, len(claims)), make([]int, 0, len(claims))
+	questions, places := make([]store.DoneQuery, 0, len(claims)), make([]int, 0, len(claims))
 	for i := range claims {
 		if c := &claims[i]; s.recent.worth.covers(&c.Key) && c.Validate() == nil {
-			questions, places = append(questions, store.Question{Key: c.Key}), append(places, i)
+			questions, places = append(questions, store.DoneQuery{Key: c.Key}), append(places, i)
 		}
 	}
 	if s.recent.ask(ctx, questions) == 0 {
@@ -142,7 +142,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 	done := make([]bool, len(claims))
 	for n, i := range places {
-		done[i] = questions[n].Left > 0
+		done[i] = questions[n].ExpiresIn > 0
 	}
 	rest := make([]store.Claim, 0, len(claims))
 	for i := range claims {
@@ -155,7 +155,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 	for i := range claims {
 		if done[i] {
-			claims[i].Verdict, claims[i].Err = store.Verdict{State: store.Done}, nil
+			claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Done}, nil
 			continue
 		}
 		claims[i], rest = rest[0], rest[1:]
@@ -166,8 +166,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 func (s *Store) claimAtIndex(ctx context.Context, claims []store.Claim) {
 	s.index.Claim(ctx, claims)
 	for i := range claims {
-		if c := &claims[i]; c.Err == nil && c.Verdict.State == store.Done {
-			s.recent.tell(hearsay(c.Key, c.Token))
+		if c := &claims[i]; c.Err == nil && c.Result.State == store.Done {
+			s.recent.tell(hearsay(c.Key, c.Owner))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	s.index.Settle(ctx, settlements)
 	for i := range settlements {
 		if t := &settlements[i]; t.End == store.Complete && t.Err == nil {
-			s.recent.tell(news{t.Key, t.Token, began, began.Add(t.Keep)})
+			s.recent.tell(news{t.Key, t.Owner, began, began.Add(t.Retention)})
 		}
 	}
 }
@@ -186,15 +186,15 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 // Renew restarts the lease of each claim at the index.
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) { s.index.Renew(ctx, renewals) }
 
-// Fence draws the number at the index.
-func (s *Store) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
-	return s.index.Fence(ctx, k, t)
+// FencingToken draws the number at the index.
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+	return s.index.FencingToken(ctx, k, t)
 }
 
 // Forget removes the record of k from both layers, so that the key can run again. It takes a
 // second longer than the index needs, because other processes may still be telling recent that
 // the key is done. If it fails after the index has forgotten the key, repeat it: until then
-// recent may call the key done, for Options.Keep at most.
+// recent may call the key done, for Options.Retention at most.
 //
 // If a consumer that has just finished the key loses its connection to recent meanwhile, its
 // network can deliver the news after the Forget. Then call Forget again.
@@ -214,9 +214,9 @@ func (s *Store) Cache() report.Cache { return s.cache }
 
 // Cached reports whether recent calls k done.
 func (s *Store) Cached(ctx context.Context, k store.Key) (bool, error) {
-	questions := []store.Question{{Key: own(k)}}
-	s.recent.layer.Know(ctx, questions)
-	return questions[0].Left > 0, questions[0].Err
+	questions := []store.DoneQuery{{Key: own(k)}}
+	s.recent.layer.LookUp(ctx, questions)
+	return questions[0].ExpiresIn > 0, questions[0].Err
 }
 
 // Evict is the second half of Forget: it removes k from recent only. Call it after you have changed the
@@ -226,7 +226,7 @@ func (s *Store) Evict(ctx context.Context, k store.Key) error {
 	if err == nil || errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
-	return &store.Error{Driver: "layeredstore", Op: "forget", Class: store.Unknown, Err: fmt.Errorf(
+	return &store.Error{Driver: "layeredstore", Op: "forget", Class: store.MaybeApplied, Err: fmt.Errorf(
 		"the index has forgotten the key, but recent may call it done for up to %v; repeat the call: %w",
 		s.recent.keep, err)}
 }

@@ -26,8 +26,8 @@ func TestADuplicateDoesNotReachTheIndex(t *testing.T) {
 		claims := []store.Claim{request(running), request(done), request(free), request(done), {Key: done}}
 		s.Claim(t.Context(), claims)
 		for i, want := range []store.State{store.Busy, store.Done, store.Claimed, store.Done, 0} {
-			if c := claims[i]; c.Verdict.State != want || (c.Err != nil) != (want == 0) {
-				t.Errorf("claim %d: got %v, %v, want %v", i, c.Verdict.State, c.Err, want)
+			if c := claims[i]; c.Result.State != want || (c.Err != nil) != (want == 0) {
+				t.Errorf("claim %d: got %v, %v, want %v", i, c.Result.State, c.Err, want)
 			}
 		}
 		if got := x.claims.Load(); got != 3 {
@@ -60,7 +60,7 @@ func TestRecentLearnsOnlyWhatIsCommitted(t *testing.T) {
 		x := &index{Store: memory(t)}
 		s := layered(t, x, memory(t), layeredstore.Options{})
 		k, failure := newKey(), errors.New("no such account")
-		_, err := s.Transact(t.Context(), store.TxRequest{Key: k, Token: store.NewToken(), Keep: keepTime},
+		_, err := s.Transact(t.Context(), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime},
 			func(ctx context.Context, _ *sql.Tx, _ int) error {
 				answers(t, s, k, store.Busy)
 				return failure
@@ -125,7 +125,7 @@ func TestAForgottenKeyRunsAgainAlthoughRecentIsToldLate(t *testing.T) {
 			consumer := layered(t, x, &front{Recent: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
-			if _, err := store.One(consumer).Complete(t.Context(), k, store.NewToken(), keepTime); err != nil {
+			if _, err := store.One(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
 				t.Fatal(err)
 			}
 			if err := tool.Forget(t.Context(), k); err != nil {
@@ -164,7 +164,7 @@ func TestAFailedForgetSaysWhatToDo(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		err := s.Forget(ctx, k)
-		if store.ClassOf(err) != store.Unknown || !strings.Contains(err.Error(), "repeat the call") {
+		if store.ErrorClassOf(err) != store.MaybeApplied || !strings.Contains(err.Error(), "repeat the call") {
 			t.Errorf("got %v, want an error of class unknown with the remedy", err)
 		}
 		answers(t, s, k, store.Done)
@@ -179,9 +179,9 @@ func TestRecentDoesNotOutliveTheRecord(t *testing.T) {
 	for _, keep := range []time.Duration{time.Millisecond, time.Second, 3 * time.Second, time.Minute, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := layered(t, &index{Store: memory(t)}, &front{Recent: memory(t), late: 100 * time.Millisecond},
-				layeredstore.Options{Keep: time.Hour})
+				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
-			if _, err := store.One(s).Complete(t.Context(), k, store.NewToken(), keep); err != nil {
+			if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), keep); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(keep)
@@ -222,7 +222,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		for name, recent := range map[string]layeredstore.Recent{"far away": opaque{memory(t)}, "in memory": memory(t)} {
-			s, k, token := layered(t, x, recent, layeredstore.Options{}), newKey(), store.NewToken()
+			s, k, token := layered(t, x, recent, layeredstore.Options{}), newKey(), store.NewOwner()
 			if _, err := store.One(x).Complete(t.Context(), k, token, keepTime); err != nil {
 				t.Fatal(err)
 			}
@@ -286,12 +286,12 @@ func TestTransactionsDoNotAskRecentWhileRecordsAreInDoubt(t *testing.T) {
 		if !ok {
 			t.Fatal("the index is a Pulser, which store.As does not find")
 		}
-		p := store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1, Doubt: true}
-		if _, err := pulser.Pulse(t.Context(), p); err != nil {
+		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true}
+		if _, err := pulser.Heartbeat(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
 		transacts(t, s, k, store.Claimed)
-		time.Sleep(layeredstore.DefaultKeep)
+		time.Sleep(layeredstore.DefaultRetention)
 		transacts(t, s, newKey(), store.Claimed)
 		transacts(t, s, k, store.Done)
 	})
@@ -304,8 +304,8 @@ func (java) SharesWithJava() bool { return true }
 
 func TestNewReportsAllMistakes(t *testing.T) {
 	t.Parallel()
-	_, err := layeredstore.New(nil, java{memory(t)}, layeredstore.Options{Keep: time.Millisecond})
-	for _, want := range []string{"layeredstore: ", "index is nil", "Java original", "Options.Keep is 1ms"} {
+	_, err := layeredstore.New(nil, java{memory(t)}, layeredstore.Options{Retention: time.Millisecond})
+	for _, want := range []string{"layeredstore: ", "index is nil", "Java original", "Options.Retention is 1ms"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to mention %q", err, want)
 		}

@@ -30,26 +30,26 @@ func (x *index) Claim(ctx context.Context, claims []store.Claim) {
 	x.Store.Claim(ctx, claims)
 }
 
-func (x *index) Know(ctx context.Context, questions []store.Question) {
+func (x *index) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	x.reads.Add(int64(len(questions)))
-	x.Store.Know(ctx, questions)
+	x.Store.LookUp(ctx, questions)
 }
 
 func (x *index) Transact(ctx context.Context, r store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	x.transactions.Add(1)
 	one := store.One(x.Store)
-	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Token: r.Token, Lease: leaseTime, Horizon: horizonTime})
+	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: leaseTime, AttemptRetention: horizonTime})
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
 	if err := do(ctx, nil, v.Attempt); err != nil {
-		if undo := one.Release(ctx, r.Key, r.Token, false); undo != nil {
+		if undo := one.Release(ctx, r.Key, r.Owner, false); undo != nil {
 			return v, undo
 		}
 		return v, err
 	}
-	_, err = one.Complete(ctx, r.Key, r.Token, r.Keep)
+	_, err = one.Complete(ctx, r.Key, r.Owner, r.Retention)
 	return v, err
 }
 
@@ -66,20 +66,20 @@ type front struct {
 
 var errFront = &store.Error{Driver: "front", Op: "know", Class: store.NotApplied, Err: errors.New("down")}
 
-func (f *front) Know(ctx context.Context, questions []store.Question) {
+func (f *front) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	f.asked.Add(int64(len(questions)))
 	if f.silent {
 		<-ctx.Done()
 	}
 	if f.silent || f.fails != nil && f.fails() {
 		for i := range questions {
-			questions[i].Left, questions[i].Err = time.Hour, errFront // an answer that must not count
+			questions[i].ExpiresIn, questions[i].Err = time.Hour, errFront // an answer that must not count
 		}
 		return
 	}
-	if f.Recent.Know(ctx, questions); f.forgets {
+	if f.Recent.LookUp(ctx, questions); f.forgets {
 		for i := range questions {
-			questions[i].Left = 0
+			questions[i].ExpiresIn = 0
 		}
 	}
 }
@@ -114,11 +114,11 @@ func layered(t testing.TB, x layeredstore.Index, r layeredstore.Recent, o layere
 }
 
 func newKey() store.Key {
-	return store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: store.NewToken().String()}
+	return store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: store.NewOwner().String()}
 }
 
 func request(k store.Key) store.Claim {
-	return store.Claim{Key: k, Token: store.NewToken(), Lease: leaseTime, Horizon: horizonTime}
+	return store.Claim{Key: k, Owner: store.NewOwner(), Lease: leaseTime, AttemptRetention: horizonTime}
 }
 
 // runs claims and completes k, and waits until recent has been told.
@@ -128,7 +128,7 @@ func runs(t testing.TB, s *layeredstore.Store, k store.Key) {
 	if v, err := store.One(s).Claim(t.Context(), r); err != nil || v.State != store.Claimed {
 		t.Fatalf("claim: got %v, %v, want claimed", v.State, err)
 	}
-	if _, err := store.One(s).Complete(t.Context(), k, r.Token, keepTime); err != nil {
+	if _, err := store.One(s).Complete(t.Context(), k, r.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Wait(t.Context()); err != nil {
@@ -146,7 +146,7 @@ func answers(t testing.TB, s store.Store, k store.Key, want store.State) {
 // transacts saves an order in a transaction.
 func transacts(t testing.TB, s *layeredstore.Store, k store.Key, want store.State) {
 	t.Helper()
-	v, err := s.Transact(t.Context(), store.TxRequest{Key: k, Token: store.NewToken(), Keep: keepTime},
+	v, err := s.Transact(t.Context(), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime},
 		func(context.Context, *sql.Tx, int) error { return nil })
 	if err != nil || v.State != want {
 		t.Errorf("transact: got %v, %v, want %v", v.State, err, want)

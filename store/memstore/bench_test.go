@@ -25,7 +25,7 @@ func TestAClaimThatIsRefusedAllocatesNothing(t *testing.T) {
 	done, busy := request("done"), request("busy")
 	complete(t, s, done)
 	claim(t, s, busy, store.Claimed)
-	busy.Token = store.NewToken()
+	busy.Owner = store.NewOwner()
 	for _, c := range []store.Claim{done, busy} {
 		claims := []store.Claim{c}
 		if n := testing.AllocsPerRun(1000, func() { s.Claim(ctx, claims) }); n != 0 {
@@ -41,7 +41,7 @@ func BenchmarkClaimDone(b *testing.B) {
 	claims := []store.Claim{r}
 	b.ReportAllocs()
 	for b.Loop() {
-		if s.Claim(b.Context(), claims); claims[0].Verdict.State != store.Done {
+		if s.Claim(b.Context(), claims); claims[0].Result.State != store.Done {
 			b.Fatal(claims)
 		}
 	}
@@ -51,11 +51,11 @@ func BenchmarkClaimBusy(b *testing.B) {
 	s := newStore(b, memstore.Options{})
 	r := request("busy")
 	claim(b, s, r, store.Claimed)
-	r.Token = store.NewToken()
+	r.Owner = store.NewOwner()
 	claims := []store.Claim{r}
 	b.ReportAllocs()
 	for b.Loop() {
-		if s.Claim(b.Context(), claims); claims[0].Verdict.State != store.Busy {
+		if s.Claim(b.Context(), claims); claims[0].Result.State != store.Busy {
 			b.Fatal(claims)
 		}
 	}
@@ -80,20 +80,20 @@ type worker struct {
 
 func newWorker(s store.Store) *worker {
 	c := request("")
-	end := store.Settlement{Key: c.Key, Token: c.Token, End: store.Complete, Keep: keepTime}
+	end := store.Settlement{Key: c.Key, Owner: c.Owner, End: store.Complete, Retention: keepTime}
 	return &worker{s, []store.Claim{c}, []store.Settlement{end}}
 }
 
 func (w *worker) claim(b *testing.B, id string) {
 	w.claims[0].Key.ID = id
-	if w.store.Claim(b.Context(), w.claims); w.claims[0].Verdict.State != store.Claimed {
+	if w.store.Claim(b.Context(), w.claims); w.claims[0].Result.State != store.Claimed {
 		b.Fatal(w.claims)
 	}
 }
 
 func (w *worker) complete(b *testing.B, id string) {
 	w.ends[0].Key.ID = id
-	if w.store.Settle(b.Context(), w.ends); w.ends[0].Completion == 0 {
+	if w.store.Settle(b.Context(), w.ends); w.ends[0].Result == 0 {
 		b.Fatal(w.ends)
 	}
 }
@@ -151,7 +151,7 @@ func claim(t testing.TB, s store.Store, r store.Claim, want store.State) {
 }
 
 func complete(t testing.TB, s store.Store, r store.Claim) {
-	if _, err := store.One(s).Complete(context.Background(), r.Key, r.Token, keepTime); err != nil {
+	if _, err := store.One(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 		t.Fatalf("complete %s: %v", r.Key.ID, err)
 	}
 }
@@ -166,17 +166,17 @@ func BenchmarkClaimAndSettleBatchOf32(b *testing.B) {
 		for j := range claims {
 			c := request(strconv.Itoa(i*len(claims) + j))
 			claims[j] = c
-			settlements[j] = store.Settlement{Key: c.Key, Token: c.Token, End: store.Complete, Keep: keepTime}
+			settlements[j] = store.Settlement{Key: c.Key, Owner: c.Owner, End: store.Complete, Retention: keepTime}
 		}
 		s.Claim(b.Context(), claims)
 		for _, c := range claims {
-			if c.Verdict.State != store.Claimed {
+			if c.Result.State != store.Claimed {
 				b.Fatal(c)
 			}
 		}
 		s.Settle(b.Context(), settlements)
 		for _, t := range settlements {
-			if t.Completion != store.Completed {
+			if t.Result != store.Completed {
 				b.Fatal(t)
 			}
 		}

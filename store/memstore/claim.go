@@ -14,7 +14,7 @@ var errFull = errors.New("the store is full: raise MaxRecords, or wait until rec
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &claims[i]
-		c.Verdict, c.Err = store.Verdict{}, check(ctx, "claim", c.Validate())
+		c.Result, c.Err = store.ClaimResult{}, check(ctx, "claim", c.Validate())
 		if c.Err != nil {
 			continue
 		}
@@ -32,7 +32,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		t := &settlements[i]
-		t.Completion, t.Err = 0, check(ctx, t.End.String(), t.Validate())
+		t.Result, t.Err = 0, check(ctx, t.End.String(), t.Validate())
 		if t.Err == nil {
 			s.on(t.Key, func(r *record, now int64) (changed bool) { return r.Settle(t, now) })
 		}
@@ -47,15 +47,15 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 			continue
 		}
 		s.on(n.Key, func(r *record, now int64) (changed bool) {
-			changed, n.Err = r.Renew(n.Token, now)
+			changed, n.Err = r.Renew(n.Owner, now)
 			return changed
 		})
 	}
 }
 
-// Fence returns a higher number than every one before for k, and at least the time in
+// FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds, by the wall clock at New plus the time since then.
-func (s *Store) Fence(ctx context.Context, k store.Key, t store.Token) (fence int64, err error) {
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (fence int64, err error) {
 	if err := check(ctx, "fence", store.ValidateOwned(k, t)); err != nil {
 		return 0, err
 	}

@@ -39,9 +39,9 @@ func newStore(t testing.TB, o memstore.Options) *memstore.Store {
 
 func request(id string) store.Claim {
 	return store.Claim{
-		Key:     store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: id},
-		Token:   store.NewToken(),
-		Lease:   leaseTime,
-		Horizon: horizonTime,
+		Key:              store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: id},
+		Owner:            store.NewOwner(),
+		Lease:            leaseTime,
+		AttemptRetention: horizonTime,
 	}
 }

@@ -19,8 +19,8 @@ func Example() {
 	}
 	one, ctx := store.One(s), context.Background()
 	key := store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: "A1001"}
-	deliver := func(t store.Token) {
-		v, err := one.Claim(ctx, store.Claim{Key: key, Token: t, Lease: 30 * time.Second, Horizon: 3 * time.Hour})
+	deliver := func(t store.Owner) {
+		v, err := one.Claim(ctx, store.Claim{Key: key, Owner: t, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour})
 		if err != nil {
 			fmt.Println("deliver again:", err)
 			return
@@ -28,11 +28,11 @@ func Example() {
 		fmt.Println(v.State)
 	}
 
-	first := store.NewToken()
+	first := store.NewOwner()
 	deliver(first)
-	deliver(store.NewToken())
+	deliver(store.NewOwner())
 	fmt.Println(one.Complete(ctx, key, first, 24*time.Hour))
-	deliver(store.NewToken())
+	deliver(store.NewOwner())
 	// Output:
 	// claimed
 	// busy

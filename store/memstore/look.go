@@ -20,19 +20,19 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	return r.shown(now), nil
 }
 
-// Know tells which keys are done.
-func (s *Store) Know(ctx context.Context, questions []store.Question) {
+// LookUp tells which keys are done.
+func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
 	for i := range questions {
 		q := &questions[i]
-		q.Left, q.Err = 0, check(ctx, "know", q.Validate())
+		q.ExpiresIn, q.Err = 0, check(ctx, "know", q.Validate())
 		if q.Err != nil {
 			continue
 		}
 		if r := s.records.byKey[q.Key.Bounded()]; r != nil {
-			q.Left = r.Known(now)
+			q.ExpiresIn = r.Known(now)
 		}
 	}
 }

@@ -13,9 +13,9 @@ type note struct {
 	posted, expires int64
 }
 
-// Post saves the notes.
-func (s *Store) Post(ctx context.Context, notes []store.Note) error {
-	if err := check(ctx, "post", store.ValidateNotes(notes)); err != nil {
+// PutMetadata saves the notes.
+func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	if err := check(ctx, "post", store.ValidateMetadata(notes)); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -23,10 +23,10 @@ func (s *Store) Post(ctx context.Context, notes []store.Note) error {
 	now := s.now()
 	s.dropNotes(now, 2*len(notes))
 	for _, n := range notes {
-		if s.boards[n.Board] == nil {
-			s.boards[n.Board] = map[string]note{}
+		if s.boards[n.Group] == nil {
+			s.boards[n.Group] = map[string]note{}
 		}
-		s.boards[n.Board][n.Name] = note{n.Text, now, now + n.Keep.Milliseconds()}
+		s.boards[n.Group][n.Name] = note{n.Text, now, now + n.Retention.Milliseconds()}
 	}
 	return nil
 }
@@ -43,8 +43,8 @@ func (s *Store) dropNotes(now int64, n int) {
 	}
 }
 
-// Notes returns the notes of the boards.
-func (s *Store) Notes(ctx context.Context, boards []string) (notes []store.Note, _ error) {
+// GetMetadata returns the notes of the boards.
+func (s *Store) GetMetadata(ctx context.Context, boards []string) (notes []store.Metadata, _ error) {
 	if err := check(ctx, "notes", nil); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (s *Store) Notes(ctx context.Context, boards []string) (notes []store.Note,
 	for _, board := range boards {
 		for name, n := range s.boards[board] {
 			if age := time.Duration(now-n.posted) * time.Millisecond; n.expires > now {
-				notes = append(notes, store.Note{Board: board, Name: name, Text: n.text, Age: age})
+				notes = append(notes, store.Metadata{Group: board, Name: name, Text: n.text, Age: age})
 			}
 		}
 	}

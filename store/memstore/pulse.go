@@ -10,7 +10,7 @@ import (
 // node is a user that counts its pulses.
 type node struct {
 	application string
-	token       store.Token
+	token       store.Owner
 }
 
 // pulse is the latest of a node.
@@ -19,9 +19,9 @@ type pulse struct {
 	expires int64
 }
 
-// Pulse returns one beat. It is useful only in tests, because this store loses no
+// Heartbeat returns one beat. It is useful only in tests, because this store loses no
 // records while the process runs.
-func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := check(ctx, "pulse", p.Validate()); err != nil {
 		return nil, err
 	}
@@ -33,15 +33,15 @@ func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) 
 			delete(s.pulses, n)
 		}
 	}
-	b := store.Beat{Run: s.run, Time: time.UnixMilli(now), Doubt: -1}
-	if p.Doubt {
+	b := store.HeartbeatReply{Run: s.run, Time: time.UnixMilli(now), SinceLossSuspected: -1}
+	if p.LossSuspected {
 		s.doubts[p.Application] = now
 	}
 	if since, ok := s.doubts[p.Application]; ok {
-		b.Doubt = time.Duration(now-since) * time.Millisecond
+		b.SinceLossSuspected = time.Duration(now-since) * time.Millisecond
 	}
 	n := node{p.Application, p.Node}
 	b.Before = s.pulses[n].number
-	s.pulses[n] = pulse{p.Number, now + store.PulseKeep.Milliseconds()}
-	return []store.Beat{b}, nil
+	s.pulses[n] = pulse{p.Number, now + store.HeartbeatRetention.Milliseconds()}
+	return []store.HeartbeatReply{b}, nil
 }

@@ -64,7 +64,7 @@ func TestAScanBesideClaimsShowsEveryRecordThatStaysOnce(t *testing.T) {
 	defer scan.Wait()
 	scan.Go(func() {
 		seen := make(map[string]bool)
-		for q := (store.Query{Limit: 3000, Status: store.StatusConsuming}); ; {
+		for q := (store.Query{Limit: 3000, Status: store.StatusRunning}); ; {
 			p, err := s.Scan(t.Context(), q)
 			if err != nil {
 				t.Error(err)

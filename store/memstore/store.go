@@ -63,7 +63,7 @@ func New(o Options) (*Store, error) {
 		o.MaxRecords = DefaultMaxRecords
 	}
 	return &Store{
-		max: o.MaxRecords, start: time.Now(), run: store.NewToken().String(),
+		max: o.MaxRecords, start: time.Now(), run: store.NewOwner().String(),
 		records: records{byKey: make(map[store.Key]*record)}, pulses: make(map[node]pulse), doubts: make(map[string]int64),
 		boards: make(map[string]map[string]note),
 	}, nil

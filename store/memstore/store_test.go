@@ -59,9 +59,9 @@ func TestWritesRemoveWhatExpired(t *testing.T) {
 			case random.IntN(3) == 0:
 				complete(t, s, r)
 			case random.IntN(2) == 0:
-				err = one.Release(t.Context(), r.Key, r.Token, true)
+				err = one.Release(t.Context(), r.Key, r.Owner, true)
 			case random.IntN(4) == 0:
-				err = one.Park(t.Context(), r.Key, r.Token, keepTime)
+				err = one.DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
 			}
 			if err = errors.Join(err, s.CheckQueues()); err != nil {
 				t.Fatal(err)
@@ -102,18 +102,18 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	cancel()
 	one, r := store.One(s), request("1")
 	_, claimErr := one.Claim(ctx, r)
-	_, completeErr := one.Complete(ctx, r.Key, r.Token, keepTime)
-	_, fenceErr := s.Fence(ctx, r.Key, r.Token)
-	_, pulseErr := s.Pulse(ctx, store.Pulse{Application: "billing", Node: r.Token, Number: 1})
+	_, completeErr := one.Complete(ctx, r.Key, r.Owner, keepTime)
+	_, fenceErr := s.FencingToken(ctx, r.Key, r.Owner)
+	_, pulseErr := s.Heartbeat(ctx, store.Heartbeat{Application: "billing", Node: r.Owner, Number: 1})
 	_, getErr := s.Get(ctx, r.Key)
 	_, scanErr := s.Scan(ctx, store.Query{Limit: 1})
 	_, sweepErr := s.Sweep(ctx, 1)
 	for op, err := range map[string]error{
 		"get": getErr, "scan": scanErr, "sweep": sweepErr, "forget": s.Forget(ctx, r.Key),
 		"claim": claimErr, "complete": completeErr, "fence": fenceErr,
-		"release": one.Release(ctx, r.Key, r.Token, true),
-		"park":    one.Park(ctx, r.Key, r.Token, keepTime),
-		"renew":   one.Renew(ctx, r.Key, r.Token),
+		"release": one.Release(ctx, r.Key, r.Owner, true),
+		"park":    one.DeadLetter(ctx, r.Key, r.Owner, keepTime),
+		"renew":   one.Renew(ctx, r.Key, r.Owner),
 		"pulse":   pulseErr,
 	} {
 		want := "memstore: " + op + ": context canceled (not applied)"
@@ -131,15 +131,15 @@ func TestPulsesOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 		s := newStore(t, memstore.Options{})
 		for range 10 {
 			for range 10 {
-				p := store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1}
-				if _, err := s.Pulse(t.Context(), p); err != nil {
+				p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
+				if _, err := s.Heartbeat(t.Context(), p); err != nil {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(store.PulseKeep / 2)
+			time.Sleep(store.HeartbeatRetention / 2)
 		}
 		if got := s.Pulses(); got != 20 {
-			t.Errorf("got the pulses of %d nodes, want those of the 20 that were there within PulseKeep", got)
+			t.Errorf("got the pulses of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)
 		}
 	})
 }

@@ -13,7 +13,7 @@ const perLock = 1024
 
 // Sweep removes up to limit expired records, the oldest first. You need it only to free
 // memory while the store is
-// idle: Claim, Settle, Renew and Fence also remove expired records.
+// idle: Claim, Settle, Renew and FencingToken also remove expired records.
 func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("memstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)

@@ -49,7 +49,7 @@ type agreement struct {
 	db       *sql.DB
 	key      store.Key
 	row      rule.Record
-	tokens   []store.Token
+	tokens   []store.Owner
 	random   *rand.Rand
 	together bool
 	story    []string
@@ -58,7 +58,7 @@ type agreement struct {
 func newAgreement(s *mysqlstore.Store, db *sql.DB, seed uint64, together bool) *agreement {
 	a := &agreement{s: s, db: db, key: newKey(), random: rand.New(rand.NewPCG(seed, 1)), together: together}
 	for range 4 {
-		a.tokens = append(a.tokens, store.NewToken().For(a.random.Uint64N(3)))
+		a.tokens = append(a.tokens, store.NewOwner().For(a.random.Uint64N(3)))
 	}
 	return a
 }
@@ -100,7 +100,7 @@ func (a *agreement) step(ctx context.Context) error {
 		return fmt.Errorf("%s: got %v, want %v", what, got, want)
 	}
 	if got.text == "drawn" {
-		a.row.Fence = got.number
+		a.row.FencingToken = got.number
 	}
 	return a.compare(ctx, during)
 }
@@ -116,12 +116,12 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 	token := a.tokens[i]
 	switch n := a.random.IntN(10); n {
 	case 0, 1, 2, 3:
-		claim := store.Claim{Key: a.key, Token: token, Lease: a.duration(), Horizon: a.duration()}
+		claim := store.Claim{Key: a.key, Owner: token, Lease: a.duration(), AttemptRetention: a.duration()}
 		return fmt.Sprintf("claim %d", i), judged(a.claim(ctx, claim)),
 			func(r *rule.Record, now int64) answer { r.Claim(&claim, now); return judged(claim) }
 	case 4, 5, 6, 8:
-		end := map[int]store.End{4: store.Complete, 5: store.Complete, 6: store.Release, 8: store.Park}[n]
-		settlement := store.Settlement{Key: a.key, Token: token, End: end, Keep: keep, Ran: ran}
+		end := map[int]store.End{4: store.Complete, 5: store.Complete, 6: store.Release, 8: store.DeadLetter}[n]
+		settlement := store.Settlement{Key: a.key, Owner: token, End: end, Retention: keep, Ran: ran}
 		return fmt.Sprintf("%v %d, ran %v", end, i, ran), settled(a.settle(ctx, settlement)),
 			func(r *rule.Record, now int64) answer { r.Settle(&settlement, now); return settled(settlement) }
 	case 7:
@@ -131,19 +131,19 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 				return answer{text: fmt.Sprint(err)}
 			}
 	}
-	n, err := store.One(a.s).Fence(ctx, a.key, token)
+	n, err := store.One(a.s).FencingToken(ctx, a.key, token)
 	return fmt.Sprintf("fence %d", i), drawn(n, err),
 		func(r *rule.Record, now int64) answer { return drawn(r.Draw(token, now)) }
 }
 
 // judged is a verdict, with what is left of another's lease.
 func judged(c store.Claim) answer {
-	v := c.Verdict
-	text := fmt.Sprintf("%v %d after %d, rearmed %v, %v", v.State, v.Attempt, v.Runs, v.Rearmed, c.Err)
-	return answer{text, v.Left.Milliseconds()}
+	v := c.Result
+	text := fmt.Sprintf("%v %d after %d, rearmed %v, %v", v.State, v.Attempt, v.Runs, v.ExpiryRestored, c.Err)
+	return answer{text, v.LeaseLeft.Milliseconds()}
 }
 
-func settled(t store.Settlement) answer { return answer{text: fmt.Sprint(t.Completion, t.Err)} }
+func settled(t store.Settlement) answer { return answer{text: fmt.Sprint(t.Result, t.Err)} }
 
 func drawn(n int64, err error) answer {
 	if err != nil {
@@ -170,10 +170,10 @@ func (a *agreement) settle(ctx context.Context, t store.Settlement) store.Settle
 	return all[0]
 }
 
-func (a *agreement) renew(ctx context.Context, token store.Token) error {
-	renewals := []store.Renewal{{Key: a.key, Token: token}}
+func (a *agreement) renew(ctx context.Context, token store.Owner) error {
+	renewals := []store.Renewal{{Key: a.key, Owner: token}}
 	if a.together {
-		renewals = append(renewals, store.Renewal{Key: newKey(), Token: token})
+		renewals = append(renewals, store.Renewal{Key: newKey(), Owner: token})
 	}
 	a.s.Renew(ctx, renewals)
 	return renewals[0].Err
@@ -188,7 +188,7 @@ func (a *agreement) shift(ctx context.Context) error {
 	}
 	switch n := a.random.IntN(8); {
 	case n < 4 && a.row.Status == rule.Consuming:
-		a.row.Expires = now + a.row.Horizon - 1
+		a.row.Expires = now + a.row.AttemptRetention - 1
 	case n < 6:
 		a.row.Expires = 1
 	case n < 7 && (a.row.Status == rule.Consuming || a.row.Status == rule.Consumed):
@@ -214,7 +214,7 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 		"SELECT status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time FROM %s WHERE %s",
 		a.s.Table(), a.s.Where(a.key))).
 		Scan(&got.Status, &owner, &got.Attempts, &got.Runs, &got.Lease,
-			&got.Horizon, &got.Keep, &got.Fence, &got.Expires)
+			&got.AttemptRetention, &got.Retention, &got.FencingToken, &got.Expires)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
@@ -223,13 +223,13 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 	for _, r := range []*rule.Record{&got, &want} { // what depends on nothing in a state may be anything
 		switch r.Status {
 		case rule.Consuming:
-			r.Keep = 0
+			r.Retention = 0
 		case rule.Released:
-			r.Keep, r.Lease = 0, 0
+			r.Retention, r.Lease = 0, 0
 		case rule.Consumed, rule.Parked:
-			r.Lease, r.Horizon, r.Runs = 0, 0, 0
+			r.Lease, r.AttemptRetention, r.Runs = 0, 0, 0
 		default:
-			r.Lease, r.Horizon, r.Keep, r.Runs = 0, 0, 0, 0
+			r.Lease, r.AttemptRetention, r.Retention, r.Runs = 0, 0, 0, 0
 		}
 	}
 	if off := want.Expires - got.Expires; off >= 0 && off <= during.to-during.from {

@@ -58,7 +58,7 @@ func asUsual(calls []*call, rows int64) bool {
 	}
 	for _, c := range calls {
 		if c.op == opClaim {
-			c.verdict = store.Verdict{State: store.Claimed, Attempt: 1}
+			c.verdict = store.ClaimResult{State: store.Claimed, Attempt: 1}
 		} else {
 			c.completion = store.Completed
 		}
@@ -70,7 +70,7 @@ func asUsual(calls []*call, rows int64) bool {
 // somebody keeps locked for longer than the server waits is busy.
 func (c *call) failed(err error) {
 	if c.op == opClaim && lockTimeout(err) && !as[applied](err) {
-		c.verdict = store.Verdict{State: store.Busy, Left: lockedLeft}
+		c.verdict = store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeft}
 		return
 	}
 	c.err = err
@@ -98,33 +98,33 @@ func (c *call) claimed(code, number int64) bool {
 	switch code {
 	case codeClaimed:
 		const most = 1<<22 - 1 // of each
-		c.verdict = store.Verdict{State: store.Claimed, Attempt: int(number & most), Runs: int(number >> 22)}
+		c.verdict = store.ClaimResult{State: store.Claimed, Attempt: int(number & most), Runs: int(number >> 22)}
 	case codeBusy, codeBusyRearmed:
-		c.verdict = store.Verdict{State: store.Busy, Left: time.Duration(number) * time.Millisecond}
+		c.verdict = store.ClaimResult{State: store.Busy, LeaseLeft: time.Duration(number) * time.Millisecond}
 	case codeDone, codeDoneRearmed:
-		c.verdict = store.Verdict{State: store.Done}
+		c.verdict = store.ClaimResult{State: store.Done}
 	case codeParked, codeParkedRearmed:
-		c.verdict = store.Verdict{State: store.Parked}
+		c.verdict = store.ClaimResult{State: store.DeadLettered}
 	case codeCorrupt:
-		c.verdict = store.Verdict{State: store.Corrupt}
+		c.verdict = store.ClaimResult{State: store.Corrupt}
 	case codeNotOwner:
 		c.err = store.ErrNotOwner
 	default:
 		return false
 	}
-	c.verdict.Rearmed = code == codeBusyRearmed || code == codeDoneRearmed || code == codeParkedRearmed
+	c.verdict.ExpiryRestored = code == codeBusyRearmed || code == codeDoneRearmed || code == codeParkedRearmed
 	return true
 }
 
 // completionOf is what a complete answers that met the code.
-func completionOf(code int64) store.Completion {
+func completionOf(code int64) store.CompleteResult {
 	switch code {
 	case codeUsual, codeRecreated:
 		return store.Recreated
 	case codeCompleted, codeRepeated:
 		return store.Completed
 	case codeAlready:
-		return store.AlreadyDone
+		return store.CompletedByOther
 	case codeLate:
 		return store.Late
 	case codeRepaired:
@@ -136,7 +136,7 @@ func completionOf(code int64) store.Completion {
 // row is a record as sql/read.sql returns it.
 type row struct {
 	state    string
-	owner    store.Token
+	owner    store.Owner
 	attempts int64
 	runs     int64
 	found    int64
@@ -207,7 +207,7 @@ func (c *call) became(r row, found bool) {
 		case mine && r.state == rule.Consumed:
 			c.completion = cmp.Or(completionOf(r.found), store.Recreated)
 		case found && r.state == rule.Consumed:
-			c.completion = store.AlreadyDone
+			c.completion = store.CompletedByOther
 		default:
 			c.completion = store.Completed // and it has expired since
 		}
@@ -237,28 +237,28 @@ func (c *call) claimBecame(r row, found bool) {
 	case !found:
 		c.err = errVanished
 	case r.state == rule.Consumed:
-		c.verdict = store.Verdict{State: store.Done}
+		c.verdict = store.ClaimResult{State: store.Done}
 	case r.state == rule.Parked:
-		c.verdict = store.Verdict{State: store.Parked}
+		c.verdict = store.ClaimResult{State: store.DeadLettered}
 	case mine && r.state == rule.Consuming:
-		c.verdict = store.Verdict{State: store.Claimed, Attempt: int(r.attempts), Runs: int(r.runs)}
+		c.verdict = store.ClaimResult{State: store.Claimed, Attempt: int(r.attempts), Runs: int(r.runs)}
 	case mine && r.state == rule.Released:
 		c.err = store.ErrNotOwner
 	case r.state == rule.Consuming && r.left <= 0 && c.noTakeOver:
-		c.verdict = store.Verdict{State: store.Busy}
+		c.verdict = store.ClaimResult{State: store.Busy}
 	case r.state == rule.Consuming, r.state == rule.Released:
-		c.verdict = store.Verdict{State: store.Busy, Left: milliseconds(r.left)}
+		c.verdict = store.ClaimResult{State: store.Busy, LeaseLeft: milliseconds(r.left)}
 	default:
-		c.verdict = store.Verdict{State: store.Corrupt}
+		c.verdict = store.ClaimResult{State: store.Corrupt}
 	}
-	c.verdict.Rearmed = found && r.decision == head(c.token)
+	c.verdict.ExpiryRestored = found && r.decision == head(c.token)
 }
 
 // milliseconds is at least one: what a caller waits for has not ended yet.
 func milliseconds(n int64) time.Duration { return time.Duration(max(n, 1)) * time.Millisecond }
 
 // head is the start of a token as sql/upsert.sql leaves it in decision.
-func head(t store.Token) int64 {
+func head(t store.Owner) int64 {
 	var b [8]byte
 	copy(b[3:], t[:5])
 	return int64(binary.BigEndian.Uint64(b[:]))

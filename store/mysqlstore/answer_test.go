@@ -32,7 +32,7 @@ func TestNewKeysAreNotReadBack(t *testing.T) {
 			t.Errorf("new keys: got %d SELECTs, want none", got)
 		}
 		s.Claim(within(t, ample), cs)
-		if got := selects() - before; got != 1 || cs[0].Verdict.State != store.Done {
+		if got := selects() - before; got != 1 || cs[0].Result.State != store.Done {
 			t.Errorf("duplicates: got %d SELECTs and %+v, want 1 and done", got, cs[0])
 		}
 	})
@@ -77,24 +77,24 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 // owns takes the steps that only the owner of a claim or of a pulse can take.
 func owns(t *testing.T, s *mysqlstore.Store) {
 	ctx, one, cs := within(t, ample), store.One(s), requests(newKeys(2))
-	cs[1].Token = cs[0].Token
+	cs[1].Owner = cs[0].Owner
 	claimsAll(t, s, cs)
-	try := func(token store.Token, want error) {
+	try := func(token store.Owner, want error) {
 		k := cs[0].Key
-		fence, err := s.Fence(ctx, k, token)
+		fence, err := s.FencingToken(ctx, k, token)
 		for step, err := range map[string]error{
 			"fence": err, "renew": one.Renew(ctx, k, token), "release": one.Release(ctx, k, token, true),
-			"park": one.Park(ctx, cs[1].Key, token, time.Hour),
+			"park": one.DeadLetter(ctx, cs[1].Key, token, time.Hour),
 		} {
 			if !errors.Is(err, want) || (fence > 0) != (want == nil) {
 				t.Errorf("%s: got %v after the fence %d, want %v", step, err, fence, want)
 			}
 		}
 	}
-	try(store.NewToken(), store.ErrNotOwner)
-	try(cs[0].Token, nil)
+	try(store.NewOwner(), store.ErrNotOwner)
+	try(cs[0].Owner, nil)
 	for n := range int64(3) {
-		beats, err := s.Pulse(ctx, store.Pulse{Application: "app", Node: cs[0].Token, Number: n + 1})
+		beats, err := s.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: cs[0].Owner, Number: n + 1})
 		if err != nil || beats[0].Before != n {
 			t.Errorf("pulse: got %+v, %v, want %d before", beats, err, n)
 		}
@@ -103,12 +103,12 @@ func owns(t *testing.T, s *mysqlstore.Store) {
 
 // transactsOnce delivers a new and a released key twice each, in transactions.
 func transactsOnce(t *testing.T, s *mysqlstore.Store) {
-	released := request(newKey(), store.NewToken())
+	released := request(newKey(), store.NewOwner())
 	claims(t, s, released, 1)
-	releases(t, s, released.Key, released.Token)
+	releases(t, s, released.Key, released.Owner)
 	for _, k := range []store.Key{newKey(), released.Key} {
 		for _, want := range []store.State{store.Claimed, store.Done} {
-			r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}
+			r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 			v, err := s.Transact(within(t, ample), r, func(context.Context, *sql.Tx, int) error { return nil })
 			if err != nil || v.State != want {
 				t.Errorf("transact: got %+v, %v, want %v", v, err, want)
@@ -124,14 +124,14 @@ type past struct {
 	end        store.End
 	state      store.State
 	attempt    int
-	completion store.Completion
+	completion store.CompleteResult
 }
 
 var pasts = []past{
 	{"new", false, 0, store.Claimed, 1, store.Completed},
 	{"busy", true, 0, store.Busy, 0, store.Late},
 	{"released", true, store.Release, store.Claimed, 2, store.Completed},
-	{"done", true, store.Complete, store.Done, 0, store.AlreadyDone},
+	{"done", true, store.Complete, store.Done, 0, store.CompletedByOther},
 }
 
 // meets claims a key for each past in one call, and completes them in another.
@@ -139,28 +139,28 @@ func meets(t *testing.T, s store.Store, pasts ...past) {
 	t.Helper()
 	ctx, cs := within(t, ample), make([]store.Claim, len(pasts))
 	for i, p := range pasts {
-		k, other := newKey(), store.NewToken()
-		if cs[i] = request(k, store.NewToken()); p.claimed {
+		k, other := newKey(), store.NewOwner()
+		if cs[i] = request(k, store.NewOwner()); p.claimed {
 			s.Claim(ctx, []store.Claim{request(k, other)})
 		}
 		if p.end != 0 {
-			s.Settle(ctx, []store.Settlement{{Key: k, Token: other, End: p.end, Keep: time.Hour, Ran: true}})
+			s.Settle(ctx, []store.Settlement{{Key: k, Owner: other, End: p.end, Retention: time.Hour, Ran: true}})
 		}
 	}
 	ends := completesOf(cs)
 	s.Claim(ctx, cs)
 	s.Settle(ctx, ends)
 	for i, p := range pasts {
-		if v := cs[i].Verdict; v.State != p.state || v.Attempt != p.attempt || ends[i].Completion != p.completion {
+		if v := cs[i].Result; v.State != p.state || v.Attempt != p.attempt || ends[i].Result != p.completion {
 			t.Errorf("a %s key, one of %d: got %v %d (%v) and %v (%v), want %v %d and %v", p.name, len(pasts),
-				v.State, v.Attempt, cs[i].Err, ends[i].Completion, ends[i].Err, p.state, p.attempt, p.completion)
+				v.State, v.Attempt, cs[i].Err, ends[i].Result, ends[i].Err, p.state, p.attempt, p.completion)
 		}
 	}
 }
 
 func completesOf(cs []store.Claim) (ends []store.Settlement) {
 	for _, c := range cs {
-		ends = append(ends, store.Settlement{Key: c.Key, Token: c.Token, End: store.Complete, Keep: time.Hour})
+		ends = append(ends, store.Settlement{Key: c.Key, Owner: c.Owner, End: store.Complete, Retention: time.Hour})
 	}
 	return ends
 }

@@ -130,7 +130,7 @@ func TestTheStoreIsNotSlowerThanTheOriginalsStatements(t *testing.T) {
 func TestAClaimAllocatesLittle(t *testing.T) {
 	s := migrated(t, pool(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), ""), mysqlstore.Options{})
 	k := newKey()
-	completes(t, s, k, store.NewToken(), time.Hour, store.Recreated)
+	completes(t, s, k, store.NewOwner(), time.Hour, store.Recreated)
 	n := testing.AllocsPerRun(50, func() { answers(t, s, k, store.Done) })
 	t.Logf("figure: %.0f allocations for a claim of a done key", n)
 	if n > 150 {

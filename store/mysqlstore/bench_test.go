@@ -37,7 +37,7 @@ func BenchmarkClaimAndComplete(b *testing.B) {
 func BenchmarkClaimOfADoneKey(b *testing.B) {
 	s, _ := benchmarked(b)
 	k := newKey()
-	completes(b, s, k, store.NewToken(), time.Hour, store.Recreated)
+	completes(b, s, k, store.NewOwner(), time.Hour, store.Recreated)
 	b.ReportAllocs()
 	for b.Loop() {
 		answers(b, s, k, store.Done)
@@ -80,13 +80,13 @@ func batchOf32(t testing.TB, s *mysqlstore.Store) {
 	claimsAll(t, s, all)
 	var settled []store.Settlement
 	for _, r := range all {
-		settled = append(settled, store.Settlement{Key: r.Key, Token: r.Token, End: store.Complete, Keep: time.Hour})
+		settled = append(settled, store.Settlement{Key: r.Key, Owner: r.Owner, End: store.Complete, Retention: time.Hour})
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
 	for _, a := range settleMany(ctx, s, settled) {
-		if a.Err != nil || a.Completion != store.Completed {
-			t.Errorf("settle: got %v, %v, want completed", a.Completion, a.Err)
+		if a.Err != nil || a.Result != store.Completed {
+			t.Errorf("settle: got %v, %v, want completed", a.Result, a.Err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestAServerThatBreaksLosesNothing(t *testing.T) {
 
 func frozen(t *testing.T, server *testserver.SQLServer) {
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
-	k, token := newKey(), store.NewToken()
+	k, token := newKey(), store.NewOwner()
 	claims(t, s, request(k, token), 1)
 	server.Freeze()
 	const callers, patience = 30, 200 * time.Millisecond
@@ -47,15 +47,15 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 			err := briefly(t, patience, func(ctx context.Context) (err error) {
 				switch i % 3 {
 				case 0:
-					_, err = store.One(s).Claim(ctx, request(newKey(), store.NewToken()))
+					_, err = store.One(s).Claim(ctx, request(newKey(), store.NewOwner()))
 				case 1:
-					_, err = store.One(s).Complete(ctx, newKey(), store.NewToken(), time.Hour)
+					_, err = store.One(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
 				default:
 					err = claimMany(ctx, s, requests(newKeys(3)))[2].Err
 				}
 				return err
 			})
-			if err == nil || store.ClassOf(err) == store.Permanent {
+			if err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 				t.Errorf("a call to a frozen server: got %v, want not applied or unknown", err)
 			}
 		})
@@ -66,7 +66,7 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 		t.Errorf("wait: %v", err)
 	}
 	completes(t, s, k, token, time.Hour, store.Completed)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 }
 
 // killed has callers compete for keys while the server is killed and started
@@ -75,7 +75,7 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 func killed(t *testing.T, server *testserver.SQLServer) {
 	const callers, keep = 12, time.Hour
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
-	owners := possession{t: t, held: map[store.Key]store.Token{}}
+	owners := possession{t: t, held: map[store.Key]store.Owner{}}
 	var completed sync.Map
 	var count atomic.Int64
 	stop := make(chan struct{})
@@ -90,7 +90,7 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 				}
 				// Three callers meet on each key.
 				k := store.Key{Application: "app", Topic: "t", ID: string(rune('a'+c%4)) + string(rune('0'+round))}
-				token := store.NewToken()
+				token := store.NewOwner()
 				if insist(t, func(ctx context.Context) (store.State, error) {
 					v, err := store.One(s).Claim(ctx, request(k, token))
 					return v.State, err
@@ -98,7 +98,9 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 					continue
 				}
 				owners.take(k, token)
-				insist(t, func(ctx context.Context) (store.Completion, error) { return store.One(s).Complete(ctx, k, token, keep) })
+				insist(t, func(ctx context.Context) (store.CompleteResult, error) {
+					return store.One(s).Complete(ctx, k, token, keep)
+				})
 				completed.Store(k, true)
 				count.Add(1)
 			}
@@ -131,7 +133,7 @@ func insist[A any](t *testing.T, call func(context.Context) (A, error)) A {
 		if err == nil {
 			return answer
 		}
-		if store.ClassOf(err) == store.Permanent || time.Since(began) > ample {
+		if store.ErrorClassOf(err) == store.NotRetryable || time.Since(began) > ample {
 			t.Errorf("a call to a server that is killed: %v", err)
 			return answer
 		}
@@ -168,7 +170,7 @@ func TestAFullDiskIsNotAppliedUntilThereIsRoom(t *testing.T) {
 		_, _ = db.ExecContext(within(t, ample), "SET GLOBAL innodb_max_purge_lag_wait = 0")
 		insist(t, func(ctx context.Context) (store.State, error) {
 			a := claimMany(ctx, s, requests(newKeys(64)))[63]
-			return a.Verdict.State, a.Err
+			return a.Result.State, a.Err
 		})
 	}, "--innodb-data-file-path=ibdata1:12M:autoextend:max:14M", "--innodb-file-per-table=0")
 }

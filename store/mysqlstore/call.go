@@ -27,15 +27,15 @@ type call struct {
 	op    string
 	id    [sha256.Size]byte // of the key as it is stored
 	parts store.Key         // as they are stored
-	token store.Token
+	token store.Owner
 
 	lease, horizon, keep int64         // in milliseconds
 	ran                  bool          // for a release
 	noTakeOver           bool          // for a claim
 	patience             time.Duration // how long it may wait for others to go with it
 
-	verdict    store.Verdict
-	completion store.Completion
+	verdict    store.ClaimResult
+	completion store.CompleteResult
 	fence      int64
 	err        error
 
@@ -45,14 +45,14 @@ type call struct {
 
 func (c *call) record() [sha256.Size]byte { return c.id }
 
-func (s *Store) call(c *call, op string, k store.Key, t store.Token) {
+func (s *Store) call(c *call, op string, k store.Key, t store.Owner) {
 	c.op, c.token = op, t
 	c.parts, c.id = s.stored(k)
 }
 
 // ask makes c a step that a caller asks for, unless invalid tells what is wrong with its
 // arguments.
-func (s *Store) ask(c *call, op string, k store.Key, t store.Token, invalid error) {
+func (s *Store) ask(c *call, op string, k store.Key, t store.Owner, invalid error) {
 	if invalid != nil {
 		c.err = fmt.Errorf("mysqlstore: %s: %w", op, invalid)
 		return
@@ -132,7 +132,7 @@ func (c *call) again() bool {
 		return false
 	}
 	class, again := classify(c.err)
-	c.applied = c.applied || class == store.Unknown
+	c.applied = c.applied || class == store.MaybeApplied
 	if again {
 		c.earlier = c.err
 	}
@@ -146,7 +146,7 @@ func (c *call) failure() error {
 	}
 	class, _ := classify(c.err)
 	if c.applied && class == store.NotApplied {
-		class = store.Unknown
+		class = store.MaybeApplied
 	}
 	return &store.Error{Driver: "mysqlstore", Op: c.op, Class: class, Err: cause(c.err, c.earlier)}
 }

@@ -133,25 +133,25 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 // tryStatements takes scratch records through their lives, alone and together:
 // this package depends on what servers say of single assignments.
 func (s *Store) tryStatements(ctx context.Context) error {
-	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewToken().String()}
+	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k
 	other.ID += "+"
-	a, b, one := store.NewToken(), store.NewToken(), store.One(s)
-	claim := func(t store.Token) func() (string, error) {
+	a, b, one := store.NewOwner(), store.NewOwner(), store.One(s)
+	claim := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
-			v, err := one.Claim(ctx, store.Claim{Key: k, Token: t, Lease: time.Minute, Horizon: time.Minute})
+			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute})
 			return fmt.Sprintf("%v %d", v.State, v.Attempt), err
 		}
 	}
-	together := func(t store.Token) func() (string, error) {
+	together := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
 			claims := []store.Claim{
-				{Key: k, Token: t, Lease: time.Minute, Horizon: time.Minute},
-				{Key: other, Token: t, Lease: time.Minute, Horizon: time.Minute},
+				{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute},
+				{Key: other, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute},
 			}
 			s.Claim(ctx, claims)
 			_, _ = one.Complete(ctx, other, t, time.Millisecond) // or its record expires later
-			return fmt.Sprintf("%v %d", claims[0].Verdict.State, claims[0].Verdict.Attempt), claims[0].Err
+			return fmt.Sprintf("%v %d", claims[0].Result.State, claims[0].Result.Attempt), claims[0].Err
 		}
 	}
 	done := func(err error) (string, error) { return "", err }

@@ -66,17 +66,17 @@ const (
 // replies classifies what a server answers instead of a result. Every statement
 // of this package is its own transaction: one that ended in an error was undone.
 var replies = map[uint16]struct {
-	class store.Class
+	class store.ErrorClass
 	again bool
 }{
-	1040:              {store.NotApplied, true},  // too many connections
-	1203:              {store.NotApplied, true},  // too many connections of one user
-	1226:              {store.NotApplied, false}, // a quota of the user
-	1129:              {store.NotApplied, false}, // host blocked
-	1021:              {store.NotApplied, false}, // disk full
-	1114:              {store.NotApplied, false}, // table full
-	1180:              {store.Unknown, true},     // error during commit
-	1037:              {store.NotApplied, false}, // out of memory
+	1040:              {store.NotApplied, true},   // too many connections
+	1203:              {store.NotApplied, true},   // too many connections of one user
+	1226:              {store.NotApplied, false},  // a quota of the user
+	1129:              {store.NotApplied, false},  // host blocked
+	1021:              {store.NotApplied, false},  // disk full
+	1114:              {store.NotApplied, false},  // table full
+	1180:              {store.MaybeApplied, true}, // error during commit
+	1037:              {store.NotApplied, false},  // out of memory
 	1041:              {store.NotApplied, false},
 	1038:              {store.NotApplied, false}, // out of sort memory
 	erLockTableFull:   {store.NotApplied, true},
@@ -86,55 +86,55 @@ var replies = map[uint16]struct {
 	erReadOnly:        {store.NotApplied, true},
 	erReadOnlyTx:      {store.NotApplied, true},
 	erReadOnlyMode:    {store.NotApplied, true},
-	1223:              {store.NotApplied, false}, // conflicting read lock
-	3100:              {store.NotApplied, false}, // a replication hook refused the commit
-	1047:              {store.NotApplied, true},  // a Galera node that is not ready
-	1135:              {store.NotApplied, true},  // no thread for a connection
-	1615:              {store.NotApplied, true},  // the table has changed: the statement must be prepared anew
-	erManyPrepared:    {store.NotApplied, true},  // and the next try does without preparing
-	1637:              {store.NotApplied, true},  // too many transactions
-	1969:              {store.NotApplied, false}, // MariaDB: took longer than max_statement_time
-	1053:              {store.Unknown, true},     // the server is shutting down
-	1317:              {store.Unknown, true},     // somebody ended the statement
-	1927:              {store.Unknown, true},     // MariaDB: somebody ended the connection
+	1223:              {store.NotApplied, false},  // conflicting read lock
+	3100:              {store.NotApplied, false},  // a replication hook refused the commit
+	1047:              {store.NotApplied, true},   // a Galera node that is not ready
+	1135:              {store.NotApplied, true},   // no thread for a connection
+	1615:              {store.NotApplied, true},   // the table has changed: the statement must be prepared anew
+	erManyPrepared:    {store.NotApplied, true},   // and the next try does without preparing
+	1637:              {store.NotApplied, true},   // too many transactions
+	1969:              {store.NotApplied, false},  // MariaDB: took longer than max_statement_time
+	1053:              {store.MaybeApplied, true}, // the server is shutting down
+	1317:              {store.MaybeApplied, true}, // somebody ended the statement
+	1927:              {store.MaybeApplied, true}, // MariaDB: somebody ended the connection
 
-	erAccessDeniedDB:   {store.Permanent, false},
-	erAccessDenied:     {store.Permanent, false},
-	1698:               {store.Permanent, false}, // access denied without a password
-	1049:               {store.Permanent, false}, // no such database
-	erNoDatabase:       {store.Permanent, false},
-	1054:               {store.Permanent, false}, // no such column
-	erSyntax:           {store.Permanent, false},
-	1142:               {store.Permanent, false}, // a right for the table is missing
-	1143:               {store.Permanent, false}, // a right for a column is missing
-	1227:               {store.Permanent, false}, // a right is missing
-	erNoTable:          {store.Permanent, false},
-	erNoVariable:       {store.Permanent, false},
-	erBinlogFormat:     {store.Permanent, false},
-	1347:               {store.Permanent, false}, // not a table
-	1364:               {store.Permanent, false}, // a column without a default
-	1048:               {store.Permanent, false}, // a column that cannot be NULL
-	1136:               {store.Permanent, false}, // number of columns
-	1292:               {store.Permanent, false}, // wrong value
-	erOutOfRange:       {store.Permanent, false},
-	erWrongValue:       {store.Permanent, false},
-	erTooLong:          {store.Permanent, false},
-	erOutOfRangeResult: {store.Permanent, false},
-	erPacketTooLarge:   {store.Permanent, false},
-	1062:               {store.Permanent, false}, // another unique key
-	1820:               {store.Permanent, false}, // the password has expired
-	1862:               {store.Permanent, false},
-	1524:               {store.Permanent, false}, // unknown authentication plugin
-	1251:               {store.Permanent, false},
-	1130:               {store.Permanent, false}, // the host may not connect
-	1060:               {store.Permanent, false}, // a migration: such a column exists
-	1061:               {store.Permanent, false}, // such a key exists
-	1071:               {store.Permanent, false}, // the key would be too long
-	1075:               {store.Permanent, false}, // a counter without a key
-	1091:               {store.Permanent, false}, // nothing to drop
-	1118:               {store.Permanent, false}, // the row would be too long
-	1138:               {store.Permanent, false}, // a NULL is in the way
-	erTruncated:        {store.Permanent, false}, // a value is in the way
+	erAccessDeniedDB:   {store.NotRetryable, false},
+	erAccessDenied:     {store.NotRetryable, false},
+	1698:               {store.NotRetryable, false}, // access denied without a password
+	1049:               {store.NotRetryable, false}, // no such database
+	erNoDatabase:       {store.NotRetryable, false},
+	1054:               {store.NotRetryable, false}, // no such column
+	erSyntax:           {store.NotRetryable, false},
+	1142:               {store.NotRetryable, false}, // a right for the table is missing
+	1143:               {store.NotRetryable, false}, // a right for a column is missing
+	1227:               {store.NotRetryable, false}, // a right is missing
+	erNoTable:          {store.NotRetryable, false},
+	erNoVariable:       {store.NotRetryable, false},
+	erBinlogFormat:     {store.NotRetryable, false},
+	1347:               {store.NotRetryable, false}, // not a table
+	1364:               {store.NotRetryable, false}, // a column without a default
+	1048:               {store.NotRetryable, false}, // a column that cannot be NULL
+	1136:               {store.NotRetryable, false}, // number of columns
+	1292:               {store.NotRetryable, false}, // wrong value
+	erOutOfRange:       {store.NotRetryable, false},
+	erWrongValue:       {store.NotRetryable, false},
+	erTooLong:          {store.NotRetryable, false},
+	erOutOfRangeResult: {store.NotRetryable, false},
+	erPacketTooLarge:   {store.NotRetryable, false},
+	1062:               {store.NotRetryable, false}, // another unique key
+	1820:               {store.NotRetryable, false}, // the password has expired
+	1862:               {store.NotRetryable, false},
+	1524:               {store.NotRetryable, false}, // unknown authentication plugin
+	1251:               {store.NotRetryable, false},
+	1130:               {store.NotRetryable, false}, // the host may not connect
+	1060:               {store.NotRetryable, false}, // a migration: such a column exists
+	1061:               {store.NotRetryable, false}, // such a key exists
+	1071:               {store.NotRetryable, false}, // the key would be too long
+	1075:               {store.NotRetryable, false}, // a counter without a key
+	1091:               {store.NotRetryable, false}, // nothing to drop
+	1118:               {store.NotRetryable, false}, // the row would be too long
+	1138:               {store.NotRetryable, false}, // a NULL is in the way
+	erTruncated:        {store.NotRetryable, false}, // a value is in the way
 }
 
 // failures classifies errors that are no answer of a server. The first row that
@@ -142,17 +142,17 @@ var replies = map[uint16]struct {
 var failures = []struct {
 	what  string
 	is    func(error) bool
-	class store.Class
+	class store.ErrorClass
 	again bool
 }{
 	{"context ended before the call", as[notSent], store.NotApplied, false},
 	{"record vanished", is(errVanished), store.NotApplied, true},
-	{"read back failed", as[applied], store.Unknown, true},
-	{"certificate refused", as[*tls.CertificateVerificationError], store.Permanent, false},
-	{"unknown authority", as[x509.UnknownAuthorityError], store.Permanent, false},
-	{"server speaks no TLS", as[tls.RecordHeaderError], store.Permanent, false},
-	{"server has no TLS", is(mysql.ErrNoTLS), store.Permanent, false},
-	{"pool closed", closed, store.Permanent, false},
+	{"read back failed", as[applied], store.MaybeApplied, true},
+	{"certificate refused", as[*tls.CertificateVerificationError], store.NotRetryable, false},
+	{"unknown authority", as[x509.UnknownAuthorityError], store.NotRetryable, false},
+	{"server speaks no TLS", as[tls.RecordHeaderError], store.NotRetryable, false},
+	{"server has no TLS", is(mysql.ErrNoTLS), store.NotRetryable, false},
+	{"pool closed", closed, store.NotRetryable, false},
 	{"no connection, time over", func(err error) bool {
 		return as[noConnection](err) && (is(context.DeadlineExceeded)(err) || is(context.Canceled)(err))
 	}, store.NotApplied, false},
@@ -160,18 +160,18 @@ var failures = []struct {
 	{"nobody there", dialing, store.NotApplied, true},
 	{"connection was dead before", is(driver.ErrBadConn), store.NotApplied, true},
 	{"connection given back", is(sql.ErrConnDone), store.NotApplied, true},
-	{"statement too large", is(mysql.ErrPktTooLarge), store.Permanent, false},
-	{"deadline", is(context.DeadlineExceeded), store.Unknown, false},
-	{"cancelled", is(context.Canceled), store.Unknown, false},
-	{"connection ended", is(mysql.ErrInvalidConn), store.Unknown, true},
-	{"read or write failed", as[net.Error], store.Unknown, true},
+	{"statement too large", is(mysql.ErrPktTooLarge), store.NotRetryable, false},
+	{"deadline", is(context.DeadlineExceeded), store.MaybeApplied, false},
+	{"cancelled", is(context.Canceled), store.MaybeApplied, false},
+	{"connection ended", is(mysql.ErrInvalidConn), store.MaybeApplied, true},
+	{"read or write failed", as[net.Error], store.MaybeApplied, true},
 }
 
 // classify tells what a failed try may have done, and whether trying again at
 // once is worth it. What it does not know is Unknown.
-func classify(err error) (class store.Class, again bool) {
+func classify(err error) (class store.ErrorClass, again bool) {
 	if as[applied](err) {
-		return store.Unknown, true
+		return store.MaybeApplied, true
 	}
 	if unfit(err) {
 		return store.NotApplied, true
@@ -180,7 +180,7 @@ func classify(err error) (class store.Class, again bool) {
 	if errors.As(err, &answered) {
 		r, known := replies[answered.Number]
 		if !known {
-			return store.Unknown, false
+			return store.MaybeApplied, false
 		}
 		return r.class, r.again
 	}
@@ -189,7 +189,7 @@ func classify(err error) (class store.Class, again bool) {
 			return f.class, f.again
 		}
 	}
-	return store.Unknown, false
+	return store.MaybeApplied, false
 }
 
 // cause is the error to show. A server's text may repeat what was sent, such as

@@ -36,12 +36,12 @@ func TestWhatAServerAnswersHasAClass(t *testing.T) {
 	listed := map[uint16]bool{}
 	for _, group := range []struct {
 		numbers []uint16
-		class   store.Class
+		class   store.ErrorClass
 		again   bool
 	}{
 		{again, store.NotApplied, true}, {notNow, store.NotApplied, false},
-		{open, store.Unknown, true}, {permanent, store.Permanent, false},
-		{[]uint16{9999}, store.Unknown, false},
+		{open, store.MaybeApplied, true}, {permanent, store.NotRetryable, false},
+		{[]uint16{9999}, store.MaybeApplied, false},
 	} {
 		for _, n := range group.numbers {
 			listed[n] = true
@@ -51,7 +51,7 @@ func TestWhatAServerAnswersHasAClass(t *testing.T) {
 					t.Errorf("%v: got %v, again %v, want %v, again %v", err, class, again, group.class, group.again)
 				}
 			}
-			if class, again := mysqlstore.Classify(mysqlstore.Applied(err)); class != store.Unknown || !again {
+			if class, again := mysqlstore.Classify(mysqlstore.Applied(err)); class != store.MaybeApplied || !again {
 				t.Errorf("%d of a read: got %v, again %v, want unknown, again", n, class, again)
 			}
 		}
@@ -67,27 +67,27 @@ func TestWhatIsNoAnswerHasAClass(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
 		err   error
-		class store.Class
+		class store.ErrorClass
 		again bool
 	}{
 		"context ended before the call": {mysqlstore.NotSent(context.Canceled), store.NotApplied, false},
 		"record vanished":               {mysqlstore.ErrVanished, store.NotApplied, true},
-		"read back failed":              {mysqlstore.Applied(context.DeadlineExceeded), store.Unknown, true},
-		"certificate refused":           {&tls.CertificateVerificationError{Err: errors.New("old")}, store.Permanent, false},
-		"unknown authority":             {x509.UnknownAuthorityError{}, store.Permanent, false},
-		"server speaks no TLS":          {tls.RecordHeaderError{}, store.Permanent, false},
-		"server has no TLS":             {mysqlstore.NoConnection(mysql.ErrNoTLS), store.Permanent, false},
-		"pool closed":                   {mysqlstore.NoConnection(closedPool(t)), store.Permanent, false},
+		"read back failed":              {mysqlstore.Applied(context.DeadlineExceeded), store.MaybeApplied, true},
+		"certificate refused":           {&tls.CertificateVerificationError{Err: errors.New("old")}, store.NotRetryable, false},
+		"unknown authority":             {x509.UnknownAuthorityError{}, store.NotRetryable, false},
+		"server speaks no TLS":          {tls.RecordHeaderError{}, store.NotRetryable, false},
+		"server has no TLS":             {mysqlstore.NoConnection(mysql.ErrNoTLS), store.NotRetryable, false},
+		"pool closed":                   {mysqlstore.NoConnection(closedPool(t)), store.NotRetryable, false},
 		"no connection, time over":      {mysqlstore.NoConnection(context.DeadlineExceeded), store.NotApplied, false},
 		"no connection":                 {mysqlstore.NoConnection(syscall.ECONNREFUSED), store.NotApplied, true},
 		"connection was dead before":    {driver.ErrBadConn, store.NotApplied, true},
 		"connection given back":         {sql.ErrConnDone, store.NotApplied, true},
-		"statement too large":           {mysql.ErrPktTooLarge, store.Permanent, false},
+		"statement too large":           {mysql.ErrPktTooLarge, store.NotRetryable, false},
 		"nobody there":                  {&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, store.NotApplied, true},
-		"deadline":                      {context.DeadlineExceeded, store.Unknown, false},
-		"cancelled":                     {context.Canceled, store.Unknown, false},
-		"connection ended":              {mysql.ErrInvalidConn, store.Unknown, true},
-		"read or write failed":          {&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, store.Unknown, true},
+		"deadline":                      {context.DeadlineExceeded, store.MaybeApplied, false},
+		"cancelled":                     {context.Canceled, store.MaybeApplied, false},
+		"connection ended":              {mysql.ErrInvalidConn, store.MaybeApplied, true},
+		"read or write failed":          {&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, store.MaybeApplied, true},
 	}
 	for _, known := range mysqlstore.KnownFailures() {
 		c, listed := cases[known]
@@ -102,7 +102,7 @@ func TestWhatIsNoAnswerHasAClass(t *testing.T) {
 		}
 	}
 	for _, err := range []error{io.ErrUnexpectedEOF, errors.New("something"), mysql.ErrMalformPkt} {
-		if class, again := mysqlstore.Classify(err); class != store.Unknown || again {
+		if class, again := mysqlstore.Classify(err); class != store.MaybeApplied || again {
 			t.Errorf("%v: got %v, again %v, want unknown", err, class, again)
 		}
 	}

@@ -57,10 +57,10 @@ func javaLayout(skew int64) *layout {
 		bounded: "owner <> " + zeroToken,
 		latest:  "9223372036854775807", // keep_ms is not to be trusted: the original does not write it
 		stages: map[store.Status][]string{
-			store.StatusConsuming: {rule.Consuming},
-			store.StatusLapsed:    {rule.Consuming},
-			store.StatusDone:      {rule.Consumed},
-			store.StatusParked:    {rule.Consuming},
+			store.StatusRunning:  {rule.Consuming},
+			store.StatusRetrying: {rule.Consuming},
+			store.StatusDone:     {rule.Consumed},
+			store.StatusDead:     {rule.Consuming},
 		},
 		sweeps: []string{
 			"status = 'CONSUMED'", "status = 'CONSUMING'", "status NOT IN ('CONSUMED', 'CONSUMING')",

@@ -34,7 +34,7 @@ func (g *granted) race(t *testing.T, o original, s *mysqlstore.Store, k store.Ke
 			}
 		})
 		all.Go(func() {
-			v, err := store.One(s).Claim(t.Context(), request(k, store.NewToken()))
+			v, err := store.One(s).Claim(t.Context(), request(k, store.NewOwner()))
 			if err != nil {
 				t.Error(err)
 			}
@@ -56,7 +56,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 	before := map[string]func(*testing.T, original, *mysqlstore.Store, store.Key){
 		"free": func(*testing.T, original, *mysqlstore.Store, store.Key) {},
 		"released": func(t *testing.T, _ original, s *mysqlstore.Store, k store.Key) {
-			a := store.NewToken()
+			a := store.NewOwner()
 			claims(t, s, request(k, a), 1)
 			releases(t, s, k, a)
 		},
@@ -65,11 +65,11 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 			o.wantMeets(t, k, runs)
 		},
 		"expired of ours": func(t *testing.T, o original, s *mysqlstore.Store, k store.Key) {
-			claims(t, s, request(k, store.NewToken()), 1)
+			claims(t, s, request(k, store.NewOwner()), 1)
 			must(t, o.db, "UPDATE t_rocketmq_dedup SET expire_time = expire_time - 70000 WHERE msg_uniq_key = ?", k.ID)
 		},
 		"no longer done": func(t *testing.T, o original, s *mysqlstore.Store, k store.Key) {
-			completes(t, s, k, store.NewToken(), time.Millisecond, store.Recreated)
+			completes(t, s, k, store.NewOwner(), time.Millisecond, store.Recreated)
 			o.expire = -time.Second
 		},
 	}
@@ -199,7 +199,7 @@ func (l *ledger) theirNode(o original, random *rand.Rand) {
 func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 	ctx := l.t.Context()
 	for range fleetTurns {
-		k, a := goldenKey("", strconv.Itoa(random.IntN(fleetKeys))), store.NewToken()
+		k, a := goldenKey("", strconv.Itoa(random.IntN(fleetKeys))), store.NewOwner()
 		v, err := store.One(s).Claim(ctx, request(k, a))
 		switch {
 		case err != nil:

@@ -69,7 +69,7 @@ func TestOurDeliveriesLookLikeTheOriginals(t *testing.T) {
 	const skew = 7 * time.Second
 	inDialects(t, skew, func(t *testing.T, o original, s *mysqlstore.Store) {
 		for _, g := range golden {
-			k, a := goldenKey(g.tag, g.id), store.NewToken()
+			k, a := goldenKey(g.tag, g.id), store.NewOwner()
 			o.wantMeets(t, k, runs)
 			wantOnly(t, o, goldenHead+g.parts, "CONSUMING", time.Minute)
 			if g.fails {
@@ -118,7 +118,7 @@ func TestKeysThatTheOriginalsCollationTookForOneAreApart(t *testing.T) {
 			if i%2 == 0 {
 				o.wantMeets(t, k, runs)
 			} else {
-				claims(t, s, request(k, store.NewToken()), 1)
+				claims(t, s, request(k, store.NewOwner()), 1)
 			}
 		}
 		for _, g := range golden {
@@ -132,7 +132,7 @@ func TestKeysThatTheOriginalsCollationTookForOneAreApart(t *testing.T) {
 // have. In utf8mb4 both sides have it after the upgrade.
 func TestAnEmojiIsTheSameKeyForBoth(t *testing.T) {
 	inDialects(t, time.Second, func(t *testing.T, o original, s *mysqlstore.Store) {
-		k, a := goldenKey("", emoji), store.NewToken()
+		k, a := goldenKey("", emoji), store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		got, err := o.meets(within(t, ample), k)
 		if got != sendsBack || err != nil {
@@ -149,7 +149,7 @@ func TestEachSideTakesTheOthersRowForWhatItIs(t *testing.T) {
 	inDialects(t, skew, func(t *testing.T, o original, s *mysqlstore.Store) {
 		for _, c := range meetings {
 			t.Run(c.what, func(t *testing.T) {
-				c.run(t, meeting{o, s, skew, goldenKey("TagA", c.what), store.NewToken()})
+				c.run(t, meeting{o, s, skew, goldenKey("TagA", c.what), store.NewOwner()})
 			})
 		}
 	})
@@ -160,7 +160,7 @@ type meeting struct {
 	s    *mysqlstore.Store
 	skew time.Duration
 	k    store.Key
-	a    store.Token
+	a    store.Owner
 }
 
 var meetings = []struct {
@@ -186,12 +186,12 @@ var meetings = []struct {
 	}},
 	{"our parking", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
-		if err := store.One(m.s).Park(within(t, ample), m.k, m.a, time.Hour); err != nil {
+		if err := store.One(m.s).DeadLetter(within(t, ample), m.k, m.a, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		m.o.wantMeets(t, m.k, sendsBack)
 		wantRow(t, m.o.db, m.k, "CONSUMING", time.Hour)
-		answers(t, m.s, m.k, store.Parked)
+		answers(t, m.s, m.k, store.DeadLettered)
 	}},
 	{"our release", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
@@ -205,13 +205,13 @@ var meetings = []struct {
 	{"our take-over of a released key", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
 		releases(t, m.s, m.k, m.a)
-		claims(t, m.s, request(m.k, store.NewToken()), 2)
+		claims(t, m.s, request(m.k, store.NewOwner()), 2)
 		m.o.wantMeets(t, m.k, sendsBack)
 	}},
 	{"G9 the original's claim", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
 		v := answers(t, m.s, m.k, store.Busy)
-		if most := time.Minute + m.skew; v.Left > most || v.Left < most-10*time.Second || v.Rearmed {
+		if most := time.Minute + m.skew; v.LeaseLeft > most || v.LeaseLeft < most-10*time.Second || v.ExpiryRestored {
 			t.Errorf("got %+v, want busy for %v", v, most)
 		}
 		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute)
@@ -220,7 +220,7 @@ var meetings = []struct {
 		m.o.expire = -time.Second
 		m.o.wantMeets(t, m.k, runs)
 		v := answers(t, m.s, m.k, store.Busy)
-		if v.Left > m.skew-time.Second {
+		if v.LeaseLeft > m.skew-time.Second {
 			t.Errorf("got %+v, want busy for %v", v, m.skew-time.Second)
 		}
 		m.o.expire = -m.skew - time.Millisecond
@@ -231,12 +231,12 @@ var meetings = []struct {
 	{"G8 the original's completion", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
 		m.o.mustSucceed(t, m.k)
-		if v := answers(t, m.s, m.k, store.Done); v.Rearmed {
+		if v := answers(t, m.s, m.k, store.Done); v.ExpiryRestored {
 			t.Errorf("got %+v, want nothing to have been given an expiry", v)
 		}
-		completes(t, m.s, m.k, m.a, time.Hour, store.AlreadyDone)
+		completes(t, m.s, m.k, m.a, time.Hour, store.CompletedByOther)
 		wantRow(t, m.o.db, m.k, "CONSUMED", 24*time.Hour)
-		completes(t, m.s, m.k, m.a, 48*time.Hour, store.AlreadyDone)
+		completes(t, m.s, m.k, m.a, 48*time.Hour, store.CompletedByOther)
 		wantRow(t, m.o.db, m.k, "CONSUMED", 48*time.Hour)
 	}},
 	{"the original's failure", func(t *testing.T, m meeting) {
@@ -284,7 +284,7 @@ var meetings = []struct {
 	{"G12 no processing time", func(t *testing.T, m meeting) {
 		m.o.expire = 0
 		m.o.wantMeets(t, m.k, runs)
-		if v := answers(t, m.s, m.k, store.Busy); v.Left > m.skew {
+		if v := answers(t, m.s, m.k, store.Busy); v.LeaseLeft > m.skew {
 			t.Errorf("got %+v, want busy for %v", v, m.skew)
 		}
 	}},
@@ -294,9 +294,9 @@ var meetings = []struct {
 func wantNotOwner(t *testing.T, m meeting) {
 	t.Helper()
 	ctx := within(t, ample)
-	_, fence := store.One(m.s).Fence(ctx, m.k, m.a)
+	_, fence := store.One(m.s).FencingToken(ctx, m.k, m.a)
 	for what, err := range map[string]error{
-		"release": store.One(m.s).Release(ctx, m.k, m.a, true), "park": store.One(m.s).Park(ctx, m.k, m.a, time.Hour),
+		"release": store.One(m.s).Release(ctx, m.k, m.a, true), "park": store.One(m.s).DeadLetter(ctx, m.k, m.a, time.Hour),
 		"renew": store.One(m.s).Renew(ctx, m.k, m.a), "fence": fence,
 	} {
 		if !errors.Is(err, store.ErrNotOwner) {
@@ -309,7 +309,7 @@ func wantNotOwner(t *testing.T, m meeting) {
 // binary column, which it casts to a text.
 func TestStatusComesBackAsAText(t *testing.T) {
 	inDialects(t, time.Second, func(t *testing.T, o original, s *mysqlstore.Store) {
-		claims(t, s, request(goldenKey("", "1"), store.NewToken()), 1)
+		claims(t, s, request(goldenKey("", "1"), store.NewOwner()), 1)
 		rows, err := o.db.QueryContext(within(t, ample), "SELECT status FROM t_rocketmq_dedup where "+identity+
 			" and expire_time > ?", "order-consumer", "TopicOrder", "", "1", o.now())
 		if err != nil {

@@ -39,7 +39,7 @@ type place struct{ address, name string }
 
 func newPlace(t testing.TB, address string) place {
 	t.Helper()
-	db, name := pool(t, address, "innodb_lock_wait_timeout=50"), "test_"+store.NewToken().String()
+	db, name := pool(t, address, "innodb_lock_wait_timeout=50"), "test_"+store.NewOwner().String()
 	must(t, db, "CREATE DATABASE "+name)
 	t.Cleanup(func() { drop(t, db, "DATABASE "+name) })
 	return place{address, name}

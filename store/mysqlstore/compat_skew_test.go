@@ -23,7 +23,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				o.ahead = ahead
 
 				brief := goldenKey("", "a claim of ours that is about to lapse")
-				r := request(brief, store.NewToken())
+				r := request(brief, store.NewOwner())
 				r.Lease = 500 * time.Millisecond // by the original's clock it has lapsed, or has much longer
 				sent := time.Now()               // the lease begins later
 				claims(t, s, r, 1)
@@ -35,22 +35,22 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				o.expire = 500 * time.Millisecond
 				sent = time.Now()
 				o.wantMeets(t, theirs, runs)
-				v, err := store.One(s).Claim(within(t, ample), request(theirs, store.NewToken()))
+				v, err := store.One(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
 				if v.State != store.Busy && time.Since(sent) < o.expire/2 || err != nil {
 					t.Errorf("got %+v, %v, want busy", v, err)
 				}
-				if least := skew + ahead + o.expire - time.Since(sent) - time.Millisecond; v.Left < least {
+				if least := skew + ahead + o.expire - time.Since(sent) - time.Millisecond; v.LeaseLeft < least {
 					t.Errorf("got %+v, want busy for %v at least", v, least)
 				}
 
 				released := goldenKey("", "what we gave back")
-				r = request(released, store.NewToken())
+				r = request(released, store.NewOwner())
 				claims(t, s, r, 1)
-				releases(t, s, released, r.Token)
+				releases(t, s, released, r.Owner)
 				o.wantMeets(t, released, runs)
 
 				done := goldenKey("", "what we have done")
-				completes(t, s, done, store.NewToken(), time.Hour, store.Recreated)
+				completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 				o.wantMeets(t, done, skips)
 			})
 		}
@@ -65,7 +65,7 @@ func TestAClockThatIsOffByMoreThanSkewIsBeyondOurReach(t *testing.T) {
 		o := newOriginal(p.open(t, ""))
 		o.ahead = time.Minute + 2*time.Second
 		k := goldenKey("", "A1001")
-		claims(t, s, request(k, store.NewToken()), 1)
+		claims(t, s, request(k, store.NewOwner()), 1)
 		o.wantMeets(t, k, runs)
 	})
 }

@@ -36,7 +36,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 
 func (s *Store) digestsAfter(at cursor, q store.DigestQuery) string {
 	cut := s.texts.digests
-	return cut[0] + strconv.FormatInt(q.Left.Milliseconds(), 10) + cut[1] +
+	return cut[0] + strconv.FormatInt(q.MinExpiresIn.Milliseconds(), 10) + cut[1] +
 		s.after(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)
 }
 

@@ -20,7 +20,7 @@ func TestAnIndexAloneAnswersForDigests(t *testing.T) {
 		done := make([]store.Settlement, 1000)
 		for i := range done {
 			k := store.Key{Application: "app", Topic: "t", ID: fmt.Sprint(i)}
-			done[i] = store.Settlement{Key: k, Token: store.NewToken(), End: store.Complete, Keep: time.Hour}
+			done[i] = store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: time.Hour}
 		}
 		settleMany(within(t, ample), s, done)
 		executes(t, db, "ANALYZE TABLE %s", s.Table())

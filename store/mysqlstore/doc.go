@@ -65,7 +65,7 @@
 // Set innodb_flush_log_at_trx_commit = 1: otherwise a crash of the server loses the
 // latest records. So does a fail-over to a replica that lags behind. Keys without
 // their records run again. Complete reports this as Recreated, and the Watch of a
-// guard detects it with [Store.Pulse].
+// guard detects it with [Store.Heartbeat].
 //
 // # Failovers and proxies
 //

@@ -24,7 +24,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 						proxy.SwallowReplies(1)
 					}
 				}))), newKey()
-				r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}
+				r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 				began := time.Now()
 				_, err := b.s.Transact(context.Background(), r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					armed.Store(true)
@@ -71,7 +71,7 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 					}
 					return errOfCallback
 				})
-				if text == "ROLLBACK" && err != errOfCallback || text == "COMMIT" && store.ClassOf(err) != store.NotApplied {
+				if text == "ROLLBACK" && err != errOfCallback || text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied {
 					t.Errorf("got %v", err)
 				}
 				_, err = b.transact(newKey(), func(context.Context, *sql.Tx, int) error {

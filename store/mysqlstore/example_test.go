@@ -47,7 +47,7 @@ func ExampleStore_Migrate() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	table := "example_" + store.NewToken().String()
+	table := "example_" + store.NewOwner().String()
 	records, err := mysqlstore.New(db, mysqlstore.Options{Table: table})
 	if err != nil {
 		log.Fatal(err)
@@ -61,8 +61,8 @@ func ExampleStore_Migrate() {
 	}
 
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
-	token := store.NewToken()
-	claim := store.Claim{Key: key, Token: token, Lease: 30 * time.Second, Horizon: 3 * time.Hour}
+	token := store.NewOwner()
+	claim := store.Claim{Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}
 	one := store.One(records)
 	first, err := one.Claim(ctx, claim)
 	if err != nil {
@@ -71,7 +71,7 @@ func ExampleStore_Migrate() {
 	if _, err := one.Complete(ctx, key, token, 24*time.Hour); err != nil {
 		log.Fatal(err)
 	}
-	claim.Token = store.NewToken()
+	claim.Owner = store.NewOwner()
 	again, err := one.Claim(ctx, claim)
 	if err != nil {
 		log.Fatal(err)

@@ -12,7 +12,7 @@ func (s *Store) Table() string { return s.table() }
 // Where is a condition that only the record of k meets.
 func (s *Store) Where(k store.Key) string {
 	var c call
-	s.call(&c, "", k, store.Token{})
+	s.call(&c, "", k, store.Owner{})
 	return string(s.appendKey(nil, &c))
 }
 

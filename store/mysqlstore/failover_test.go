@@ -22,8 +22,8 @@ import (
 // eachCall has every kind of call. Each returns nil only if a server answers that has the
 // claims of held, which are two, and the done record of done.
 func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[string]func(context.Context) error {
-	one, k, token := store.One(s), held[0].Key, held[0].Token
-	note := store.Note{Board: "board", Name: k.ID, Text: "text", Keep: time.Hour}
+	one, k, token := store.One(s), held[0].Key, held[0].Owner
+	note := store.Metadata{Group: "board", Name: k.ID, Text: "text", Retention: time.Hour}
 	want := func(ok bool, err error) error {
 		if err == nil && !ok {
 			return errors.New("the answer is from a server without the latest records")
@@ -32,12 +32,12 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 	}
 	return map[string]func(context.Context) error{
 		"claim": func(ctx context.Context) error {
-			v, err := one.Claim(ctx, request(done, store.NewToken()))
+			v, err := one.Claim(ctx, request(done, store.NewOwner()))
 			return want(v.State == store.Done, err)
 		},
 		"claim of a batch": func(ctx context.Context) error {
 			all := claimMany(ctx, s, requests([]store.Key{done, k}))
-			return want(all[0].Verdict.State == store.Done && all[1].Verdict.State == store.Busy, all[0].Err)
+			return want(all[0].Result.State == store.Done && all[1].Result.State == store.Busy, all[0].Err)
 		},
 		"complete": func(ctx context.Context) error {
 			c, err := one.Complete(ctx, k, token, time.Hour)
@@ -50,17 +50,17 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 		},
 		"release of a batch": func(ctx context.Context) error {
 			return settleMany(ctx, s, []store.Settlement{
-				{Key: k, Token: token, End: store.Release}, {Key: held[1].Key, Token: held[1].Token, End: store.Release},
+				{Key: k, Owner: token, End: store.Release}, {Key: held[1].Key, Owner: held[1].Owner, End: store.Release},
 			})[0].Err
 		},
-		"park":   func(ctx context.Context) error { return one.Park(ctx, k, token, time.Hour) },
-		"fence":  func(ctx context.Context) error { _, err := s.Fence(ctx, k, token); return err },
+		"park":   func(ctx context.Context) error { return one.DeadLetter(ctx, k, token, time.Hour) },
+		"fence":  func(ctx context.Context) error { _, err := s.FencingToken(ctx, k, token); return err },
 		"forget": func(ctx context.Context) error { return s.Forget(ctx, done) },
 		"get":    func(ctx context.Context) error { _, err := s.Get(ctx, done); return err },
 		"know": func(ctx context.Context) error {
-			questions := []store.Question{{Key: done}}
-			s.Know(ctx, questions)
-			return want(questions[0].Left > 0, questions[0].Err)
+			questions := []store.DoneQuery{{Key: done}}
+			s.LookUp(ctx, questions)
+			return want(questions[0].ExpiresIn > 0, questions[0].Err)
 		},
 		"scan": func(ctx context.Context) error {
 			page, err := s.Scan(ctx, store.Query{Limit: 10})
@@ -70,17 +70,17 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 			page, _, err := s.Digests(ctx, store.DigestQuery{Limit: 10})
 			return want(len(page) > 0, err)
 		},
-		"post":  func(ctx context.Context) error { return s.Post(ctx, []store.Note{note}) },
-		"notes": func(ctx context.Context) error { _, err := s.Notes(ctx, []string{note.Board}); return err },
+		"post":  func(ctx context.Context) error { return s.PutMetadata(ctx, []store.Metadata{note}) },
+		"notes": func(ctx context.Context) error { _, err := s.GetMetadata(ctx, []string{note.Group}); return err },
 		"pulse": func(ctx context.Context) error {
-			_, err := s.Pulse(ctx, store.Pulse{Application: "app", Node: token, Number: 1})
+			_, err := s.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: token, Number: 1})
 			return err
 		},
 		"sweep":   func(ctx context.Context) error { _, err := s.Sweep(ctx, 10); return err },
 		"check":   s.Check,
 		"migrate": s.Migrate,
 		"transact": func(ctx context.Context) error {
-			r := store.TxRequest{Key: done, Token: store.NewToken(), Keep: time.Hour}
+			r := store.TxRequest{Key: done, Owner: store.NewOwner(), Retention: time.Hour}
 			v, err := s.Transact(ctx, r, func(context.Context, *sql.Tx, int) error { return nil })
 			return want(v.State == store.Done, err)
 		},
@@ -92,7 +92,7 @@ func withRecords(t *testing.T, s *mysqlstore.Store) (held []store.Claim, done st
 	t.Helper()
 	held, done = requests(newKeys(2)), newKey()
 	claimsAll(t, s, held)
-	completes(t, s, done, store.NewToken(), time.Hour, store.Recreated)
+	completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 	return held, done
 }
 
@@ -104,7 +104,7 @@ type failover struct {
 }
 
 func newFailover(t *testing.T, server *testserver.SQLServer) *failover {
-	f := &failover{oldAddr: server.Addr(), user: "r" + store.NewToken().String()[:12]}
+	f := &failover{oldAddr: server.Addr(), user: "r" + store.NewOwner().String()[:12]}
 	f.nextAddr = storetest.Server(t, "DEDUP_TEST_"+strings.ToUpper(strings.Split(t.Name(), "/")[1]))
 	f.old, f.next = pool(t, f.oldAddr, ""), pool(t, f.nextAddr, "")
 	f.table = table(t, f.next)
@@ -238,17 +238,17 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 // interrupts demotes the server during a callback, so that its statement or else the commit is refused.
 func (f *failover) interrupts(t *testing.T, tell bool, statement string) {
 	s := over(t, f.pool(t, f.user, f.oldAddr, tell), f.table)
-	r := store.TxRequest{Key: newKey(), Token: store.NewToken(), Keep: time.Hour}
+	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 	var own error
 	_, err := s.Transact(within(t, ample), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		f.demote(t)
 		_, own = tx.ExecContext(ctx, statement)
 		return own
 	})
-	if err == nil || own != nil && err != own || own == nil && store.ClassOf(err) != store.NotApplied {
+	if err == nil || own != nil && err != own || own == nil && store.ErrorClassOf(err) != store.NotApplied {
 		t.Fatalf("got %v, want the callback's error or not applied", err)
 	}
-	r.Token = store.NewToken()
+	r.Owner = store.NewOwner()
 	v, err := s.Transact(within(t, ample), r, func(context.Context, *sql.Tx, int) error { return nil })
 	if err != nil || v.State != store.Claimed {
 		t.Fatalf("the next transaction: got %v, %v, want claimed", v.State, err)

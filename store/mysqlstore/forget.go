@@ -14,7 +14,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return fmt.Errorf("mysqlstore: forget: %w", err)
 	}
 	var c call
-	s.call(&c, "", k, store.Token{})
+	s.call(&c, "", k, store.Owner{})
 	// What the statement must not remove it does not; why not, is for a look.
 	cut := s.texts.forget
 	text := s.appendKey([]byte(cut[0]), &c)
@@ -26,7 +26,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return nil
 	}
 	r, err := s.Get(ctx, k)
-	if err == nil && r.Status == store.StatusConsuming {
+	if err == nil && r.Status == store.StatusRunning {
 		return store.ErrInFlight
 	}
 	if err == nil { // its lease has ended, or it was claimed and given back, since

@@ -37,50 +37,50 @@ func TestDurationsAndLimitsAtTheirEnds(t *testing.T) {
 
 func longest(t *testing.T, s *mysqlstore.Store) {
 	forever := store.Claim{
-		Key: newKey(), Token: store.NewToken(), Lease: store.MaxDuration, Horizon: store.MaxDuration,
+		Key: newKey(), Owner: store.NewOwner(), Lease: store.MaxDuration, AttemptRetention: store.MaxDuration,
 	}
 	claims(t, s, forever, 1)
 	claims(t, s, forever, 1)
 	other := forever
-	other.Token = store.NewToken()
+	other.Owner = store.NewOwner()
 	v, err := store.One(s).Claim(within(t, ample), other)
-	if err != nil || v.State != store.Busy || v.Left < store.MaxDuration-time.Minute || v.Left > store.MaxDuration {
+	if err != nil || v.State != store.Busy || v.LeaseLeft < store.MaxDuration-time.Minute || v.LeaseLeft > store.MaxDuration {
 		t.Errorf("claim of a lease of 100 years: got %+v, %v, want busy for about that", v, err)
 	}
-	if v := claimMany(within(t, ample), s, []store.Claim{other, request(newKey(), store.NewToken())}); v[0].Err != nil ||
-		v[0].Verdict.State != store.Busy || v[0].Verdict.Left < store.MaxDuration-time.Minute {
+	if v := claimMany(within(t, ample), s, []store.Claim{other, request(newKey(), store.NewOwner())}); v[0].Err != nil ||
+		v[0].Result.State != store.Busy || v[0].Result.LeaseLeft < store.MaxDuration-time.Minute {
 		t.Errorf("the same in a batch: got %+v, want busy for about that", v[0])
 	}
-	if err := store.One(s).Renew(within(t, ample), forever.Key, forever.Token); err != nil {
+	if err := store.One(s).Renew(within(t, ample), forever.Key, forever.Owner); err != nil {
 		t.Errorf("renew: %v", err)
 	}
-	if c, err := store.One(s).Complete(within(t, ample), forever.Key, forever.Token, store.MaxDuration); err != nil || c != store.Completed {
+	if c, err := store.One(s).Complete(within(t, ample), forever.Key, forever.Owner, store.MaxDuration); err != nil || c != store.Completed {
 		t.Errorf("complete: got %v, %v, want completed", c, err)
 	}
 	r, err := s.Get(within(t, ample), forever.Key)
 	if err != nil || r.ExpiresIn < store.MaxDuration-time.Minute || r.ExpiresIn > store.MaxDuration {
 		t.Errorf("get: got %+v, %v, want 100 years to go", r, err)
 	}
-	if v := answers(t, s, forever.Key, store.Done); v.Rearmed {
+	if v := answers(t, s, forever.Key, store.Done); v.ExpiryRestored {
 		t.Errorf("claim of it: got %+v, want it not to be rearmed", v)
 	}
 }
 
 func shortest(t *testing.T, s *mysqlstore.Store) {
-	brief := store.Claim{Key: newKey(), Token: store.NewToken(), Lease: time.Millisecond, Horizon: store.MaxDuration}
+	brief := store.Claim{Key: newKey(), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: store.MaxDuration}
 	claims(t, s, brief, 1)
 	for attempt, began := 0, time.Now(); attempt < 2; { // the lease of a millisecond ends soon, and by itself
-		v, err := store.One(s).Claim(within(t, ample), request(brief.Key, store.NewToken()))
+		v, err := store.One(s).Claim(within(t, ample), request(brief.Key, store.NewOwner()))
 		if attempt = v.Attempt; err != nil || time.Since(began) > ample {
 			t.Fatalf("claim after a lease of 1 ms: got %+v, %v, want attempt 2", v, err)
 		}
 	}
-	gone := store.Claim{Key: newKey(), Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Millisecond}
+	gone := store.Claim{Key: newKey(), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Millisecond}
 	for range 20 { // again and again: whatever has gone by now counts as absent
-		gone.Token = store.NewToken()
-		for _, a := range claimMany(within(t, ample), s, []store.Claim{gone, request(newKey(), store.NewToken())}) {
-			if a.Err != nil || a.Verdict.State != store.Claimed && a.Verdict.State != store.Busy {
-				t.Fatalf("claim of 1 ms in a batch: got %+v, %v, want claimed or busy", a.Verdict, a.Err)
+		gone.Owner = store.NewOwner()
+		for _, a := range claimMany(within(t, ample), s, []store.Claim{gone, request(newKey(), store.NewOwner())}) {
+			if a.Err != nil || a.Result.State != store.Claimed && a.Result.State != store.Busy {
+				t.Fatalf("claim of 1 ms in a batch: got %+v, %v, want claimed or busy", a.Result, a.Err)
 			}
 		}
 	}
@@ -145,7 +145,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 				executes(t, db, "ALTER TABLE %s %s", s.Table(), change)
 				for i, bad := range []string{"\xff", "'", ""} {
 					k := store.Key{Application: secret, Topic: secret, Tag: secret, ID: secret + bad}
-					if _, err := store.One(s).Claim(within(t, ample), request(k, store.NewToken())); err != nil {
+					if _, err := store.One(s).Claim(within(t, ample), request(k, store.NewOwner())); err != nil {
 						discreet(t, err, secret)
 					} else if i == 2 && name != "another unique key" && name != "a text" {
 						t.Errorf("claim: got no error")
@@ -155,7 +155,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 					for _, a := range claimMany(within(t, ample), s, all) {
 						discreet(t, a.Err, secret)
 					}
-					_, err := store.One(s).Complete(within(t, ample), k, store.NewToken(), time.Hour)
+					_, err := store.One(s).Complete(within(t, ample), k, store.NewOwner(), time.Hour)
 					discreet(t, err, secret)
 				}
 				discreet(t, s.Check(within(t, ample)), secret)
@@ -165,9 +165,9 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 			s := migrated(t, db, mysqlstore.Options{})
 			executes(t, db, "CREATE TRIGGER t%s BEFORE INSERT ON %s FOR EACH ROW BEGIN DECLARE m VARCHAR(128) DEFAULT"+
 				" CONCAT('can''t take ', NEW.id, ' of ''', NEW.tag, ''' today');"+
-				" SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = m; END", store.NewToken(), s.Table())
+				" SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = m; END", store.NewOwner(), s.Table())
 			k := store.Key{Application: "a", Topic: "t", Tag: "it's " + secret[:9], ID: secret}
-			_, err := store.One(s).Claim(within(t, ample), request(k, store.NewToken()))
+			_, err := store.One(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			wantMentions(t, err, "1644", "can't take … of '…' today")
 			discreet(t, err, secret)
 		})
@@ -175,7 +175,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 		ctx, cancel := context.WithCancel(within(t, ample))
 		cancel()
 		for _, ctx := range []context.Context{within(t, ample), ctx} {
-			_, err := store.One(gone).Claim(ctx, request(store.Key{Application: secret, Topic: "t", ID: secret}, store.NewToken()))
+			_, err := store.One(gone).Claim(ctx, request(store.Key{Application: secret, Topic: "t", ID: secret}, store.NewOwner()))
 			discreet(t, err, secret)
 			discreet(t, gone.Check(ctx), secret)
 		}

@@ -11,16 +11,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Know tells which keys are done, with one SELECT on the primary for every 128 of them. It locks nothing.
-func (s *Store) Know(ctx context.Context, questions []store.Question) {
+// LookUp tells which keys are done, with one SELECT on the primary for every 128 of them. It locks nothing.
+func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	calls, places := make([]call, len(questions)), make([]int, 0, len(questions))
 	for i := range questions {
 		q := &questions[i]
-		if q.Left, q.Err = 0, q.Validate(); q.Err != nil {
+		if q.ExpiresIn, q.Err = 0, q.Validate(); q.Err != nil {
 			q.Err = fmt.Errorf("mysqlstore: know: %w", q.Err)
 			continue
 		}
-		s.call(&calls[i], "", q.Key, store.Token{})
+		s.call(&calls[i], "", q.Key, store.Owner{})
 		places = append(places, i)
 	}
 	for some := range slices.Chunk(places, largest) {
@@ -37,7 +37,7 @@ func (s *Store) Know(ctx context.Context, questions []store.Question) {
 			err = s.failed("know", err)
 		}
 		for _, i := range some {
-			questions[i].Left, questions[i].Err = left[calls[i].id], err
+			questions[i].ExpiresIn, questions[i].Err = left[calls[i].id], err
 		}
 	}
 }
@@ -70,11 +70,11 @@ func (s *Store) known(ctx context.Context, conn *sql.Conn, calls []*call) (map[[
 	return left, nil
 }
 
-// Know tells which keys are done. It asks all shards at the same time.
-func (s *Sharded) Know(ctx context.Context, questions []store.Question) {
+// LookUp tells which keys are done. It asks all shards at the same time.
+func (s *Sharded) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	for i := range questions {
-		questions[i].Left = 0
+		questions[i].ExpiresIn = 0
 	}
-	scatter(ctx, s, questions, func(q *store.Question) (string, store.Key, *error) { return "know", q.Key, &q.Err },
-		(*Store).Know)
+	scatter(ctx, s, questions, func(q *store.DoneQuery) (string, store.Key, *error) { return "know", q.Key, &q.Err },
+		(*Store).LookUp)
 }

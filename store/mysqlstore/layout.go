@@ -96,10 +96,10 @@ var native = layout{
 	bounded:  "1",
 	latest:   "{now} + keep_ms",
 	stages: map[store.Status][]string{
-		store.StatusConsuming: {rule.Consuming},
-		store.StatusLapsed:    {rule.Consuming, rule.Released},
-		store.StatusDone:      {rule.Consumed},
-		store.StatusParked:    {rule.Parked},
+		store.StatusRunning:  {rule.Consuming},
+		store.StatusRetrying: {rule.Consuming, rule.Released},
+		store.StatusDone:     {rule.Consumed},
+		store.StatusDead:     {rule.Parked},
 	},
 	sweeps: []string{
 		"status = 'CONSUMED'", "status = 'CONSUMING'", "status = 'RELEASED'", "status = 'PARKED'",

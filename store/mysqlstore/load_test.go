@@ -19,10 +19,10 @@ import (
 type possession struct {
 	t    *testing.T
 	mu   sync.Mutex
-	held map[store.Key]store.Token
+	held map[store.Key]store.Owner
 }
 
-func (p *possession) take(k store.Key, owner store.Token) {
+func (p *possession) take(k store.Key, owner store.Owner) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if other, taken := p.held[k]; taken && other != owner {
@@ -46,7 +46,7 @@ func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
 					t.Parallel()
 					stores, db := crowd(t, address, isolation, 4, mysqlstore.New)
 					swept := sweeping(t, stores[0])
-					l := &load{possession{t: t, held: map[store.Key]store.Token{}}, newKeys(hot), atomic.Int64{}}
+					l := &load{possession{t: t, held: map[store.Key]store.Owner{}}, newKeys(hot), atomic.Int64{}}
 					l.run(stores)
 					if swept() == 0 || l.granted.Load() == 0 {
 						t.Errorf("%d records swept and %d claims granted, want more than 0", swept(), l.granted.Load())
@@ -115,12 +115,12 @@ func (l *load) run(stores []*mysqlstore.Store) {
 }
 
 func (l *load) request(random *rand.Rand) store.Claim {
-	r := request(newKey(), store.NewToken())
+	r := request(newKey(), store.NewOwner())
 	if len(l.hot) > 0 {
 		r.Key = l.hot[random.IntN(len(l.hot))]
 	}
 	if random.IntN(2) == 0 {
-		r.Horizon = time.Millisecond // so that the sweep finds it as soon as it is released
+		r.AttemptRetention = time.Millisecond // so that the sweep finds it as soon as it is released
 	}
 	return r
 }
@@ -133,9 +133,9 @@ func (l *load) single(s *mysqlstore.Store, random *rand.Rand) {
 	}
 	l.give(r.Key)
 	if random.IntN(2) == 0 {
-		err = store.One(s).Release(within(l.t, ample), r.Key, r.Token, true)
+		err = store.One(s).Release(within(l.t, ample), r.Key, r.Owner, true)
 	} else {
-		_, err = store.One(s).Complete(within(l.t, ample), r.Key, r.Token, time.Millisecond)
+		_, err = store.One(s).Complete(within(l.t, ample), r.Key, r.Owner, time.Millisecond)
 	}
 	if err != nil {
 		l.t.Errorf("settle: %v", err)
@@ -149,13 +149,13 @@ func (l *load) batch(s *mysqlstore.Store, random *rand.Rand) {
 	}
 	var settled []store.Settlement
 	for i, a := range claimMany(within(l.t, ample), s, all) {
-		if !l.grants(all[i], a.Verdict, a.Err) {
+		if !l.grants(all[i], a.Result, a.Err) {
 			continue
 		}
 		l.give(all[i].Key)
-		one := store.Settlement{Key: all[i].Key, Token: all[i].Token, End: store.Release, Ran: true}
+		one := store.Settlement{Key: all[i].Key, Owner: all[i].Owner, End: store.Release, Ran: true}
 		if random.IntN(2) == 0 {
-			one.End, one.Keep = store.Complete, time.Millisecond
+			one.End, one.Retention = store.Complete, time.Millisecond
 		}
 		settled = append(settled, one)
 	}
@@ -167,13 +167,13 @@ func (l *load) batch(s *mysqlstore.Store, random *rand.Rand) {
 }
 
 // grants reports whether the claim was granted, and takes the key if so.
-func (l *load) grants(r store.Claim, v store.Verdict, err error) bool {
+func (l *load) grants(r store.Claim, v store.ClaimResult, err error) bool {
 	switch {
 	case err != nil:
 		l.t.Errorf("claim: %v", err)
 	case v.State == store.Claimed:
 		l.granted.Add(1)
-		l.take(r.Key, r.Token)
+		l.take(r.Key, r.Owner)
 		return true
 	case v.State != store.Busy && v.State != store.Done:
 		l.t.Errorf("claim: got %v, want claimed, busy or done", v.State)

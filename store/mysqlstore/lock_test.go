@@ -39,13 +39,13 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 		db := pool(t, address, "tx_isolation=%27READ-COMMITTED%27")
 		s := migrated(t, db, mysqlstore.Options{})
 		k := newKey()
-		claims(t, s, request(k, store.NewToken()), 1)
+		claims(t, s, request(k, store.NewOwner()), 1)
 		executes(t, db, "UPDATE %s SET expire_time = expire_time - 100000", s.Table()) // it could be taken over
 		unlock := locked(t, db, s, k)
 
 		began := time.Now()
-		if v := answers(t, s, k, store.Busy); v.Left <= 0 {
-			t.Errorf("left: got %v, want more than 0", v.Left)
+		if v := answers(t, s, k, store.Busy); v.LeaseLeft <= 0 {
+			t.Errorf("left: got %v, want more than 0", v.LeaseLeft)
 		}
 		if took := time.Since(began); took < lockWait/4 || took > 2*lockWait {
 			t.Errorf("a claim of a locked row took %v, want about %v", took, lockWait)
@@ -59,8 +59,8 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 			if i == 4 {
 				want = store.Busy
 			}
-			if a.Err != nil || a.Verdict.State != want {
-				t.Errorf("claim %d beside a locked row: got %+v, %v, want %v", i, a.Verdict, a.Err, want)
+			if a.Err != nil || a.Result.State != want {
+				t.Errorf("claim %d beside a locked row: got %+v, %v, want %v", i, a.Result, a.Err, want)
 			}
 		}
 		if took := time.Since(began); took > 3*lockWait {
@@ -69,7 +69,7 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 
 		overtaken(t, s, k)
 		unlock()
-		claims(t, s, request(k, store.NewToken()), 2)
+		claims(t, s, request(k, store.NewOwner()), 2)
 	})
 }
 
@@ -80,12 +80,12 @@ func overtaken(t *testing.T, s *mysqlstore.Store, k store.Key) {
 	for range 10 {
 		waiting := make(chan error, 1)
 		go func() {
-			_, err := store.One(s).Claim(within(t, ample), request(k, store.NewToken()))
+			_, err := store.One(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			waiting <- err
 		}()
 		n := 0
 		for done := false; !done; {
-			claims(t, s, request(newKey(), store.NewToken()), 1)
+			claims(t, s, request(newKey(), store.NewOwner()), 1)
 			select {
 			case err := <-waiting:
 				if done = true; err != nil {
@@ -107,7 +107,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
-		k, token := newKey(), store.NewToken()
+		k, token := newKey(), store.NewOwner()
 		claims(t, s, request(k, token), 1)
 		unlock := locked(t, db, s, k)
 
@@ -115,20 +115,20 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		fails(t, "complete", err, store.NotApplied)
 		fails(t, "release", store.One(s).Release(within(t, ample), k, token, true), store.NotApplied)
 		fails(t, "renew", store.One(s).Renew(within(t, ample), k, token), store.NotApplied)
-		other, mine := newKey(), store.NewToken()
+		other, mine := newKey(), store.NewOwner()
 		claims(t, s, request(other, mine), 1)
 		settled := settleMany(within(t, ample), s, []store.Settlement{
-			{Key: k, Token: token, End: store.Complete, Keep: time.Hour},
-			{Key: other, Token: mine, End: store.Complete, Keep: time.Hour},
+			{Key: k, Owner: token, End: store.Complete, Retention: time.Hour},
+			{Key: other, Owner: mine, End: store.Complete, Retention: time.Hour},
 		})
 		fails(t, "complete in a batch", settled[0].Err, store.NotApplied)
-		if settled[1].Err != nil || settled[1].Completion != store.Completed {
-			t.Errorf("complete beside it: got %v, %v, want completed", settled[1].Completion, settled[1].Err)
+		if settled[1].Err != nil || settled[1].Result != store.Completed {
+			t.Errorf("complete beside it: got %v, %v, want completed", settled[1].Result, settled[1].Err)
 		}
 		fails(t, "complete with little time", briefly(t, lockWait/8, func(ctx context.Context) error {
 			_, err := store.One(s).Complete(ctx, k, token, time.Hour)
 			return err
-		}), store.Unknown)
+		}), store.MaybeApplied)
 		unlock()
 		completes(t, s, k, token, time.Hour, store.Completed)
 	})
@@ -142,17 +142,17 @@ func TestAnExpiryThatIsLaterBecauseOfAWaitIsNotTakenForLost(t *testing.T) {
 		s := migrated(t, db, mysqlstore.Options{})
 		for late, lost := range map[time.Duration]bool{5 * time.Second: false, 2 * time.Hour: true} {
 			running, done := newKey(), newKey()
-			claims(t, s, request(running, store.NewToken()), 1)
-			completes(t, s, done, store.NewToken(), time.Hour, store.Recreated)
+			claims(t, s, request(running, store.NewOwner()), 1)
+			completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 			executes(t, db, "UPDATE %s SET expire_time = expire_time + %d", s.Table(), late.Milliseconds())
 			v := answers(t, s, running, store.Busy)
-			if v.Rearmed != lost || !lost && v.Left < time.Minute {
+			if v.ExpiryRestored != lost || !lost && v.LeaseLeft < time.Minute {
 				t.Errorf("%v too late: got %+v, want rearmed %v", late, v, lost)
 			}
-			if v := answers(t, s, done, store.Done); v.Rearmed != lost {
-				t.Errorf("%v too late: got rearmed %v for a done key, want %v", late, v.Rearmed, lost)
+			if v := answers(t, s, done, store.Done); v.ExpiryRestored != lost {
+				t.Errorf("%v too late: got rearmed %v for a done key, want %v", late, v.ExpiryRestored, lost)
 			}
-			if v := answers(t, s, running, store.Busy); v.Rearmed {
+			if v := answers(t, s, running, store.Busy); v.ExpiryRestored {
 				t.Errorf("%v too late: rearmed twice", late)
 			}
 			executes(t, db, "DELETE FROM %s", s.Table())

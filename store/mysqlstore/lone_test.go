@@ -20,22 +20,22 @@ func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 		s := migrated(t, db, mysqlstore.Options{})
 		works := func() {
 			t.Helper()
-			k, token := newKey(), store.NewToken()
+			k, token := newKey(), store.NewOwner()
 			claims(t, s, request(k, token), 1)
 			completes(t, s, k, token, time.Hour, store.Completed)
-			r := store.TxRequest{Key: newKey(), Token: store.NewToken(), Keep: time.Hour}
+			r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 			for _, want := range []store.State{store.Claimed, store.Done} {
 				v, err := s.Transact(within(t, ample), r, func(context.Context, *sql.Tx, int) error { return nil })
 				if err != nil || v.State != want {
 					t.Fatalf("transact: got %+v, %v, want %v", v, err, want)
 				}
 			}
-			late := store.TxRequest{Key: newKey(), Token: store.NewToken(), Keep: time.Hour}
-			claims(t, s, request(late.Key, late.Token), 1)
-			if err := store.One(s).Release(within(t, ample), late.Key, late.Token, true); err != nil {
+			late := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+			claims(t, s, request(late.Key, late.Owner), 1)
+			if err := store.One(s).Release(within(t, ample), late.Key, late.Owner, true); err != nil {
 				t.Fatal(err)
 			}
-			late.Token = store.NewToken()
+			late.Owner = store.NewOwner()
 			v, err := s.Transact(within(t, ample), late, func(context.Context, *sql.Tx, int) error { return nil })
 			if err != nil || v.State != store.Claimed || v.Attempt != 2 {
 				t.Fatalf("transact after a release: got %+v, %v, want attempt 2", v, err)

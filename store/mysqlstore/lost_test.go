@@ -34,7 +34,7 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		s, proxy := lossy(t, address, 0)
-		k, token := newKey(), store.NewToken()
+		k, token := newKey(), store.NewOwner()
 		knows(t, s)
 		proxy.CutReplies(1)
 		claims(t, s, request(k, token), 1)
@@ -45,11 +45,11 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		}
 		knows(t, s)
 		proxy.CutReplies(1)
-		first, err := store.One(s).Fence(within(t, ample), k, token)
+		first, err := store.One(s).FencingToken(within(t, ample), k, token)
 		if err != nil {
 			t.Fatalf("fence: %v", err)
 		}
-		if next, err := store.One(s).Fence(within(t, ample), k, token); err != nil || next <= first {
+		if next, err := store.One(s).FencingToken(within(t, ample), k, token); err != nil || next <= first {
 			t.Fatalf("fence after %d: got %d, %v, want more", first, next, err)
 		}
 		knows(t, s)
@@ -57,20 +57,20 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		if err := store.One(s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatalf("release: %v", err)
 		}
-		token = store.NewToken()
+		token = store.NewOwner()
 		claims(t, s, request(k, token), 1) // the attempt was given back, and once only
 		knows(t, s)
 		proxy.CutReplies(1)
 		completes(t, s, k, token, time.Hour, store.Completed)
 
-		parked, token := newKey(), store.NewToken()
+		parked, token := newKey(), store.NewOwner()
 		claims(t, s, request(parked, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := store.One(s).Park(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := store.One(s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatalf("park: %v", err)
 		}
-		answers(t, s, parked, store.Parked)
+		answers(t, s, parked, store.DeadLettered)
 	})
 }
 
@@ -82,8 +82,8 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 		knows(t, s)
 		proxy.CutReplies(1)
 		for i, a := range claimMany(within(t, ample), s, all) {
-			if a.Err != nil || a.Verdict.State != store.Claimed || a.Verdict.Attempt != 1 {
-				t.Fatalf("claim %d: got %+v, %v, want claimed attempt 1", i, a.Verdict, a.Err)
+			if a.Err != nil || a.Result.State != store.Claimed || a.Result.Attempt != 1 {
+				t.Fatalf("claim %d: got %+v, %v, want claimed attempt 1", i, a.Result, a.Err)
 			}
 		}
 		proxy.BreakReplies(1)
@@ -92,13 +92,13 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 			if i%2 == 1 {
 				want = 0 // a release
 			}
-			if a.Err != nil || a.Completion != want {
-				t.Fatalf("settlement %d: got %v, %v, want %v", i, a.Completion, a.Err, want)
+			if a.Err != nil || a.Result != want {
+				t.Fatalf("settlement %d: got %v, %v, want %v", i, a.Result, a.Err, want)
 			}
 		}
 		for i, r := range all {
 			if i%2 == 1 {
-				claims(t, s, request(r.Key, store.NewToken()), 2)
+				claims(t, s, request(r.Key, store.NewOwner()), 2)
 			} else {
 				answers(t, s, r.Key, store.Done)
 			}
@@ -109,9 +109,9 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 // settlements complete and release claims in turns.
 func settlements(all []store.Claim) (settled []store.Settlement) {
 	for i, r := range all {
-		one := store.Settlement{Key: r.Key, Token: r.Token, End: store.Release, Ran: true}
+		one := store.Settlement{Key: r.Key, Owner: r.Owner, End: store.Release, Ran: true}
 		if i%2 == 0 {
-			one.End, one.Keep = store.Complete, time.Hour
+			one.End, one.Retention = store.Complete, time.Hour
 		}
 		settled = append(settled, one)
 	}
@@ -130,13 +130,13 @@ func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				s, proxy := lossy(t, address, -1)
-				k, token := newKey(), store.NewToken()
+				k, token := newKey(), store.NewOwner()
 				knows(t, s)
 				lose(proxy)
 				fails(t, "claim", briefly(t, patience, func(ctx context.Context) error {
 					_, err := store.One(s).Claim(ctx, request(k, token))
 					return err
-				}), store.Unknown)
+				}), store.MaybeApplied)
 				proxy.Heal()
 				claims(t, s, request(k, token), 1)
 
@@ -145,7 +145,7 @@ func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
 				fails(t, "complete", briefly(t, patience, func(ctx context.Context) error {
 					_, err := store.One(s).Complete(ctx, k, token, time.Hour)
 					return err
-				}), store.Unknown)
+				}), store.MaybeApplied)
 				proxy.Heal()
 				completes(t, s, k, token, time.Hour, store.Completed)
 
@@ -154,7 +154,7 @@ func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
 				lose(proxy)
 				fails(t, "batch", briefly(t, patience, func(ctx context.Context) error {
 					return claimMany(ctx, s, all)[4].Err
-				}), store.Unknown)
+				}), store.MaybeApplied)
 				proxy.Heal()
 				claimsAll(t, s, all)
 			})

@@ -78,7 +78,7 @@ func isolationName(t testing.TB, address string) (name string) {
 // table is a name that no other test uses, for a table that is dropped when the
 // test ends.
 func table(t testing.TB, db *sql.DB) string {
-	name := "test_" + store.NewToken().String()
+	name := "test_" + store.NewOwner().String()
 	t.Cleanup(func() {
 		drop(t, db, "TABLE IF EXISTS "+name)
 	})

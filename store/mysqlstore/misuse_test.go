@@ -85,7 +85,7 @@ func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 		b.through.SetMaxOpenConns(2)
 		shortly := func(k store.Key) error { // more briefly than the server waits for a row
 			return briefly(t, 600*time.Millisecond, func(ctx context.Context) error {
-				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}, b.sell(k))
+				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 				return err
 			})
 		}
@@ -123,16 +123,16 @@ func TestAMissingStepIsToldWithItsRemedy(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		missing := over(t, db, table(t, db))
-		_, err := store.One(missing).Claim(within(t, ample), request(newKey(), store.NewToken()))
-		fails(t, "claim without a table", err, store.Permanent)
+		_, err := store.One(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		fails(t, "claim without a table", err, store.NotRetryable)
 		tells(t, err, "call Migrate, or run the statement of Schema")
 		wrong := over(t, opened(t, "root@tcp("+address+")/dedup?innodb_lock_wait_time=1"), "any")
 		err = wrong.Check(within(t, ample))
-		fails(t, "check with a wrong parameter", err, store.Permanent)
+		fails(t, "check with a wrong parameter", err, store.NotRetryable)
 		tells(t, err, "'innodb_lock_wait_time': remove the DSN parameter that this server does not know")
 		nowhere := over(t, opened(t, "root@tcp("+address+")/?innodb_lock_wait_timeout=1"), "any")
 		err = nowhere.Migrate(within(t, ample))
-		fails(t, "migrate without a database", err, store.Permanent)
+		fails(t, "migrate without a database", err, store.NotRetryable)
 		tells(t, err, "name a database after the / in the DSN")
 	})
 }

@@ -30,16 +30,16 @@ func (s *Store) noteRow(board, name string) *call {
 	return c
 }
 
-// Post saves the notes as rows of the table of records, 64 in one statement. It does not retry.
-func (s *Store) Post(ctx context.Context, notes []store.Note) error {
-	if err := store.ValidateNotes(notes); err != nil {
+// PutMetadata saves the notes as rows of the table of records, 64 in one statement. It does not retry.
+func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	if err := store.ValidateMetadata(notes); err != nil {
 		return fmt.Errorf("mysqlstore: post: %w", err)
 	}
 	for part := range slices.Chunk(notes, notesAtOnce) {
 		rows := make([]string, len(part))
 		for i, n := range part {
-			rows[i] = fmt.Sprintf("(%s,'NOTE',%s,0,0,0,0,%s,%s,%s+%d)", s.appendNames(nil, s.noteRow(n.Board, n.Name)),
-				zeroToken, appendHex(nil, n.Text), keptNow, now, n.Keep.Milliseconds())
+			rows[i] = fmt.Sprintf("(%s,'NOTE',%s,0,0,0,0,%s,%s,%s+%d)", s.appendNames(nil, s.noteRow(n.Group, n.Name)),
+				zeroToken, appendHex(nil, n.Text), keptNow, now, n.Retention.Milliseconds())
 		}
 		slices.Sort(rows) // two statements that lock rows in different orders can deadlock
 		cut := s.texts.post
@@ -50,15 +50,15 @@ func (s *Store) Post(ctx context.Context, notes []store.Note) error {
 	return nil
 }
 
-// Notes reads the boards with one statement.
-func (s *Store) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+// GetMetadata reads the boards with one statement.
+func (s *Store) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	conditions, byApplication := []string{"0"}, map[string]string{}
 	for _, board := range boards {
 		c := s.noteRow(board, "")
 		byApplication[c.parts.Application] = board
 		conditions = append(conditions, s.onBoard(c))
 	}
-	notes, err := reading(ctx, s, func(conn *sql.Conn) ([]store.Note, error) {
+	notes, err := reading(ctx, s, func(conn *sql.Conn) ([]store.Metadata, error) {
 		return s.notes(ctx, conn, strings.Join(conditions, " OR "), byApplication)
 	})
 	if err != nil {
@@ -78,14 +78,14 @@ func (s *Store) onBoard(c *call) string {
 
 func (s *Store) notes(
 	ctx context.Context, conn *sql.Conn, where string, boards map[string]string,
-) (notes []store.Note, _ error) {
+) (notes []store.Metadata, _ error) {
 	rows, err := conn.QueryContext(ctx, s.texts.notes[0]+where+s.texts.notes[1])
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close() // Err has what matters
 	for rows.Next() {
-		var n store.Note
+		var n store.Metadata
 		var application, unused string
 		var age int64
 		targets := []any{&unused, &application, &unused, &unused, &n.Name, &n.Text, &age}
@@ -95,19 +95,19 @@ func (s *Store) notes(
 		if err := rows.Scan(targets...); err != nil {
 			return nil, err
 		}
-		n.Board, n.Age = boards[application], duration(age)
+		n.Group, n.Age = boards[application], duration(age)
 		notes = append(notes, n)
 	}
 	return notes, rows.Err()
 }
 
-// Post saves the notes in the first shard.
-func (s *Sharded) Post(ctx context.Context, notes []store.Note) error {
-	return located(0, s.shards[0].Post(ctx, notes))
+// PutMetadata saves the notes in the first shard.
+func (s *Sharded) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	return located(0, s.shards[0].PutMetadata(ctx, notes))
 }
 
-// Notes reads the boards in the first shard.
-func (s *Sharded) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
-	notes, err := s.shards[0].Notes(ctx, boards)
+// GetMetadata reads the boards in the first shard.
+func (s *Sharded) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
+	notes, err := s.shards[0].GetMetadata(ctx, boards)
 	return notes, located(0, err)
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Pulse returns one beat for the server, or for the whole Galera cluster. Pulses are
+// Heartbeat returns one beat for the server, or for the whole Galera cluster. Pulses are
 // committed like records, so a failover that loses records also loses pulses. A restart
-// alone is not reported, because it loses no committed records. Pulse does not retry.
+// alone is not reported, because it loses no committed records. Heartbeat does not retry.
 //
 // It uses one transaction, so that proxies send all of it to the primary.
-func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("mysqlstore: pulse: %w", err)
 	}
@@ -28,10 +28,10 @@ func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) 
 		}
 		return nil, s.failed("pulse", err)
 	}
-	return []store.Beat{b}, nil
+	return []store.HeartbeatReply{b}, nil
 }
 
-func (s *Store) beat(ctx context.Context, p store.Pulse) (b store.Beat, err error) {
+func (s *Store) beat(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return b, s.noConn(err)
@@ -44,12 +44,12 @@ func (s *Store) beat(ctx context.Context, p store.Pulse) (b store.Beat, err erro
 		return b, err
 	}
 	own, doubt := s.sign(p.Application, p.Node.String()), s.sign(p.Application, "doubt")
-	if p.Doubt {
-		if err := s.note(ctx, tx, doubt, p.Number, store.DoubtKeep); err != nil {
+	if p.LossSuspected {
+		if err := s.note(ctx, tx, doubt, p.Number, store.SuspectedLossRetention); err != nil {
 			return b, err
 		}
 	}
-	if err := s.note(ctx, tx, own, p.Number, store.PulseKeep); err != nil {
+	if err := s.note(ctx, tx, own, p.Number, store.HeartbeatRetention); err != nil {
 		return b, err
 	}
 	if err := s.identify(ctx, tx, own, doubt, &b); err != nil {
@@ -79,7 +79,7 @@ func (s *Store) note(ctx context.Context, tx *sql.Tx, c *call, number int64, kee
 }
 
 // identify asks who answers, the number from before, and since when there is a doubt.
-func (s *Store) identify(ctx context.Context, tx *sql.Tx, own, doubt *call, b *store.Beat) error {
+func (s *Store) identify(ctx context.Context, tx *sql.Tx, own, doubt *call, b *store.HeartbeatReply) error {
 	cut := s.texts.beat
 	text := append(s.appendKey([]byte(cut[0]), own), cut[1]...)
 	text = append(s.appendKey(text, doubt), cut[2]...)
@@ -89,9 +89,9 @@ func (s *Store) identify(ctx context.Context, tx *sql.Tx, own, doubt *call, b *s
 	if err := tx.QueryRowContext(ctx, string(text)).Scan(&micros, &id, &host, &port, &b.Before, &since); err != nil {
 		return err
 	}
-	b.Time, b.Doubt = time.UnixMicro(micros), -1
+	b.Time, b.SinceLossSuspected = time.UnixMicro(micros), -1
 	if since.Valid {
-		b.Doubt = time.Duration(max(0, since.Int64)) * time.Millisecond
+		b.SinceLossSuspected = time.Duration(max(0, since.Int64)) * time.Millisecond
 	}
 	b.Server = host + ":" + port
 	b.Run = id + " " + b.Server
@@ -106,16 +106,16 @@ func (s *Store) identify(ctx context.Context, tx *sql.Tx, own, doubt *call, b *s
 	return nil
 }
 
-// Pulse returns a beat for each shard, with the shard's number as Part. It asks all
+// Heartbeat returns a beat for each shard, with the shard's number as Part. It asks all
 // shards at the same time.
-func (s *Sharded) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (s *Sharded) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("mysqlstore: pulse: %w", err)
 	}
 	var mu sync.Mutex // guards beats
-	var beats []store.Beat
+	var beats []store.HeartbeatReply
 	err := s.numbered(func(i int, shard *Store) error {
-		answered, err := shard.Pulse(ctx, p)
+		answered, err := shard.Heartbeat(ctx, p)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, b := range answered {

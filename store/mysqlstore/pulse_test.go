@@ -10,9 +10,9 @@ import (
 )
 
 // pulsed is what the only part of s answers.
-func pulsed(t *testing.T, s store.Pulser, p store.Pulse) store.Beat {
+func pulsed(t *testing.T, s store.Pulser, p store.Heartbeat) store.HeartbeatReply {
 	t.Helper()
-	beats, err := s.Pulse(within(t, ample), p)
+	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil || len(beats) != 1 {
 		t.Fatalf("pulse: got %+v, %v, want one beat", beats, err)
 	}
@@ -34,9 +34,9 @@ func TestPulsesAreNoRecordsAndAreSwept(t *testing.T) {
 			"native": migrated(t, db, mysqlstore.Options{}), "beside the original": java,
 		} {
 			t.Run(name, func(t *testing.T) {
-				pulsed(t, s, store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1, Doubt: true})
-				for _, status := range []store.Status{0, store.StatusConsuming, store.StatusLapsed, store.StatusDone,
-					store.StatusParked} {
+				pulsed(t, s, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true})
+				for _, status := range []store.Status{0, store.StatusRunning, store.StatusRetrying, store.StatusDone,
+					store.StatusDead} {
 					page, err := s.Scan(within(t, ample), store.Query{Status: status, Limit: 10})
 					if err != nil || len(page.Records) != 0 || page.Next != "" {
 						t.Errorf("scan of %v: got %+v, %v, want nothing", status, page, err)
@@ -59,21 +59,21 @@ func TestAnExpiredPulseAndAnExpiredDoubtAreForgotten(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
-		p := store.Pulse{Application: "billing", Node: store.NewToken(), Number: 7, Doubt: true}
+		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 7, LossSuspected: true}
 		pulsed(t, s, p)
-		p.Number, p.Doubt = 8, false
-		if b := pulsed(t, s, p); b.Before != 7 || b.Doubt < 0 || b.Doubt > ample {
+		p.Number, p.LossSuspected = 8, false
+		if b := pulsed(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
 			t.Fatalf("got %+v, want 7 before and a doubt", b)
 		}
-		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), store.PulseKeep.Milliseconds())
+		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), store.HeartbeatRetention.Milliseconds())
 		p.Number = 9
-		if b := pulsed(t, s, p); b.Before != 0 || b.Doubt < 0 {
-			t.Errorf("after PulseKeep: got %+v, want nothing before and the doubt", b)
+		if b := pulsed(t, s, p); b.Before != 0 || b.SinceLossSuspected < 0 {
+			t.Errorf("after HeartbeatRetention: got %+v, want nothing before and the doubt", b)
 		}
 		executes(t, db, "UPDATE %s SET expire_time = 1", s.Table())
 		p.Number = 10
-		if b := pulsed(t, s, p); b.Before != 0 || b.Doubt != -1 {
-			t.Errorf("after DoubtKeep: got %+v, want nothing before and no doubt", b)
+		if b := pulsed(t, s, p); b.Before != 0 || b.SinceLossSuspected != -1 {
+			t.Errorf("after SuspectedLossRetention: got %+v, want nothing before and no doubt", b)
 		}
 	})
 }
@@ -87,10 +87,10 @@ func TestEachShardHasAPulseOfItsOwn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1}
+		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
 		pulsed(t, a, p)
 		p.Number = 2
-		beats, err := s.Pulse(within(t, ample), p)
+		beats, err := s.Heartbeat(within(t, ample), p)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,12 +118,12 @@ func TestAPulseKeepsItsDeadline(t *testing.T) {
 		if _, err := lock.ExecContext(within(t, ample), "LOCK TABLES "+s.Table()+" WRITE"); err != nil {
 			t.Fatal(err)
 		}
-		p := store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1}
+		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
 		err = briefly(t, time.Second, func(ctx context.Context) error {
-			_, err := s.Pulse(ctx, p)
+			_, err := s.Heartbeat(ctx, p)
 			return err
 		})
-		fails(t, "pulse", err, store.Unknown)
+		fails(t, "pulse", err, store.MaybeApplied)
 		if _, err := lock.ExecContext(within(t, ample), "UNLOCK TABLES"); err != nil {
 			t.Fatal(err)
 		}

@@ -63,7 +63,7 @@ func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 	const claimers, together = 16, 10
 	winners := make([]atomic.Int64, len(keys))
-	count := func(i int, v store.Verdict, err error) {
+	count := func(i int, v store.ClaimResult, err error) {
 		switch {
 		case err != nil:
 			t.Errorf("round %d: %v", i, err)
@@ -89,7 +89,7 @@ func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 				i := 0
 				for some := range slices.Chunk(keys, together) {
 					for _, a := range claimMany(within(t, ample), s, lasting(some...)) {
-						count(i, a.Verdict, a.Err)
+						count(i, a.Result, a.Err)
 						i++
 					}
 				}

@@ -77,7 +77,7 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 		var all sync.WaitGroup
 		for _, c := range held {
 			all.Go(func() {
-				if err := store.One(s).Renew(within(t, ample), c.Key, c.Token); err != nil {
+				if err := store.One(s).Renew(within(t, ample), c.Key, c.Owner); err != nil {
 					t.Errorf("renew: %v", err)
 				}
 			})
@@ -88,7 +88,7 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 
 func renewals(all []store.Claim) (held []store.Renewal) {
 	for _, c := range all {
-		held = append(held, store.Renewal{Key: c.Key, Token: c.Token})
+		held = append(held, store.Renewal{Key: c.Key, Owner: c.Owner})
 	}
 	return held
 }

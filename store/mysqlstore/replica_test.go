@@ -121,7 +121,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 		}
 		// A duplicate in the batch makes the store read the records back.
 		for _, c := range claimMany(within(t, ample), s, requests(append(slices.Clip(batch), keys[0]))) {
-			if c.Err == nil && c.Verdict.State == store.Claimed {
+			if c.Err == nil && c.Result.State == store.Claimed {
 				granted++
 			}
 		}
@@ -152,7 +152,7 @@ func statementFormat(t *testing.T, primary *testserver.SQLServer) {
 	primary.Exec("SET GLOBAL binlog_format = 'STATEMENT'")
 	db := pool(t, primary.Addr(), "tx_isolation=%27READ-COMMITTED%27")
 	s := over(t, db, "statements")
-	everyStep(t, s, store.Permanent, "set binlog_format to ROW")
+	everyStep(t, s, store.NotRetryable, "set binlog_format to ROW")
 	if found := problems(s.Check(within(t, ample))); len(found) != 1 || found[0].Field != "binlog_format" {
 		t.Errorf("check: got %v, want a problem about binlog_format", found)
 	}
@@ -160,5 +160,5 @@ func statementFormat(t *testing.T, primary *testserver.SQLServer) {
 	primary.Exec("SET GLOBAL binlog_format = 'ROW'")
 	s = over(t, db, "statements")
 	_ = claimAndComplete(s, newKey()) // it finds the old connections
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 }

@@ -21,7 +21,7 @@ const password = "s3cr3t-pa55word"
 // returns a pool of his.
 func user(t *testing.T, root *sql.DB, address, rights, on string) *sql.DB {
 	t.Helper()
-	name := "u" + store.NewToken().String()[:12]
+	name := "u" + store.NewOwner().String()[:12]
 	executes(t, root, "CREATE USER '%s'@'127.0.0.1' IDENTIFIED BY '%s'", name, password)
 	t.Cleanup(func() { executes(t, root, "DROP USER '%s'@'127.0.0.1'", name) })
 	executes(t, root, "GRANT %s ON %s TO '%s'@'127.0.0.1'", rights, on, name)
@@ -56,19 +56,19 @@ func TestAUserWithoutRightsIsTold(t *testing.T) {
 		name := strings.Trim(owner.Table(), "`")
 		s := over(t, user(t, root, address, "SELECT", "dedup."+name), name)
 
-		everyStep(t, s, store.Permanent, "INSERT command denied", "UPDATE command denied")
+		everyStep(t, s, store.NotRetryable, "INSERT command denied", "UPDATE command denied")
 		err := s.Check(within(t, ample))
-		fails(t, "check", err, store.Permanent)
+		fails(t, "check", err, store.NotRetryable)
 		if !strings.Contains(err.Error(), "INSERT, UPDATE command denied to user") {
 			t.Errorf("check: got %v, want it to name the right that is missing", err)
 		}
 		missing := over(t, user(t, root, address, "SELECT, INSERT, UPDATE, DELETE", "dedup.*"), table(t, root))
-		fails(t, "migrate without CREATE", missing.Migrate(within(t, ample)), store.Permanent)
+		fails(t, "migrate without CREATE", missing.Migrate(within(t, ample)), store.NotRetryable)
 		minimal := over(t, user(t, root, address, "SELECT, INSERT, UPDATE, DELETE", "dedup."+name), name)
 		if err := minimal.Check(within(t, ample)); err != nil {
 			t.Errorf("check with the rights that the documentation asks for: %v", err)
 		}
-		pulsed(t, minimal, store.Pulse{Application: "billing", Node: store.NewToken(), Number: 1})
+		pulsed(t, minimal, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1})
 		if _, err := minimal.Sweep(within(t, ample), 10); err != nil {
 			t.Errorf("sweep with the rights that the documentation asks for: %v", err)
 		}
@@ -79,16 +79,16 @@ func TestAUserWithoutRightsIsTold(t *testing.T) {
 }
 
 // everyStep wants every call to fail with a class, in words that the error has.
-func everyStep(t *testing.T, s *mysqlstore.Store, class store.Class, words ...string) {
+func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words ...string) {
 	t.Helper()
-	k, token := newKey(), store.NewToken()
+	k, token := newKey(), store.NewOwner()
 	_, claim := store.One(s).Claim(within(t, ample), request(k, token))
 	_, complete := store.One(s).Complete(within(t, ample), k, token, time.Hour)
-	_, fence := store.One(s).Fence(within(t, ample), k, token)
+	_, fence := store.One(s).FencingToken(within(t, ample), k, token)
 	for what, err := range map[string]error{
 		"claim": claim, "complete": complete, "fence": fence,
 		"release":             store.One(s).Release(within(t, ample), k, token, true),
-		"park":                store.One(s).Park(within(t, ample), k, token, time.Hour),
+		"park":                store.One(s).DeadLetter(within(t, ample), k, token, time.Hour),
 		"renew":               store.One(s).Renew(within(t, ample), k, token),
 		"claim of a batch":    claimMany(within(t, ample), s, requests(newKeys(3)))[2].Err,
 		"release of a batch":  settleMany(within(t, ample), s, settlements(requests(newKeys(4))))[3].Err,
@@ -127,9 +127,9 @@ func TestAServerThatRefusesTheStoreIsPermanent(t *testing.T) {
 			t.Run(what, func(t *testing.T) {
 				t.Parallel()
 				s := over(t, c.db, c.table)
-				everyStep(t, s, store.Permanent, c.words...)
+				everyStep(t, s, store.NotRetryable, c.words...)
 				if what != "no table" {
-					fails(t, "migrate", s.Migrate(within(t, ample)), store.Permanent)
+					fails(t, "migrate", s.Migrate(within(t, ample)), store.NotRetryable)
 				}
 				err := s.Check(within(t, ample))
 				if err == nil || strings.Contains(err.Error(), password) {
@@ -166,7 +166,7 @@ func TestAPoolOfOneConnectionWorks(t *testing.T) {
 			}
 		}
 		k := newKey()
-		claims(t, s, request(k, store.NewToken()), 1)
+		claims(t, s, request(k, store.NewOwner()), 1)
 		executes(t, db, "UPDATE %s SET expire_time = 1", s.Table())
 		if n, err := s.Sweep(within(t, ample), 1000); err != nil || n == 0 {
 			t.Errorf("sweep: got %d, %v, want more than 0", n, err)
@@ -181,7 +181,7 @@ func TestAPoolOfOneConnectionWorks(t *testing.T) {
 func claimAndComplete(s *mysqlstore.Store, k store.Key) error {
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
-	token := store.NewToken()
+	token := store.NewOwner()
 	if v, err := store.One(s).Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
 		return errors.Join(err, errors.New("claim: got "+v.State.String()+", want claimed"))
 	}

@@ -18,7 +18,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 		return store.Record{}, fmt.Errorf("mysqlstore: get: %w", err)
 	}
 	var c call
-	s.call(&c, "", k, store.Token{})
+	s.call(&c, "", k, store.Owner{})
 	entries, err := s.entries(ctx, string(s.appendKey(nil, &c)))
 	switch {
 	case err != nil:
@@ -124,16 +124,16 @@ func (s *Store) entry(rows *sql.Rows) (entry, error) {
 	e := entry{names: names[:s.layout.keys], application: parts[0], expires: expires, absent: absent}
 	key := store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]}
 	e.record.Key, e.record.Hashed = s.shown(key)
-	e.record.Attempt, e.record.Runs, e.record.Fence = int(attempts), int(runs), fence
-	copy(e.record.Token[:], owner)
+	e.record.Attempt, e.record.Runs, e.record.FencingToken = int(attempts), int(runs), fence
+	copy(e.record.Owner[:], owner)
 	e.record.ExpiresIn = duration(left)
 	e.record.Status = statusOf(state, leaseLeft > 0)
 	switch e.record.Status {
-	case store.StatusConsuming, store.StatusLapsed:
-		e.record.Lease, e.record.Horizon = duration(lease), duration(horizon)
+	case store.StatusRunning, store.StatusRetrying:
+		e.record.Lease, e.record.AttemptRetention = duration(lease), duration(horizon)
 		e.record.LeaseLeft, e.record.ExpiresIn = duration(leaseLeft), duration(leaseLeft+horizon)
-	case store.StatusDone, store.StatusParked:
-		e.record.Keep = duration(keep)
+	case store.StatusDone, store.StatusDead:
+		e.record.Retention = duration(keep)
 	case store.StatusCorrupt:
 		e.record = store.Record{Key: e.record.Key, Hashed: e.record.Hashed, Status: store.StatusCorrupt}
 	}
@@ -143,13 +143,13 @@ func (s *Store) entry(rows *sql.Rows) (entry, error) {
 func statusOf(state string, live bool) store.Status {
 	switch {
 	case state == rule.Consuming && live:
-		return store.StatusConsuming
+		return store.StatusRunning
 	case state == rule.Consuming, state == rule.Released:
-		return store.StatusLapsed
+		return store.StatusRetrying
 	case state == rule.Consumed:
 		return store.StatusDone
 	case state == rule.Parked:
-		return store.StatusParked
+		return store.StatusDead
 	}
 	return store.StatusCorrupt
 }

@@ -112,7 +112,7 @@ func TestMigrateMendsATableAndKeepsItsRows(t *testing.T) {
 		all := requests(newKeys(20))
 		claimsAll(t, s, all)
 		for _, r := range all[:10] {
-			completes(t, s, r.Key, r.Token, time.Hour, store.Completed)
+			completes(t, s, r.Key, r.Owner, time.Hour, store.Completed)
 		}
 		executes(t, db, "ALTER TABLE %s DROP COLUMN decision, DROP COLUMN found, DROP INDEX status_expire_time,"+
 			" MODIFY id VARCHAR(256) CHARACTER SET utf8 NULL, DROP PRIMARY KEY, ENGINE=MyISAM", s.Table())
@@ -208,14 +208,14 @@ func TestCheckFindsAViewAndAMissingTable(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
-		name := "view_" + store.NewToken().String()
+		name := "view_" + store.NewOwner().String()
 		executes(t, db, "CREATE VIEW %s AS SELECT * FROM %s", name, s.Table())
 		t.Cleanup(func() { drop(t, db, "VIEW "+name) })
 		found := problems(over(t, db, name).Check(within(t, ample)))
 		if len(found) != 1 || found[0].Text != "it is a view" || found[0].Remedy == "" {
 			t.Errorf("a view: got %v, want that it is one", found)
 		}
-		fails(t, "migrate of a view", over(t, db, name).Migrate(within(t, ample)), store.Permanent)
+		fails(t, "migrate of a view", over(t, db, name).Migrate(within(t, ample)), store.NotRetryable)
 		mended(t, db, over(t, db, table(t, db)), "it is missing")
 	})
 }

@@ -63,16 +63,16 @@ func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {
 	}
 	several := requests(newKeys(3))
 	claimsAll(t, s, several)
-	wants(several[2].Key, store.StatusConsuming)
+	wants(several[2].Key, store.StatusRunning)
 	between()
 	for _, a := range settleMany(within(t, ample), s, settlements(several)) {
 		if a.Err != nil {
 			t.Errorf("settle: %v", a.Err)
 		}
 	}
-	k, token := newKey(), store.NewToken()
+	k, token := newKey(), store.NewOwner()
 	claims(t, s, request(k, token), 1)
-	wants(k, store.StatusConsuming)
+	wants(k, store.StatusRunning)
 	between()
 	answers(t, s, k, store.Busy)
 	between()
@@ -80,7 +80,7 @@ func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {
 	wants(k, store.StatusDone)
 	for _, failure := range []error{nil, errors.New("no stock")} {
 		between()
-		r := store.TxRequest{Key: newKey(), Token: store.NewToken(), Keep: time.Hour}
+		r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 		_, err := s.Transact(within(t, ample), r, func(context.Context, *sql.Tx, int) error { return failure })
 		if !errors.Is(err, failure) {
 			t.Errorf("transact: got %v, want %v", err, failure)
@@ -102,8 +102,8 @@ func TestAConnectionThatWouldNotCommitIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = store.One(s).Claim(within(t, ample), request(newKey(), store.NewToken()))
-		if store.ClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "autocommit=1") {
+		_, err = store.One(s).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "autocommit=1") {
 			t.Errorf("got %v, want an error that says to set autocommit=1", err)
 		}
 	})

@@ -135,7 +135,7 @@ func (s *Sharded) on(op string, k store.Key, call func(*Store) error) error {
 // when the slowest has answered.
 func (s *Sharded) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Verdict = store.Verdict{}
+		claims[i].Result = store.ClaimResult{}
 	}
 	scatter(ctx, s, claims, func(c *store.Claim) (string, store.Key, *error) { return opClaim, c.Key, &c.Err },
 		(*Store).Claim)
@@ -145,7 +145,7 @@ func (s *Sharded) Claim(ctx context.Context, claims []store.Claim) {
 // has answered.
 func (s *Sharded) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
-		settlements[i].Completion = 0
+		settlements[i].Result = 0
 	}
 	scatter(ctx, s, settlements,
 		func(t *store.Settlement) (string, store.Key, *error) { return t.End.String(), t.Key, &t.Err },
@@ -193,10 +193,10 @@ func scatter[E any](ctx context.Context, s *Sharded, all []E, about func(*E) (op
 	})
 }
 
-// Fence returns a higher number than every one before for k, at its shard.
-func (s *Sharded) Fence(ctx context.Context, k store.Key, t store.Token) (n int64, err error) {
+// FencingToken returns a higher number than every one before for k, at its shard.
+func (s *Sharded) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
 	err = s.on("fence", k, func(shard *Store) (err error) {
-		n, err = shard.Fence(ctx, k, t)
+		n, err = shard.FencingToken(ctx, k, t)
 		return err
 	})
 	return n, err
@@ -205,7 +205,7 @@ func (s *Sharded) Fence(ctx context.Context, k store.Key, t store.Token) (n int6
 // Transact runs do in a transaction at the shard of r.Key. That database must have the
 // tables that do needs.
 func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (v store.Verdict, err error) {
+	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (v store.ClaimResult, err error) {
 	var failure error // of do, which is returned as it is
 	err = s.on("transact", r.Key, func(shard *Store) (err error) {
 		v, err = shard.Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {

@@ -119,7 +119,7 @@ func TestAWrongPickIsNeverAnotherShard(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			s, shards := onBoth(t, c.pick)
-			ctx, k, a := within(t, ample), store.Key{Application: "app", Topic: "t", ID: "secret"}, store.NewToken()
+			ctx, k, a := within(t, ample), store.Key{Application: "app", Topic: "t", ID: "secret"}, store.NewOwner()
 			for op, err := range everyCall(ctx, s, k, a) {
 				wantMentions(t, err, c.words...)
 				if !errors.Is(err, store.ErrInvalid) || strings.Contains(err.Error(), "secret") {
@@ -136,24 +136,24 @@ func TestAWrongPickIsNeverAnotherShard(t *testing.T) {
 }
 
 // everyCall is the error of each method about one key.
-func everyCall(ctx context.Context, s *mysqlstore.Sharded, k store.Key, a store.Token) map[string]error {
+func everyCall(ctx context.Context, s *mysqlstore.Sharded, k store.Key, a store.Owner) map[string]error {
 	_, claim := store.One(s).Claim(ctx, request(k, a))
 	_, complete := store.One(s).Complete(ctx, k, a, time.Hour)
-	_, fence := store.One(s).Fence(ctx, k, a)
+	_, fence := store.One(s).FencingToken(ctx, k, a)
 	_, get := s.Get(ctx, k)
 	return map[string]error{
 		"claim": claim, "complete": complete, "fence": fence, "get": get,
-		"release": store.One(s).Release(ctx, k, a, true), "park": store.One(s).Park(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
+		"release": store.One(s).Release(ctx, k, a, true), "park": store.One(s).DeadLetter(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
 		"renew":        store.One(s).Renew(ctx, k, a),
 		"claim batch":  claimMany(ctx, s, []store.Claim{request(k, a)})[0].Err,
-		"settle batch": settleMany(ctx, s, []store.Settlement{{Key: k, Token: a, End: store.Complete, Keep: time.Hour}})[0].Err,
+		"settle batch": settleMany(ctx, s, []store.Settlement{{Key: k, Owner: a, End: store.Complete, Retention: time.Hour}})[0].Err,
 	}
 }
 
 func TestEveryKeyHasItsRecordInItsShard(t *testing.T) {
 	t.Parallel()
 	s, shards := onBoth(t, byID(2))
-	ctx, a, b := within(t, ample), store.NewToken(), store.NewToken()
+	ctx, a, b := within(t, ample), store.NewOwner(), store.NewOwner()
 	var requests []store.Claim
 	for i := range 40 {
 		requests = append(requests, request(store.Key{Application: "app", Topic: "t", ID: fmt.Sprint(i)}, a))
@@ -164,7 +164,7 @@ func TestEveryKeyHasItsRecordInItsShard(t *testing.T) {
 		if i == 7 {
 			want = store.Busy
 		}
-		if answer.Err != nil || answer.Verdict.State != want {
+		if answer.Err != nil || answer.Result.State != want {
 			t.Errorf("claim %d: got %+v, want %v", i, answer, want)
 		}
 	}
@@ -209,9 +209,9 @@ func TestASweepIsBoundedOverAllShards(t *testing.T) {
 	ctx := within(t, ample)
 	for i := range 30 {
 		k := store.Key{Application: "app", Topic: "t", ID: fmt.Sprintf("1%d", i)}
-		completes(t, s, k, store.NewToken(), time.Millisecond, store.Recreated)
+		completes(t, s, k, store.NewOwner(), time.Millisecond, store.Recreated)
 	}
-	completes(t, s, store.Key{Application: "app", Topic: "t", ID: "0"}, store.NewToken(), time.Millisecond, store.Recreated)
+	completes(t, s, store.Key{Application: "app", Topic: "t", ID: "0"}, store.NewOwner(), time.Millisecond, store.Recreated)
 	for i, c := range []struct{ limit, want int }{{1, 1}, {1, 1}, {9, 9}, {12, 12}, {100, 8}, {100, 0}} {
 		if n, err := s.Sweep(ctx, c.limit); n != c.want || err != nil {
 			t.Errorf("sweep %d of up to %d: got %d, %v, want %d", i, c.limit, n, err, c.want)
@@ -238,14 +238,14 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 		proxy.BlackHole(true)
 
 		here, there := store.Key{Application: "app", Topic: "t", ID: "0"}, store.Key{Application: "app", Topic: "t", ID: "1"}
-		ctx, a := within(t, 3*time.Second), store.NewToken()
+		ctx, a := within(t, 3*time.Second), store.NewOwner()
 		answers := claimMany(ctx, s, []store.Claim{request(there, a), request(here, a), request(there, a)})
-		if answers[1].Err != nil || answers[1].Verdict.State != store.Claimed {
+		if answers[1].Err != nil || answers[1].Result.State != store.Claimed {
 			t.Errorf("the key of the shard that is up: got %+v", answers[1])
 		}
 		for _, i := range []int{0, 2} {
 			wantMentions(t, answers[i].Err, "shard 1")
-			if answers[i].Verdict.State != 0 {
+			if answers[i].Result.State != 0 {
 				t.Errorf("the key of the shard that is down: got %+v", answers[i])
 			}
 		}

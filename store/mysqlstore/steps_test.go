@@ -13,7 +13,7 @@ import (
 
 // newKey is a key that no other test uses.
 func newKey() store.Key {
-	return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: store.NewToken().String()}
+	return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: store.NewOwner().String()}
 }
 
 func newKeys(n int) []store.Key {
@@ -25,15 +25,15 @@ func newKeys(n int) []store.Key {
 }
 
 // request is a claim that does not lapse during a test.
-func request(k store.Key, t store.Token) store.Claim {
-	return store.Claim{Key: k, Token: t, Lease: time.Minute, Horizon: time.Hour}
+func request(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Hour}
 }
 
 // requests are claims of the keys by new tokens.
 func requests(keys []store.Key) []store.Claim {
 	var all []store.Claim
 	for _, k := range keys {
-		all = append(all, request(k, store.NewToken()))
+		all = append(all, request(k, store.NewOwner()))
 	}
 	return all
 }
@@ -63,16 +63,16 @@ func claims(t testing.TB, s store.Store, r store.Claim, attempt int) {
 func claimsAll(t testing.TB, s *mysqlstore.Store, all []store.Claim) {
 	t.Helper()
 	for i, a := range claimMany(within(t, ample), s, all) {
-		if a.Err != nil || a.Verdict.State != store.Claimed {
-			t.Fatalf("claim %d of a batch: got %+v, %v, want claimed", i, a.Verdict, a.Err)
+		if a.Err != nil || a.Result.State != store.Claimed {
+			t.Fatalf("claim %d of a batch: got %+v, %v, want claimed", i, a.Result, a.Err)
 		}
 	}
 }
 
 // answers wants a claim to be answered with a state other than Claimed.
-func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.Verdict {
+func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.ClaimResult {
 	t.Helper()
-	v, err := store.One(s).Claim(within(t, ample), request(k, store.NewToken()))
+	v, err := store.One(s).Claim(within(t, ample), request(k, store.NewOwner()))
 	if err != nil || v.State != want {
 		t.Fatalf("claim: got %+v, %v, want %v", v, err, want)
 	}
@@ -80,7 +80,7 @@ func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.V
 }
 
 // completes wants a complete to be answered with want.
-func completes(t testing.TB, s store.Store, k store.Key, token store.Token, keep time.Duration, want store.Completion) {
+func completes(t testing.TB, s store.Store, k store.Key, token store.Owner, keep time.Duration, want store.CompleteResult) {
 	t.Helper()
 	got, err := store.One(s).Complete(within(t, ample), k, token, keep)
 	if err != nil || got != want {
@@ -89,7 +89,7 @@ func completes(t testing.TB, s store.Store, k store.Key, token store.Token, keep
 }
 
 // releases wants a release to be granted.
-func releases(t testing.TB, s store.Store, k store.Key, token store.Token) {
+func releases(t testing.TB, s store.Store, k store.Key, token store.Owner) {
 	t.Helper()
 	if err := store.One(s).Release(within(t, ample), k, token, true); err != nil {
 		t.Fatal(err)
@@ -97,9 +97,9 @@ func releases(t testing.TB, s store.Store, k store.Key, token store.Token) {
 }
 
 // fails wants an error of a class.
-func fails(t testing.TB, what string, err error, want store.Class) {
+func fails(t testing.TB, what string, err error, want store.ErrorClass) {
 	t.Helper()
-	if err == nil || store.ClassOf(err) != want {
+	if err == nil || store.ErrorClassOf(err) != want {
 		t.Fatalf("%s: got %v, want an error of class %q", what, err, want)
 	}
 }

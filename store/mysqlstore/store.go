@@ -119,13 +119,13 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
 	for i := range claims {
 		c, q := &calls[i], &claims[i]
-		s.ask(c, opClaim, q.Key, q.Token, q.Validate())
-		c.lease, c.horizon, c.patience = q.Lease.Milliseconds(), q.Horizon.Milliseconds(), q.Patience
+		s.ask(c, opClaim, q.Key, q.Owner, q.Validate())
+		c.lease, c.horizon, c.patience = q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds(), q.Linger
 		c.noTakeOver = q.NoTakeOver
 	}
 	calls = s.run(ctx, calls)
 	for i := range claims {
-		claims[i].Verdict, claims[i].Err = calls[i].verdict, calls[i].failure()
+		claims[i].Result, claims[i].Err = calls[i].verdict, calls[i].failure()
 	}
 }
 
@@ -135,12 +135,12 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	calls := make([]call, len(settlements))
 	for i := range settlements {
 		c, t := &calls[i], &settlements[i]
-		s.ask(c, t.End.String(), t.Key, t.Token, t.Validate())
-		c.keep, c.ran = t.Keep.Milliseconds(), t.Ran
+		s.ask(c, t.End.String(), t.Key, t.Owner, t.Validate())
+		c.keep, c.ran = t.Retention.Milliseconds(), t.Ran
 	}
 	calls = s.run(ctx, calls)
 	for i := range settlements {
-		settlements[i].Completion, settlements[i].Err = calls[i].completion, calls[i].failure()
+		settlements[i].Result, settlements[i].Err = calls[i].completion, calls[i].failure()
 	}
 }
 
@@ -149,7 +149,7 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	calls := make([]call, len(renewals))
 	for i := range renewals {
-		s.ask(&calls[i], opRenew, renewals[i].Key, renewals[i].Token, renewals[i].Validate())
+		s.ask(&calls[i], opRenew, renewals[i].Key, renewals[i].Owner, renewals[i].Validate())
 	}
 	calls = s.run(ctx, calls)
 	for i := range renewals {
@@ -157,9 +157,9 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-// Fence returns a higher number than every one before for k, and at least the server's
+// FencingToken returns a higher number than every one before for k, and at least the server's
 // time in milliseconds.
-func (s *Store) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	calls := make([]call, 1)
 	s.ask(&calls[0], opFence, k, t, store.ValidateOwned(k, t))
 	calls = s.run(ctx, calls)

@@ -87,10 +87,10 @@ func pace(t *testing.T, s *mysqlstore.Store, period time.Duration) []time.Durati
 	defer tick.Stop()
 	for end := time.Now().Add(period); time.Now().Before(end); <-tick.C {
 		claims.Go(func() {
-			token := store.NewToken()
+			token := store.NewOwner()
 			k := store.Key{Application: "pace", Topic: "t", ID: token.String()}
 			began := time.Now()
-			v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Token: token, Lease: time.Minute, Horizon: time.Hour})
+			v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 			d := time.Since(began)
 			if err != nil || v.State != store.Claimed {
 				t.Errorf("claim: got %v, %v, want claimed", v, err)

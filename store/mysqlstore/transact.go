@@ -25,16 +25,16 @@ import (
 // Connector nothing is committed. A statement that commits, such as CREATE TABLE, cannot
 // be undone: if do fails after one, the error says that the key is done already.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.Verdict, error) {
+	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := r.Validate(); err != nil {
-		return store.Verdict{}, fmt.Errorf("mysqlstore: transact: %w", err)
+		return store.ClaimResult{}, fmt.Errorf("mysqlstore: transact: %w", err)
 	}
 	x := &transaction{store: s}
-	s.call(&x.record, opTransact, r.Key, r.Token)
-	x.record.keep = r.Keep.Milliseconds()
+	s.call(&x.record, opTransact, r.Key, r.Owner)
+	x.record.keep = r.Retention.Milliseconds()
 	v, err := x.begin(ctx)
 	if err != nil {
-		return store.Verdict{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
+		return store.ClaimResult{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 	}
 	defer x.rollback(ctx) // does nothing after the commit
 	if v.State != store.Claimed {
@@ -93,7 +93,7 @@ func (x *transaction) takeBack(ctx context.Context, failure error) error {
 // that says done is inserted at once. Otherwise the transaction is begun again,
 // because a refused INSERT keeps the row locked for readers, and two of them would
 // deadlock. Before the callback has run a deadlock can be repeated.
-func (x *transaction) begin(ctx context.Context) (v store.Verdict, err error) {
+func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error) {
 	x.store.prepared(ctx, &x.record) // before it is on a connection, of which there may be one
 	claim := x.insert
 	for try := 0; ; try++ {
@@ -132,21 +132,21 @@ func (x *transaction) prepareRest(ctx context.Context) {
 }
 
 // insert makes a record that says done.
-func (x *transaction) insert(ctx context.Context) (v store.Verdict, err error) {
+func (x *transaction) insert(ctx context.Context) (v store.ClaimResult, err error) {
 	x.fresh = true
 	_, err = x.execute(ctx, &x.record, func() string {
 		return x.store.texts.upsert[0] + string(x.store.appendRow(nil, &x.record, keptNow))
 	})
 	if lockTimeout(err) {
-		return store.Verdict{State: store.Busy, Left: lockedLeft}, nil
+		return store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeft}, nil
 	}
-	return store.Verdict{State: store.Claimed, Attempt: 1}, err
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, err
 }
 
 // claim takes over a record if it may.
-func (x *transaction) claim(ctx context.Context) (store.Verdict, error) {
+func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	if _, err := x.tx.ExecContext(ctx, unchained); err != nil {
-		return store.Verdict{}, err
+		return store.ClaimResult{}, err
 	}
 	claim := x.record
 	claim.op, claim.keep = opClaim, 0
@@ -241,7 +241,7 @@ func (x *transaction) commit(ctx context.Context) error {
 		}
 		x.store.reconnect(errRead)
 		if !batcher.Pause(ctx, try, leastPause, mostPause) {
-			return x.store.transactFailed(err, store.Unknown)
+			return x.store.transactFailed(err, store.MaybeApplied)
 		}
 	}
 }
@@ -297,12 +297,12 @@ func (x *transaction) isMine(ctx context.Context, from querier, lock string) (bo
 
 // transactFailed is the error of a transaction, of this class unless what the
 // server said is known to be permanent.
-func (s *Store) transactFailed(err error, class store.Class) error {
+func (s *Store) transactFailed(err error, class store.ErrorClass) error {
 	s.reconnect(err)
 	if errors.Is(err, sql.ErrTxDone) {
 		err = errEnded
 	}
-	if known, _ := classify(err); known == store.Permanent {
+	if known, _ := classify(err); known == store.NotRetryable {
 		class = known
 	}
 	if err == store.ErrNotOwner {

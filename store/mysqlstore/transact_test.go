@@ -76,13 +76,13 @@ func (b *shop) sold(k store.Key, want int64) {
 	}
 }
 
-func (b *shop) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
+func (b *shop) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	b.t.Helper()
-	return b.s.Transact(within(b.t, ample), store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}, do)
+	return b.s.Transact(within(b.t, ample), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, do)
 }
 
 // answersTx wants a transaction to be answered with a state and no error.
-func (b *shop) answersTx(k store.Key, want store.State) store.Verdict {
+func (b *shop) answersTx(k store.Key, want store.State) store.ClaimResult {
 	b.t.Helper()
 	v, err := b.transact(k, b.sell(k))
 	if err != nil || v.State != want {
@@ -118,19 +118,19 @@ func TestATransactionKeepsClearOfClaimsAndTakesLapsedOnesOver(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b := newShop(t, address, telling(tell, connectorTo(t, address, "")))
 		held, lapsed, parked, released := newKey(), newKey(), newKey(), newKey()
-		token := store.NewToken()
+		token := store.NewOwner()
 		for _, k := range []store.Key{held, lapsed, parked, released} {
 			claims(t, b.s, request(k, token), 1)
 		}
 		releases(t, b.s, released, token)
-		if err := store.One(b.s).Park(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := store.One(b.s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		executes(t, b.db, "UPDATE %s SET expire_time = expire_time - 100000 WHERE %s", b.s.Table(), b.s.Where(lapsed))
-		if v := b.answersTx(held, store.Busy); v.Left < 30*time.Second || v.Left > time.Minute {
-			t.Errorf("got %v left, want about a minute", v.Left)
+		if v := b.answersTx(held, store.Busy); v.LeaseLeft < 30*time.Second || v.LeaseLeft > time.Minute {
+			t.Errorf("got %v left, want about a minute", v.LeaseLeft)
 		}
-		b.answersTx(parked, store.Parked)
+		b.answersTx(parked, store.DeadLettered)
 		for _, k := range []store.Key{lapsed, released} {
 			if v := b.answersTx(k, store.Claimed); v.Attempt != 2 {
 				t.Errorf("got attempt %d, want 2", v.Attempt)
@@ -248,7 +248,7 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 		}()
 		b.sold(k, 0)
 		ctx, cancel := context.WithCancel(within(t, ample))
-		_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour},
+		_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour},
 			func(ctx context.Context, tx *sql.Tx, attempt int) error {
 				defer cancel()
 				return b.sell(k)(ctx, tx, attempt)
@@ -269,7 +269,7 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 			go func() {
 				k := keys[i%len(keys)]
 				for {
-					v, err := b.s.Transact(within(t, ample), store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour},
+					v, err := b.s.Transact(within(t, ample), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour},
 						b.sell(k))
 					if err == nil && v.State == store.Busy {
 						continue
@@ -301,7 +301,7 @@ func TestATransactionIsOneOfItsShard(t *testing.T) {
 		here.Tag, there.Tag = "", "1"
 		failure := &store.Error{Driver: "user's", Op: "sell", Class: store.NotApplied, Err: errors.New("no stock")}
 		for k, shop := range map[store.Key]*shop{here: a, there: b} {
-			r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}
+			r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 			_, err := s.Transact(within(t, ample), r, func(context.Context, *sql.Tx, int) error { return failure })
 			if err != error(failure) {
 				t.Errorf("got %v, want the callback's own error", err)
@@ -320,7 +320,7 @@ func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
 		b.through.SetMaxOpenConns(1)
-		token := store.NewToken()
+		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
 		if err := store.One(b.s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatal(err)

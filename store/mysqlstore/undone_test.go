@@ -85,7 +85,7 @@ func TestATransactionThatADeadlockHasUndoneIsNotCommitted(t *testing.T) {
 func TestATakeOverThatADeadlockHasUndoneIsNotCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
-		token := store.NewToken()
+		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
 		releases(t, b.s, k, token)
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {

@@ -25,7 +25,7 @@ func TestNoGoroutineIsLeftAfterWait(t *testing.T) {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 			defer cancel()
-			if _, err := store.One(s).Claim(ctx, request(newKey(), store.NewToken())); err == nil {
+			if _, err := store.One(s).Claim(ctx, request(newKey(), store.NewOwner())); err == nil {
 				t.Error("a claim that nobody answers: got no error")
 			}
 		})
@@ -74,11 +74,11 @@ func TestWaitIsForGroupsWhoseCallersHaveGone(t *testing.T) {
 		var all sync.WaitGroup
 		keys := newKeys(4)
 		for _, k := range keys {
-			claims(t, s, request(k, store.NewToken()), 1)
+			claims(t, s, request(k, store.NewOwner()), 1)
 			locked(t, db, s, k)
 		}
 		for _, k := range keys {
-			all.Go(func() { _, _ = store.One(s).Complete(ctx, k, store.NewToken(), time.Hour) })
+			all.Go(func() { _, _ = store.One(s).Complete(ctx, k, store.NewOwner(), time.Hour) })
 		}
 		var waited error
 		for began := time.Now(); waited == nil && time.Since(began) < ample; {

@@ -59,7 +59,7 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 				}}
 				b, k := newShop(t, address, wrap(telling(tell, late))), newKey()
 				b.through.SetMaxOpenConns(1)
-				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}, b.sell(k))
+				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 				fails(t, "transact", err, store.NotApplied)
 				b.sold(k, 0)
 				b.answersTx(k, store.Claimed)
@@ -335,11 +335,11 @@ func TestTheRecordOfATransactionHasItsTokenOnceItIsCommitted(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			lapsed, fresh := newKey(), newKey()
-			before := store.NewToken()
+			before := store.NewOwner()
 			claims(t, s, request(lapsed, before), 1)
 			releases(t, s, lapsed, before)
 			for _, k := range []store.Key{lapsed, fresh} {
-				r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}
+				r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 				_, err := s.Transact(within(t, ample), r, func(ctx context.Context, _ *sql.Tx, _ int) error {
 					if record, err := s.Get(ctx, k); err == nil && record.Status == store.StatusDone {
 						t.Errorf("%s: got %+v before the commit", name, record)
@@ -350,10 +350,10 @@ func TestTheRecordOfATransactionHasItsTokenOnceItIsCommitted(t *testing.T) {
 					t.Fatalf("%s: %v", name, err)
 				}
 				// A consumer that comes late with the same key changes nothing of it.
-				completes(t, s, k, before, 2*time.Hour, store.AlreadyDone)
+				completes(t, s, k, before, 2*time.Hour, store.CompletedByOther)
 				record, err := s.Get(within(t, ample), k)
-				if err != nil || record.Status != store.StatusDone || record.Token != r.Token {
-					t.Errorf("%s: got %+v, %v, want it done by %v", name, record, err, r.Token)
+				if err != nil || record.Status != store.StatusDone || record.Owner != r.Owner {
+					t.Errorf("%s: got %+v, %v, want it done by %v", name, record, err, r.Owner)
 				}
 			}
 		}

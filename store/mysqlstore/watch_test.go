@@ -180,9 +180,9 @@ func TestACommitThatIsNotAnsweredIsUnknown(t *testing.T) {
 			proxy.BlackHole(true)
 			cancel()
 		}))), newKey()
-		r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}
+		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 		_, err := b.s.Transact(ctx, r, b.sell(k))
-		fails(t, "transact", err, store.Unknown)
+		fails(t, "transact", err, store.MaybeApplied)
 		if n := b.through.Stats().InUse; n != 0 {
 			t.Errorf("%d connections are in use after that", n)
 		}

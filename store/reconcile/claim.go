@@ -12,7 +12,7 @@ import (
 type claim struct {
 	*pass
 	seen  *store.Record // as the scan has shown it
-	token store.Token
+	token store.Owner
 }
 
 // take claims the record if nobody has been at it since the scan.
@@ -20,11 +20,11 @@ func (c *claim) take(ctx context.Context) (bool, error) {
 	v, err := c.ask(ctx)
 	switch {
 	case err != nil:
-		if store.ClassOf(err) == store.Unknown {
+		if store.ErrorClassOf(err) == store.MaybeApplied {
 			_ = c.release(ctx) // what cannot be given back either lapses
 		}
 		return false, fmt.Errorf("claim: %w", err)
-	case v.State == store.Done, v.State == store.Parked:
+	case v.State == store.Done, v.State == store.DeadLettered:
 		c.known.forget(c.seen.Key)
 		return false, nil
 	case v.State != store.Claimed:
@@ -42,11 +42,11 @@ func (c *claim) take(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-func (c *claim) ask(ctx context.Context) (store.Verdict, error) {
+func (c *claim) ask(ctx context.Context) (store.ClaimResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	return c.store.Claim(ctx, store.Claim{
-		Key: c.seen.Key, Token: c.token, Lease: c.options.Lease, Horizon: max(c.seen.Horizon, store.MinDuration),
+		Key: c.seen.Key, Owner: c.token, Lease: c.options.Lease, AttemptRetention: max(c.seen.AttemptRetention, store.MinDuration),
 	})
 }
 
@@ -58,10 +58,10 @@ func (c *claim) mark(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("get: %w", err)
 	}
-	if now.Fence != c.seen.Fence {
+	if now.FencingToken != c.seen.FencingToken {
 		return false, nil
 	}
-	_, err = c.store.Fence(ctx, c.seen.Key, c.token)
+	_, err = c.store.FencingToken(ctx, c.seen.Key, c.token)
 	switch {
 	case errors.Is(err, store.ErrNotOwner): // the lease is over already
 		return false, nil
@@ -75,7 +75,7 @@ func (c *claim) mark(ctx context.Context) (bool, error) {
 func (c *claim) complete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.options.Timeout)
 	defer cancel()
-	if _, err := c.store.Complete(ctx, c.seen.Key, c.token, c.options.Keep); err != nil {
+	if _, err := c.store.Complete(ctx, c.seen.Key, c.token, c.options.Retention); err != nil {
 		return fmt.Errorf("complete: %w", err)
 	}
 	c.known.forget(c.seen.Key)

@@ -54,8 +54,8 @@ func (m *mortal) Get(ctx context.Context, k store.Key) (r store.Record, err erro
 	return r, err
 }
 
-func (m *mortal) Fence(ctx context.Context, k store.Key, t store.Token) (n int64, err error) {
-	m.at(func() { n, err = m.listed.Fence(ctx, k, t) })
+func (m *mortal) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
+	m.at(func() { n, err = m.listed.FencingToken(ctx, k, t) })
 	return n, err
 }
 
@@ -88,7 +88,7 @@ func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 func (b *business) redeliver(t *testing.T) {
 	t.Helper()
 	for _, k := range b.queue {
-		token := store.NewToken()
+		token := store.NewOwner()
 		v := take(t, b.store, k.ID, token)
 		switch v.State {
 		case store.Done:
@@ -178,14 +178,14 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 // the Verifier, or leaves the key to reconcilers.
 func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify reconcile.Verifier) {
 	for range 1 + dice.IntN(4) {
-		if v := take(t, b.store, id, store.NewToken()); v.State == store.Claimed && v.Attempt == 1 && dice.IntN(2) == 0 {
+		if v := take(t, b.store, id, store.NewOwner()); v.State == store.Claimed && v.Attempt == 1 && dice.IntN(2) == 0 {
 			b.do(id)
 		}
 		time.Sleep(lease + time.Duration(dice.Int64N(int64(5*time.Minute))))
 	}
-	token := store.NewToken()
+	token := store.NewOwner()
 	v, err := store.One(b.store).Claim(t.Context(), store.Claim{
-		Key: keyOf(id), Token: token, Lease: time.Hour, Horizon: horizon, // as if it were renewed
+		Key: keyOf(id), Owner: token, Lease: time.Hour, AttemptRetention: horizon, // as if it were renewed
 	})
 	if err != nil || v.State != store.Claimed {
 		return

@@ -23,7 +23,7 @@ func Example() {
 	for _, id := range []string{"A1001", "A1002"} {
 		_, _ = store.One(records).Claim(ctx, store.Claim{ // and no more is heard of them
 			Key:   store.Key{Application: "billing", Topic: "orders", ID: id},
-			Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Hour,
+			Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
 		})
 	}
 

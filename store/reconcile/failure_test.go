@@ -58,7 +58,7 @@ func (f *faulty) Claim(ctx context.Context, claims []store.Claim) {
 		f.Store.Claim(ctx, claims)
 	}
 	if fails {
-		claims[0].Verdict, claims[0].Err = store.Verdict{}, f.err
+		claims[0].Result, claims[0].Err = store.ClaimResult{}, f.err
 	}
 }
 
@@ -68,19 +68,19 @@ func (f *faulty) Settle(ctx context.Context, settlements []store.Settlement) {
 		f.Store.Settle(ctx, settlements)
 	}
 	if fails {
-		settlements[0].Completion, settlements[0].Err = 0, f.err
+		settlements[0].Result, settlements[0].Err = 0, f.err
 	}
 }
 
-func (f *faulty) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
+func (f *faulty) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	if f.fails("fence", k.ID) {
 		return 0, f.err
 	}
-	return f.Store.Fence(ctx, k, t)
+	return f.Store.FencingToken(ctx, k, t)
 }
 
 func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
-	lost := &store.Error{Driver: "faulty", Op: "call", Class: store.Unknown, Err: errors.New("reply lost")}
+	lost := &store.Error{Driver: "faulty", Op: "call", Class: store.MaybeApplied, Err: errors.New("reply lost")}
 	down := &store.Error{Driver: "faulty", Op: "call", Class: store.NotApplied, Err: errors.New("connection refused")}
 	for name, c := range map[string]struct {
 		faulty  faulty
@@ -128,7 +128,7 @@ func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
 }
 
 func TestOneKeyThatFailsDoesNotKeepTheOthersFromTheirEnd(t *testing.T) {
-	for name, class := range map[string]store.Class{"for now": store.NotApplied, "for ever": store.Permanent} {
+	for name, class := range map[string]store.ErrorClass{"for now": store.NotApplied, "for ever": store.NotRetryable} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				broken := &store.Error{Driver: "faulty", Op: "claim", Class: class, Err: errors.New("broken")}
@@ -150,12 +150,12 @@ func TestOneKeyThatFailsDoesNotKeepTheOthersFromTheirEnd(t *testing.T) {
 func TestFailuresInARowEndThePass(t *testing.T) {
 	for name, c := range map[string]struct {
 		op    string
-		class store.Class
+		class store.ErrorClass
 		want  int
 	}{
 		"claims of a store that is down":    {"claim", store.NotApplied, 3},
-		"claims without an answer":          {"claim", store.Unknown, 3},
-		"claims that fail quickly for ever": {"claim", store.Permanent, 20},
+		"claims without an answer":          {"claim", store.MaybeApplied, 3},
+		"claims that fail quickly for ever": {"claim", store.NotRetryable, 20},
 		"a scan":                            {"scan", store.NotApplied, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
 				if !errors.Is(err, context.Canceled) || got.Failed != 0 || got.Err != nil || f.calls != 1 {
 					t.Errorf("got %+v, %v, want nothing but the end", got, err)
 				}
-				if got := record(t, f.Store, "A1"); got.Status != store.StatusLapsed || got.Attempt != 1 {
+				if got := record(t, f.Store, "A1"); got.Status != store.StatusRetrying || got.Attempt != 1 {
 					t.Errorf("got %+v, want it free, with one attempt", got)
 				}
 			})
@@ -241,7 +241,7 @@ func TestAFailureIsLoggedUntilItChangesAndItsEnd(t *testing.T) {
 		f, w := &faulty{Store: memory(t), op: "scan", err: down}, newWorld()
 		var log bytes.Buffer
 		r := reconciler(t, f, w, reconcile.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		denied := &store.Error{Driver: "faulty", Op: "scan", Class: store.Permanent, Err: errors.New("denied")}
+		denied := &store.Error{Driver: "faulty", Op: "scan", Class: store.NotRetryable, Err: errors.New("denied")}
 		for _, err := range []error{down, down, denied, nil, nil} {
 			f.err = err
 			_, _ = r.Pass(t.Context()) // the log is what counts

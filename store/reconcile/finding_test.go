@@ -27,21 +27,21 @@ func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
 		"happened": {finds(reconcile.Happened, nil),
 			reconcile.Stats{Completed: 1}, store.StatusDone, 0},
 		"not happened": {finds(reconcile.NotHappened, nil),
-			reconcile.Stats{Retried: 1}, store.StatusLapsed, 1},
+			reconcile.Stats{Retried: 1}, store.StatusRetrying, 1},
 		"unknown": {finds(reconcile.Unknown, nil),
-			reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"a finding without a name": {finds(7, nil),
-			reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"happened, and an error": {finds(reconcile.Happened, errors.New("half an answer")),
-			reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"not happened, and an error": {finds(reconcile.NotHappened, errors.New("half an answer")),
-			reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"a panic": {func(context.Context, store.Key) (reconcile.Finding, error) { panic("no such table") },
-			reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"no answer in time": {func(ctx context.Context, _ store.Key) (reconcile.Finding, error) {
 			<-ctx.Done()
 			return reconcile.Happened, ctx.Err()
-		}, reconcile.Stats{Unknown: 1}, store.StatusLapsed, 0},
+		}, reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
 				if got := passed(t, r); got != c.want {
 					t.Errorf("got %+v, want %+v", got, c.want)
 				}
-				if got := record(t, s, "A1"); got.Status != c.status || c.status == store.StatusLapsed && got.Attempt != 1 {
+				if got := record(t, s, "A1"); got.Status != c.status || c.status == store.StatusRetrying && got.Attempt != 1 {
 					t.Errorf("got %+v, want %v, lapsed with 1 attempt", got, c.status)
 				}
 				if _, got := w.count("A1"); got != c.retried {
@@ -95,7 +95,7 @@ func TestARetriedKeyIsFreeWhenRetryIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
 		w.answer("A1", reconcile.NotHappened)
-		consumer := store.NewToken()
+		consumer := store.NewOwner()
 		w.retry = func(context.Context, store.Key) error {
 			if v := take(t, s, "A1", consumer); v.State != store.Claimed || v.Attempt != 2 {
 				t.Errorf("the consumer got %+v, want attempt 2", v)
@@ -106,7 +106,7 @@ func TestARetriedKeyIsFreeWhenRetryIsCalled(t *testing.T) {
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
 		passed(t, r)
-		if got := record(t, s, "A1"); got.Token != consumer || got.Status != store.StatusConsuming {
+		if got := record(t, s, "A1"); got.Owner != consumer || got.Status != store.StatusRunning {
 			t.Errorf("got %+v, want the consumer's claim untouched", got)
 		}
 	})
@@ -117,18 +117,18 @@ func TestOnlyWhatIsOverdueIsAskedAbout(t *testing.T) {
 		s, w := memory(t), newWorld()
 		r := reconciler(t, s, w, reconcile.Options{Application: "billing", Overdue: time.Minute})
 		other := store.Key{Application: "shipping", Topic: "orders", ID: "other"}
-		token := store.NewToken()
-		request := store.Claim{Key: other, Token: token, Lease: lease, Horizon: horizon}
+		token := store.NewOwner()
+		request := store.Claim{Key: other, Owner: token, Lease: lease, AttemptRetention: horizon}
 		if _, err := store.One(s).Claim(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
 		abandon(t, s, "overdue")
-		unran := store.NewToken()
+		unran := store.NewOwner()
 		take(t, s, "never begun", unran)
 		if err := store.One(s).Release(t.Context(), keyOf("never begun"), unran, false); err != nil {
 			t.Fatal(err)
 		}
-		done := store.NewToken()
+		done := store.NewOwner()
 		take(t, s, "done", done)
 		if _, err := store.One(s).Complete(t.Context(), keyOf("done"), done, time.Hour); err != nil {
 			t.Fatal(err)
@@ -224,19 +224,19 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 			time.Sleep(time.Hour)
 		},
 		"after a consumer has completed it": func(t *testing.T, s *memstore.Store, _ *world, _ *reconcile.Reconciler) {
-			token := store.NewToken()
+			token := store.NewOwner()
 			take(t, s, "A1", token)
-			if _, err := store.One(s).Complete(t.Context(), keyOf("A1"), token, reconcile.DefaultKeep); err != nil {
+			if _, err := store.One(s).Complete(t.Context(), keyOf("A1"), token, reconcile.DefaultRetention); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(reconcile.DefaultKeep)
+			time.Sleep(reconcile.DefaultRetention)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
 				w.answer("A1", reconcile.NotHappened)
-				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1, Keep: time.Hour})
+				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1, Retention: time.Hour})
 				abandon(t, s, "A1")
 				for _, want := range []reconcile.Stats{{Retried: 1}, {GivenUp: 1}} {
 					time.Sleep(time.Hour)

@@ -68,7 +68,7 @@ func (h *hasty) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 
 func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 	ctx := context.Background()
-	token := store.NewToken()
+	token := store.NewOwner()
 	for name, meanwhile := range map[string]func(t *testing.T, s *memstore.Store){
 		"a consumer that runs": func(t *testing.T, s *memstore.Store) { take(t, s, "A1", token) },
 		"a consumer that failed": func(t *testing.T, s *memstore.Store) {
@@ -85,7 +85,7 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 		},
 		"a consumer that parked it": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if err := store.One(s).Park(ctx, keyOf("A1"), token, time.Hour); err != nil {
+			if err := store.One(s).DeadLetter(ctx, keyOf("A1"), token, time.Hour); err != nil {
 				t.Error(err)
 			}
 		},
@@ -115,7 +115,7 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 				if asked, retried := w.count("A1"); asked != 0 || retried != 0 {
 					t.Errorf("asked about %d times and retried %d times, want it left alone", asked, retried)
 				}
-				if got := record(t, s, "A1"); got.Status == store.StatusConsuming && got.Token != token {
+				if got := record(t, s, "A1"); got.Status == store.StatusRunning && got.Owner != token {
 					t.Errorf("got %+v, want the reconciler's claim given back", got)
 				}
 			})
@@ -130,15 +130,15 @@ func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) 
 		status  store.Status
 	}{
 		"happened":     {reconcile.Happened, reconcile.Stats{Completed: 1}, store.StatusDone},
-		"not happened": {reconcile.NotHappened, reconcile.Stats{Skipped: 1}, store.StatusConsuming},
-		"unknown":      {reconcile.Unknown, reconcile.Stats{Unknown: 1}, store.StatusConsuming},
+		"not happened": {reconcile.NotHappened, reconcile.Stats{Skipped: 1}, store.StatusRunning},
+		"unknown":      {reconcile.Unknown, reconcile.Stats{Unknown: 1}, store.StatusRunning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
 				w.verify = func(context.Context, store.Key) (reconcile.Finding, error) {
 					time.Sleep(reconcile.DefaultLease)
-					take(t, s, "A1", store.NewToken())
+					take(t, s, "A1", store.NewOwner())
 					return c.finding, nil
 				}
 				r := reconciler(t, s, w, reconcile.Options{})

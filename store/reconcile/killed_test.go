@@ -65,9 +65,9 @@ func (b *business) consume(t *testing.T) {
 }
 
 func (b *business) deliver(t *testing.T, k store.Key) store.State {
-	token := store.NewToken()
+	token := store.NewOwner()
 	one := store.One(b.store)
-	v, err := one.Claim(t.Context(), store.Claim{Key: k, Token: token, Lease: time.Minute, Horizon: time.Hour})
+	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err == nil && v.State == store.Claimed {
 		if v.Attempt != 2 {
 			t.Errorf("%s: got attempt %d, want 2: the reconcilers' are no runs", k.ID, v.Attempt)
@@ -98,7 +98,7 @@ func (b *business) die(t *testing.T, n int, lease time.Duration) {
 		}
 		consumers.Go(func() {
 			v, err := store.One(b.store).Claim(t.Context(), store.Claim{
-				Key: keyOf(id), Token: store.NewToken(), Lease: lease, Horizon: time.Hour,
+				Key: keyOf(id), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Hour,
 			})
 			if err != nil || v.State != store.Claimed {
 				t.Errorf("%s: got %+v, %v, want it claimed", id, v, err)

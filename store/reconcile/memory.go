@@ -38,7 +38,7 @@ func (m *memory) of(rec *store.Record, lease time.Duration) *note {
 	}
 	// A record that is left alone is forgotten by the store after so long, and
 	// this is another one: the key had come to an end meanwhile.
-	if n == nil || now.Sub(n.seen) > lease+rec.Horizon {
+	if n == nil || now.Sub(n.seen) > lease+rec.AttemptRetention {
 		n = &note{since: now.Add(rec.LeaseLeft)}
 	}
 	n.seen = now

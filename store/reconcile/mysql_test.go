@@ -24,7 +24,7 @@ func TestKeysOfKilledConsumersComeToTheirEndInMySQL(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := pool(t, storetest.Server(t, on.env))
-			table := "test_" + store.NewToken().String()
+			table := "test_" + store.NewOwner().String()
 			t.Cleanup(func() {
 				if _, err := db.ExecContext(context.Background(), "DROP TABLE IF EXISTS "+table); err != nil {
 					t.Error(err)

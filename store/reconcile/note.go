@@ -41,8 +41,8 @@ func (r *Reconciler) tell(ctx context.Context, before, s Stats) {
 	case s.Err == nil && before.Err != nil && ctx.Err() == nil:
 		r.options.Logger.LogAttrs(ctx, slog.LevelInfo, "reconcile: works again")
 	case s.Err != nil && (before.Err == nil || before.Err.Error() != s.Err.Error()):
-		level, class := slog.LevelWarn, store.ClassOf(s.Err)
-		if class == store.Permanent {
+		level, class := slog.LevelWarn, store.ErrorClassOf(s.Err)
+		if class == store.NotRetryable {
 			level = slog.LevelError
 		}
 		r.options.Logger.LogAttrs(ctx, level, "reconcile: overdue claims cannot be handled",
@@ -54,7 +54,7 @@ func (r *Reconciler) tell(ctx context.Context, before, s Stats) {
 func (r *Reconciler) Gauges() []store.Gauge {
 	s := r.Stats()
 	return []store.Gauge{
-		{Name: "reconcile_mended_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
+		{Name: "reconcile_repaired_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
 		{Name: "reconcile_failures_total", Help: "Failures of the reconciler.", Value: float64(s.Failed)},
 		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest claim left unfinished.", Value: s.Oldest.Seconds()},
 	}

@@ -18,7 +18,7 @@ const (
 	DefaultPerPass    = 1000
 	DefaultLease      = time.Minute
 	DefaultTimeout    = 10 * time.Second
-	DefaultKeep       = 24 * time.Hour
+	DefaultRetention  = 24 * time.Hour
 	DefaultRetryAgain = 3
 )
 
@@ -70,9 +70,9 @@ type Options struct {
 	// of Lease.
 	Timeout time.Duration
 
-	// Keep is how long a key that Verifier found done stays done, store.MinDuration to
-	// store.MaxDuration. Use the Keep of the consumers.
-	Keep time.Duration
+	// Retention is how long a key that Verifier found done stays done, store.MinDuration to
+	// store.MaxDuration. Use the Retention of the consumers.
+	Retention time.Duration
 
 	// RetryAgain limits how often Retry succeeds for one key whose work still does not
 	// get done, 1 to MaxRetryAgain. After that, the key is only logged, and still
@@ -93,7 +93,7 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.Batch, min(DefaultBatch, o.PerPass))
 	orDefault(&o.Lease, DefaultLease)
 	orDefault(&o.Timeout, min(DefaultTimeout, o.Lease/3))
-	orDefault(&o.Keep, DefaultKeep)
+	orDefault(&o.Retention, DefaultRetention)
 	orDefault(&o.RetryAgain, DefaultRetryAgain)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -124,7 +124,7 @@ func (o Options) validate() error {
 	}{
 		{"Overdue", o.Overdue, store.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, MaxEvery},
 		{"Lease", o.Lease, MinLease, MaxLease}, {"Timeout", o.Timeout, time.Millisecond, max(o.Lease, MinLease) / 3},
-		{"Keep", o.Keep, store.MinDuration, store.MaxDuration},
+		{"Retention", o.Retention, store.MinDuration, store.MaxDuration},
 	} {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %v, want %v to %v (0 takes the default)", f.name, f.got, f.low, f.high)

@@ -44,7 +44,7 @@ func (r *Reconciler) page(ctx context.Context) (store.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
 	page, err := r.scanner.Scan(ctx, store.Query{
-		Application: r.options.Application, Status: store.StatusLapsed, Overdue: r.options.Overdue,
+		Application: r.options.Application, Status: store.StatusRetrying, Overdue: r.options.Overdue,
 		After: r.after, Limit: r.options.Batch,
 	})
 	if err == nil || errors.Is(err, store.ErrInvalid) { // the place is of a store that has been replaced
@@ -79,7 +79,7 @@ func (p *pass) fail(ctx context.Context, err error) {
 	}
 	p.stats.Failed++
 	p.stats.Err = err
-	if store.ClassOf(err) != store.Permanent {
+	if store.ErrorClassOf(err) != store.NotRetryable {
 		p.inRow++
 	}
 }
@@ -94,9 +94,9 @@ func (p *pass) record(ctx context.Context, rec *store.Record) error {
 		p.stats.Skipped++
 		return nil
 	}
-	c := claim{pass: p, seen: rec, token: store.NewToken()}
-	if rec.Token.IsDead() { // tools go on showing the dead letter
-		c.token = c.token.For(rec.Token.Message()).AsDead()
+	c := claim{pass: p, seen: rec, token: store.NewOwner()}
+	if rec.Owner.IsDead() { // tools go on showing the dead letter
+		c.token = c.token.For(rec.Owner.Message()).AsDead()
 	}
 	ours, err := c.take(ctx)
 	if err != nil {

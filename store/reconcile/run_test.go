@@ -57,7 +57,7 @@ func TestUnknownKeysAreAskedAboutOncePerOverdue(t *testing.T) {
 		if asked, _ := w.count("A1"); asked < 58 || asked > 60 {
 			t.Errorf("asked %d times in 10 hours, want about every ten minutes", asked)
 		}
-		if got := record(t, s, "A1"); got.Status != store.StatusLapsed || got.Attempt != 1 {
+		if got := record(t, s, "A1"); got.Status != store.StatusRetrying || got.Attempt != 1 {
 			t.Errorf("got %+v, want it remembered beyond its first horizon, with one attempt", got)
 		}
 	})
@@ -91,10 +91,10 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 		heeds   bool // the Verifier heeds its context
 		status  store.Status
 	}{
-		"of a question":                     {reconcile.Unknown, true, store.StatusLapsed},
+		"of a question":                     {reconcile.Unknown, true, store.StatusRetrying},
 		"of one answered with happened":     {reconcile.Happened, false, store.StatusDone},
-		"of one answered with not happened": {reconcile.NotHappened, false, store.StatusLapsed},
-		"of one that comes to nothing":      {reconcile.NotHappened, true, store.StatusLapsed},
+		"of one answered with not happened": {reconcile.NotHappened, false, store.StatusRetrying},
+		"of one that comes to nothing":      {reconcile.NotHappened, true, store.StatusRetrying},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

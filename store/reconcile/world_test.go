@@ -89,15 +89,15 @@ func memory(t *testing.T) *memstore.Store {
 // abandon claims a key as a process does that dies then.
 func abandon(t *testing.T, s store.Store, id string) {
 	t.Helper()
-	if v := take(t, s, id, store.NewToken()); v.State != store.Claimed {
+	if v := take(t, s, id, store.NewOwner()); v.State != store.Claimed {
 		t.Fatalf("%s: got %+v, want it claimed", id, v)
 	}
 }
 
-func take(t *testing.T, s store.Store, id string, token store.Token) store.Verdict {
+func take(t *testing.T, s store.Store, id string, token store.Owner) store.ClaimResult {
 	t.Helper()
 	v, err := store.One(s).Claim(context.Background(), store.Claim{
-		Key: keyOf(id), Token: token, Lease: lease, Horizon: horizon,
+		Key: keyOf(id), Owner: token, Lease: lease, AttemptRetention: horizon,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func (p pair) try(t *testing.T, s opened, value string, lives time.Duration,
 func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
-	own, err := store.ParseToken(someToken)
+	own, err := store.ParseOwner(someToken)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,14 +73,14 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	}
 	outcome := func(answer any, err error) string {
 		if err != nil {
-			return store.ClassOf(err).String()
+			return store.ErrorClassOf(err).String()
 		}
 		return fmt.Sprint(answer)
 	}
 	calls := map[string]func(opened, store.Key) string{
 		"claim": func(s opened, k store.Key) string {
 			v, err := s.Claim(within(t, ample), request(k, own))
-			v.Left = v.Left.Round(10 * time.Second)
+			v.LeaseLeft = v.LeaseLeft.Round(10 * time.Second)
 			return outcome(v, err)
 		},
 		"complete": func(s opened, k store.Key) string {
@@ -133,12 +133,12 @@ func TestTheLongerKeepStaysWhateverComesBetween(t *testing.T) {
 	}{
 		{"nothing", func(store.Key) {}, store.Done, 10 * time.Hour},
 		{"another complete", func(k store.Key) {
-			if _, err := observer.Complete(t.Context(), k, store.NewToken(), time.Hour); err != nil {
+			if _, err := observer.Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
 		}, store.Done, 10 * time.Hour},
 		{"a longer complete", func(k store.Key) {
-			if _, err := observer.Complete(t.Context(), k, store.NewToken(), 20*time.Hour); err != nil {
+			if _, err := observer.Complete(t.Context(), k, store.NewOwner(), 20*time.Hour); err != nil {
 				t.Error(err)
 			}
 		}, store.Done, 20 * time.Hour},
@@ -147,28 +147,28 @@ func TestTheLongerKeepStaysWhateverComesBetween(t *testing.T) {
 		}, store.Done, 10 * time.Hour},
 		{"a later owner", func(k store.Key) {
 			shared(t).Del(t.Context(), recordName(k))
-			claims(t, observer, request(k, store.NewToken()), 1)
+			claims(t, observer, request(k, store.NewOwner()), 1)
 		}, store.Busy, time.Hour + time.Minute},
 		{"a later owner that has parked the key", func(k store.Key) {
 			shared(t).Del(t.Context(), recordName(k))
-			a := store.NewToken()
+			a := store.NewOwner()
 			claims(t, observer, request(k, a), 1)
-			if err := observer.Park(t.Context(), k, a, time.Hour); err != nil {
+			if err := observer.DeadLetter(t.Context(), k, a, time.Hour); err != nil {
 				t.Error(err)
 			}
-		}, store.Parked, time.Hour},
+		}, store.DeadLettered, time.Hour},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := shared(t)
 			s, k := open(t, client), newKey()
-			if _, err := s.Complete(within(t, ample), k, store.NewToken(), 10*time.Hour); err != nil {
+			if _, err := s.Complete(within(t, ample), k, store.NewOwner(), 10*time.Hour); err != nil {
 				t.Fatal(err)
 			}
 			hook := &between{meddler: meddler{answer: func(redis.Cmder) (error, bool) { return nil, false }}}
 			hook.do = func() { c.between(k) }
 			client.AddHook(hook)
-			got, err := s.Complete(within(t, ample), k, store.NewToken(), time.Minute)
-			if got != store.AlreadyDone || err != nil {
+			got, err := s.Complete(within(t, ample), k, store.NewOwner(), time.Minute)
+			if got != store.CompletedByOther || err != nil {
 				t.Errorf("complete: got %v, %v, want already done", got, err)
 			}
 			answers(t, s, k, c.state)
@@ -186,7 +186,7 @@ func TestFastPathAndScriptsGoTogether(t *testing.T) {
 	p := newPair(t)
 	random := rand.New(rand.NewPCG(7, 7))
 	for range 200 {
-		k, a, b := newKey(), store.NewToken(), store.NewToken()
+		k, a, b := newKey(), store.NewOwner(), store.NewOwner()
 		stores := []opened{p.fast, p.scripts}
 		pick := func() opened { return stores[random.IntN(2)] }
 		claims(t, pick(), request(k, a), 1)
@@ -197,7 +197,7 @@ func TestFastPathAndScriptsGoTogether(t *testing.T) {
 		}
 		claims(t, pick(), request(k, b), 2)
 		completes(t, pick(), k, b, store.Completed)
-		completes(t, pick(), k, a, store.AlreadyDone)
+		completes(t, pick(), k, a, store.CompletedByOther)
 		answers(t, pick(), k, store.Done)
 	}
 }

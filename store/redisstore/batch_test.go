@@ -15,7 +15,7 @@ import (
 func batch(n int) []store.Claim {
 	requests := make([]store.Claim, n)
 	for i := range requests {
-		requests[i] = request(newKey(), store.NewToken())
+		requests[i] = request(newKey(), store.NewOwner())
 	}
 	return requests
 }
@@ -24,9 +24,9 @@ func batch(n int) []store.Claim {
 func ended(requests []store.Claim) []store.Settlement {
 	settlements := make([]store.Settlement, len(requests))
 	for i, r := range requests {
-		settlements[i] = store.Settlement{Key: r.Key, Token: r.Token, End: store.Release, Ran: true}
+		settlements[i] = store.Settlement{Key: r.Key, Owner: r.Owner, End: store.Release, Ran: true}
 		if i%2 == 0 {
-			settlements[i].End, settlements[i].Keep = store.Complete, time.Hour
+			settlements[i].End, settlements[i].Retention = store.Complete, time.Hour
 		}
 	}
 	return settlements
@@ -37,8 +37,8 @@ func claimsAll(t testing.TB, s opened, requests []store.Claim) {
 	t.Helper()
 	s.Store.Claim(within(t, ample), requests)
 	for i, got := range requests {
-		if got.Err != nil || got.Verdict != (store.Verdict{State: store.Claimed, Attempt: 1}) {
-			t.Fatalf("claim %d: got %+v, %v, want claimed attempt 1", i, got.Verdict, got.Err)
+		if got.Err != nil || got.Result != (store.ClaimResult{State: store.Claimed, Attempt: 1}) {
+			t.Fatalf("claim %d: got %+v, %v, want claimed attempt 1", i, got.Result, got.Err)
 		}
 	}
 }
@@ -49,8 +49,8 @@ func settlesAll(t testing.TB, s opened, requests []store.Claim) {
 	settlements := ended(requests)
 	s.Store.Settle(within(t, ample), settlements)
 	for i, got := range settlements {
-		if want := store.Completion((i + 1) % 2); got.Err != nil || got.Completion != want {
-			t.Fatalf("settlement %d: got %v, %v, want %v", i, got.Completion, got.Err, want)
+		if want := store.CompleteResult((i + 1) % 2); got.Err != nil || got.Result != want {
+			t.Fatalf("settlement %d: got %v, %v, want %v", i, got.Result, got.Err, want)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestABatchSurvivesAScriptFlush(t *testing.T) {
 		}
 		settlesAll(t, s, requests)
 		answers(t, s, requests[0].Key, store.Done)
-		claims(t, s, request(requests[1].Key, store.NewToken()), 2)
+		claims(t, s, request(requests[1].Key, store.NewOwner()), 2)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 			lose(p)
 			settlesAll(t, s, requests)
 			answers(t, s, requests[0].Key, store.Done)
-			claims(t, s, request(requests[1].Key, store.NewToken()), 2)
+			claims(t, s, request(requests[1].Key, store.NewOwner()), 2)
 		})
 	}
 }
@@ -135,8 +135,8 @@ func TestABatchIntoABlackHoleIsUnknownAtItsDeadline(t *testing.T) {
 	requests := batch(4)
 	s.Store.Claim(within(t, 100*time.Millisecond), requests)
 	for i, got := range requests {
-		if got.Verdict.State != 0 || store.ClassOf(got.Err) != store.Unknown {
-			t.Errorf("claim %d: got %+v, %v, want an unknown outcome", i, got.Verdict, got.Err)
+		if got.Result.State != 0 || store.ErrorClassOf(got.Err) != store.MaybeApplied {
+			t.Errorf("claim %d: got %+v, %v, want an unknown outcome", i, got.Result, got.Err)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func contenders(b *testing.B, client *redis.Client) (ours func(), others map[str
 	if err != nil {
 		b.Fatal(err)
 	}
-	s, run := open(b, client), store.NewToken().String()
+	s, run := open(b, client), store.NewOwner().String()
 	var n atomic.Int64
 	key := func() store.Key {
 		return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: run + strconv.FormatInt(n.Add(1), 10)}
@@ -69,7 +69,7 @@ func contenders(b *testing.B, client *redis.Client) (ours func(), others map[str
 }
 
 func claimThenComplete(b *testing.B, s opened, k store.Key) {
-	token := store.NewToken()
+	token := store.NewOwner()
 	bounded(func(ctx context.Context) {
 		if v, err := s.Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
 			b.Errorf("claim: got %v, %v", v, err)
@@ -96,7 +96,7 @@ func setNXAndSet(b *testing.B, client redis.Cmdable, name string) {
 }
 
 func submit(b *testing.B, pipeline *redis.AutoPipeliner, name string) {
-	token := store.NewToken().String()
+	token := store.NewOwner().String()
 	value := "P|" + token + "|1|0|60000|3600000|0"
 	bounded(func(ctx context.Context) {
 		cmd := redis.NewStringCmd(ctx, "set", name, value, "nx", "get", "px", 3660000)

@@ -20,25 +20,25 @@ type caller struct {
 	ends   [1]store.Settlement
 }
 
-func (c *caller) claim(b *testing.B, k store.Key, t store.Token, want store.State) {
+func (c *caller) claim(b *testing.B, k store.Key, t store.Owner, want store.State) {
 	c.claims[0] = request(k, t)
 	c.store.Claim(b.Context(), c.claims[:])
-	if got := &c.claims[0]; got.Err != nil || got.Verdict.State != want {
-		b.Errorf("claim: got %v, %v", got.Verdict, got.Err)
+	if got := &c.claims[0]; got.Err != nil || got.Result.State != want {
+		b.Errorf("claim: got %v, %v", got.Result, got.Err)
 	}
 }
 
-func (c *caller) complete(b *testing.B, k store.Key, t store.Token, keep time.Duration) {
-	c.ends[0] = store.Settlement{Key: k, Token: t, End: store.Complete, Keep: keep}
+func (c *caller) complete(b *testing.B, k store.Key, t store.Owner, keep time.Duration) {
+	c.ends[0] = store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: keep}
 	c.store.Settle(b.Context(), c.ends[:])
-	if got := &c.ends[0]; got.Err != nil || got.Completion == 0 {
-		b.Errorf("complete: got %v, %v", got.Completion, got.Err)
+	if got := &c.ends[0]; got.Err != nil || got.Result == 0 {
+		b.Errorf("complete: got %v, %v", got.Result, got.Err)
 	}
 }
 
 func BenchmarkClaimAndComplete(b *testing.B) {
 	each(b, func(b *testing.B, c *caller) {
-		k, token := newKey(), store.NewToken()
+		k, token := newKey(), store.NewOwner()
 		c.claim(b, k, token, store.Claimed)
 		c.complete(b, k, token, time.Minute)
 	})
@@ -48,8 +48,8 @@ func BenchmarkClaimOfADoneKey(b *testing.B) {
 	k := newKey()
 	var once sync.Once
 	each(b, func(b *testing.B, c *caller) {
-		once.Do(func() { c.complete(b, k, store.NewToken(), time.Hour) })
-		c.claim(b, k, store.NewToken(), store.Done)
+		once.Do(func() { c.complete(b, k, store.NewOwner(), time.Hour) })
+		c.claim(b, k, store.NewOwner(), store.Done)
 	})
 }
 
@@ -80,8 +80,8 @@ func BenchmarkRenewOf64(b *testing.B) {
 	s := open(b, shared(b))
 	var renewals []store.Renewal
 	for range 64 {
-		r := store.Renewal{Key: newKey(), Token: store.NewToken()}
-		if _, err := s.Claim(b.Context(), request(r.Key, r.Token)); err != nil {
+		r := store.Renewal{Key: newKey(), Owner: store.NewOwner()}
+		if _, err := s.Claim(b.Context(), request(r.Key, r.Owner)); err != nil {
 			b.Fatal(err)
 		}
 		renewals = append(renewals, r)

@@ -58,7 +58,7 @@ func TestNothingIsDoubledByPipelinesThatBreak(t *testing.T) {
 		o.MinRetryBackoff, o.MaxRetryBackoff = time.Millisecond, 4*time.Millisecond
 	})
 	s := open(t, client)
-	claims(t, s, request(newKey(), store.NewToken()), 1) // tries the fast path
+	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
 	breaking(t, p, 10*time.Millisecond)
 	var broken atomic.Int64
 	client.AddHook(around{func(err error) {
@@ -70,7 +70,7 @@ func TestNothingIsDoubledByPipelinesThatBreak(t *testing.T) {
 	for range 32 {
 		callers.Go(func() {
 			for broken.Load() < 100 {
-				runsOnce(t, s, newKey(), store.NewToken())
+				runsOnce(t, s, newKey(), store.NewOwner())
 			}
 		})
 	}
@@ -85,13 +85,13 @@ func isAnswer(err error) bool {
 // runsOnce claims and completes, and repeats both until they are answered. A
 // command that was sent twice would show as a second attempt, as a key that is
 // busy, or as a completion of somebody else's.
-func runsOnce(t *testing.T, s opened, k store.Key, token store.Token) {
+func runsOnce(t *testing.T, s opened, k store.Key, token store.Owner) {
 	for {
 		v, err := s.Claim(within(t, ample), request(k, token))
-		if err == nil && v == (store.Verdict{State: store.Claimed, Attempt: 1}) {
+		if err == nil && v == (store.ClaimResult{State: store.Claimed, Attempt: 1}) {
 			break
 		}
-		if err == nil || store.ClassOf(err) == store.Permanent {
+		if err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 			t.Errorf("claim: got %+v, %v, want claimed attempt 1", v, err)
 			return
 		}
@@ -101,7 +101,7 @@ func runsOnce(t *testing.T, s opened, k store.Key, token store.Token) {
 		if err == nil && c == store.Completed {
 			return
 		}
-		if err == nil || store.ClassOf(err) == store.Permanent {
+		if err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 			t.Errorf("complete: got %v, %v, want completed", c, err)
 			return
 		}
@@ -148,10 +148,10 @@ func inWords(err error) error {
 	if err == nil || errors.Is(err, store.ErrNotOwner) {
 		return err
 	}
-	switch store.ClassOf(err) {
+	switch store.ErrorClassOf(err) {
 	case store.NotApplied:
 		return errors.Join(storetest.ErrCutBefore, err)
-	case store.Unknown:
+	case store.MaybeApplied:
 		return errors.Join(storetest.ErrCutAfter, err)
 	}
 	return err
@@ -163,7 +163,7 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { o.MaxRetries = -1 }))
-	claims(t, s, request(newKey(), store.NewToken()), 1) // tries the fast path
+	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
 	breaking(t, p, 4*time.Millisecond)
 	h := storetest.Harness{New: func(testing.TB) store.Store { return impatient{s.Store} }}
 	judged := 0
@@ -191,7 +191,7 @@ func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 	server := testserver.Redis(t)
 	client := connect(t, server.Addr(), func(o *redis.Options) { o.ReadTimeout = 500 * time.Millisecond })
 	s := open(t, client)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	const lease = time.Second
 	keys := make([]store.Key, 64)
 	var callers sync.WaitGroup
@@ -199,12 +199,12 @@ func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 	for i := range keys {
 		keys[i] = newKey()
 		callers.Go(func() {
-			r := request(keys[i], store.NewToken())
+			r := request(keys[i], store.NewOwner())
 			r.Lease = lease
 			if _, err := s.Claim(within(t, 200*time.Millisecond), r); err == nil {
 				t.Error("a frozen server has granted a claim")
 			}
-			_ = s.Release(within(t, 50*time.Millisecond), r.Key, r.Token, false) // nobody answers
+			_ = s.Release(within(t, 50*time.Millisecond), r.Key, r.Owner, false) // nobody answers
 		})
 	}
 	callers.Wait()
@@ -212,7 +212,7 @@ func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 	resumed, held := time.Now(), 0
 	for _, k := range keys {
 		for tries := 0; ; tries++ {
-			v, err := s.Claim(within(t, ample), request(k, store.NewToken()))
+			v, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 			if err != nil {
 				t.Fatal(err)
 			}

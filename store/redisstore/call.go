@@ -154,7 +154,7 @@ func (c *call) again() bool {
 		return false
 	}
 	class, again := classify(c.err)
-	c.applied = c.applied || class == store.Unknown
+	c.applied = c.applied || class == store.MaybeApplied
 	if again {
 		c.earlier = c.err
 	}
@@ -175,7 +175,7 @@ func (c *call) result() ([]int64, error) {
 	}
 	class, _ := classify(c.err)
 	if c.applied && class == store.NotApplied {
-		class = store.Unknown
+		class = store.MaybeApplied
 	}
 	cause := redacted(c.cause())
 	if c.name != "" && strings.Contains(cause.Error(), c.name) { // a server or a proxy has repeated the key

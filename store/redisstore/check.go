@@ -94,12 +94,12 @@ func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
 // scratch is the name of a record to try things with. It has one colon between
 // the braces, that of a record has three.
 func (s *Store) scratch() string {
-	return s.options.Prefix + "{check:" + store.NewToken().String() + "}"
+	return s.options.Prefix + "{check:" + store.NewOwner().String() + "}"
 }
 
 // tryScripts takes a scratch record through its life.
 func (s *Store) tryScripts(ctx context.Context) ([]*Problem, error) {
-	name, a, b := s.scratch(), store.NewToken().String(), store.NewToken().String()
+	name, a, b := s.scratch(), store.NewOwner().String(), store.NewOwner().String()
 	const lease, horizon, keep = 60_000, 60_000, 1_000 // ms; the record is gone after keep
 	var kept time.Time                                 // since when that counts
 	const positive = -1                                // wanted: any number above 0

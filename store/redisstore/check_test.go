@@ -93,7 +93,7 @@ func TestCheckNeedsAClusterClientForACluster(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t, "--cluster-enabled", "yes").Addr(), hasty)
 	findings, err := open(t, client).Inspect(within(t, ample))
-	if !hasFinding(findings, "client", false) || store.ClassOf(err) != store.NotApplied {
+	if !hasFinding(findings, "client", false) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v, want one about the client, and CLUSTERDOWN from the scripts", findings, err)
 	}
 }
@@ -105,7 +105,7 @@ func TestCheckFailsWhenItCannotLook(t *testing.T) {
 	if err := connect(t, server.Addr(), nil).Do(t.Context(), "acl", "setuser", "default", "-info").Err(); err != nil {
 		t.Fatal(err)
 	}
-	wantFailure(t, s.Check(within(t, ample)), store.Permanent, "info")
+	wantFailure(t, s.Check(within(t, ample)), store.NotRetryable, "info")
 	server.Kill()
 	if err := s.Check(within(t, ample)); err == nil {
 		t.Error("check of a server that is gone: got no error")

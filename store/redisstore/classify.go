@@ -25,7 +25,7 @@ func (e notSent) Unwrap() error { return e.error }
 // write, so one that ends in an error has not written.
 var replies = []struct {
 	prefix string
-	class  store.Class
+	class  store.ErrorClass
 	again  bool
 }{
 	{"LOADING ", store.NotApplied, true},
@@ -42,24 +42,24 @@ var replies = []struct {
 	{"OOM ", store.NotApplied, false},
 	{"NOSCRIPT ", store.NotApplied, false},
 
-	{"WRONGTYPE ", store.Permanent, false},
-	{"NOAUTH ", store.Permanent, false},
-	{"WRONGPASS ", store.Permanent, false},
-	{"NOPERM ", store.Permanent, false},
-	{"DENIED ", store.Permanent, false},
-	{"CROSSSLOT ", store.Permanent, false},
-	{"CROWDED ", store.Permanent, false}, // lua/slot.lua
-	{"ERR AUTH ", store.Permanent, false},
-	{"ERR Client sent AUTH", store.Permanent, false},
-	{"ERR invalid password", store.Permanent, false},
-	{"ERR unknown command", store.Permanent, false},
-	{"ERR DB index is out of range", store.Permanent, false},
-	{"ERR SELECT is not allowed in cluster mode", store.Permanent, false},
-	{"ERR This instance has cluster support disabled", store.Permanent, false},
-	{"ERR Error compiling script", store.Permanent, false},
-	{"ERR ACL failure in script", store.Permanent, false},
-	{"ERR The user executing the script", store.Permanent, false},
-	{"The user executing the script", store.Permanent, false}, // Redis 6.2
+	{"WRONGTYPE ", store.NotRetryable, false},
+	{"NOAUTH ", store.NotRetryable, false},
+	{"WRONGPASS ", store.NotRetryable, false},
+	{"NOPERM ", store.NotRetryable, false},
+	{"DENIED ", store.NotRetryable, false},
+	{"CROSSSLOT ", store.NotRetryable, false},
+	{"CROWDED ", store.NotRetryable, false}, // lua/slot.lua
+	{"ERR AUTH ", store.NotRetryable, false},
+	{"ERR Client sent AUTH", store.NotRetryable, false},
+	{"ERR invalid password", store.NotRetryable, false},
+	{"ERR unknown command", store.NotRetryable, false},
+	{"ERR DB index is out of range", store.NotRetryable, false},
+	{"ERR SELECT is not allowed in cluster mode", store.NotRetryable, false},
+	{"ERR This instance has cluster support disabled", store.NotRetryable, false},
+	{"ERR Error compiling script", store.NotRetryable, false},
+	{"ERR ACL failure in script", store.NotRetryable, false},
+	{"ERR The user executing the script", store.NotRetryable, false},
+	{"The user executing the script", store.NotRetryable, false}, // Redis 6.2
 }
 
 // failures classifies errors that are no answer of a server. The first row that
@@ -67,42 +67,42 @@ var replies = []struct {
 var failures = []struct {
 	what  string
 	is    func(error) bool
-	class store.Class
+	class store.ErrorClass
 	again bool
 }{
 	{"context ended before the call", as[notSent], store.NotApplied, false},
-	{"certificate refused", as[*tls.CertificateVerificationError], store.Permanent, false},
-	{"unknown authority", as[x509.UnknownAuthorityError], store.Permanent, false},
-	{"server speaks no TLS", as[tls.RecordHeaderError], store.Permanent, false},
-	{"server refused TLS", operation("remote error"), store.Permanent, false},
+	{"certificate refused", as[*tls.CertificateVerificationError], store.NotRetryable, false},
+	{"unknown authority", as[x509.UnknownAuthorityError], store.NotRetryable, false},
+	{"server speaks no TLS", as[tls.RecordHeaderError], store.NotRetryable, false},
+	{"server refused TLS", operation("remote error"), store.NotRetryable, false},
 	{"dial", operation("dial"), store.NotApplied, true},
 	{"pool timeout", is(redis.ErrPoolTimeout), store.NotApplied, true},
 	{"pool exhausted", is(redis.ErrPoolExhausted), store.NotApplied, true},
-	{"client closed", is(redis.ErrClosed), store.Permanent, false},
-	{"deadline", is(context.DeadlineExceeded), store.Unknown, false},
-	{"cancelled", is(context.Canceled), store.Unknown, false},
-	{"connection ended", is(io.EOF), store.Unknown, true},
-	{"connection ended in a reply", is(io.ErrUnexpectedEOF), store.Unknown, true},
-	{"read or write failed", as[net.Error], store.Unknown, true},
+	{"client closed", is(redis.ErrClosed), store.NotRetryable, false},
+	{"deadline", is(context.DeadlineExceeded), store.MaybeApplied, false},
+	{"cancelled", is(context.Canceled), store.MaybeApplied, false},
+	{"connection ended", is(io.EOF), store.MaybeApplied, true},
+	{"connection ended in a reply", is(io.ErrUnexpectedEOF), store.MaybeApplied, true},
+	{"read or write failed", as[net.Error], store.MaybeApplied, true},
 }
 
 // classify tells what a failed try may have done, and whether trying again at
 // once is worth it. What it does not know is Unknown.
-func classify(err error) (class store.Class, again bool) {
+func classify(err error) (class store.ErrorClass, again bool) {
 	if text, ok := reply(err); ok {
 		for _, r := range replies {
 			if strings.HasPrefix(text, r.prefix) {
 				return r.class, r.again
 			}
 		}
-		return store.Unknown, false
+		return store.MaybeApplied, false
 	}
 	for _, f := range failures {
 		if f.is(err) {
 			return f.class, f.again
 		}
 	}
-	return store.Unknown, false
+	return store.MaybeApplied, false
 }
 
 // errorCode is the first word of a server's error, such as WRONGTYPE, or "".

@@ -31,7 +31,7 @@ func (answer) RedisError() {}
 // The messages are those of Redis 7.0, where not said otherwise.
 var replyRows = []struct {
 	text  string
-	class store.Class
+	class store.ErrorClass
 	again bool
 }{
 	{"LOADING Redis is loading the dataset in memory", store.NotApplied, true},
@@ -49,25 +49,25 @@ var replyRows = []struct {
 	{"OOM command not allowed when used memory > 'maxmemory'. script: 1f8f, on @user_script:60.", store.NotApplied, false},
 	{"NOSCRIPT No matching script. Please use EVAL.", store.NotApplied, false},
 	{"WRONGTYPE Operation against a key holding the wrong kind of value script: 620c, on @user_script:8.",
-		store.Permanent, false},
-	{"NOAUTH Authentication required.", store.Permanent, false},
-	{"WRONGPASS invalid username-password pair or user is disabled.", store.Permanent, false},
-	{"NOPERM this user has no permissions to run the 'evalsha' command", store.Permanent, false},
-	{"DENIED Redis is running in protected mode because protected mode is enabled", store.Permanent, false},
-	{"CROSSSLOT Keys in request don't hash to the same slot", store.Permanent, false},
-	{"CROWDED slot 3300 has more than 100000 names", store.Permanent, false},
-	{"ERR AUTH <password> called without any password configured for the default user.", store.Permanent, false},
-	{"ERR Client sent AUTH, but no password is set", store.Permanent, false}, // 5.0
-	{"ERR invalid password", store.Permanent, false},                         // 5.0
-	{"ERR unknown command 'evalsha', with args beginning with: 'a' '1'", store.Permanent, false},
-	{"ERR DB index is out of range", store.Permanent, false},
-	{"ERR SELECT is not allowed in cluster mode", store.Permanent, false},
-	{"ERR This instance has cluster support disabled", store.Permanent, false},
-	{"ERR Error compiling script (new function): user_script:1: unexpected symbol near '#'", store.Permanent, false},
+		store.NotRetryable, false},
+	{"NOAUTH Authentication required.", store.NotRetryable, false},
+	{"WRONGPASS invalid username-password pair or user is disabled.", store.NotRetryable, false},
+	{"NOPERM this user has no permissions to run the 'evalsha' command", store.NotRetryable, false},
+	{"DENIED Redis is running in protected mode because protected mode is enabled", store.NotRetryable, false},
+	{"CROSSSLOT Keys in request don't hash to the same slot", store.NotRetryable, false},
+	{"CROWDED slot 3300 has more than 100000 names", store.NotRetryable, false},
+	{"ERR AUTH <password> called without any password configured for the default user.", store.NotRetryable, false},
+	{"ERR Client sent AUTH, but no password is set", store.NotRetryable, false}, // 5.0
+	{"ERR invalid password", store.NotRetryable, false},                         // 5.0
+	{"ERR unknown command 'evalsha', with args beginning with: 'a' '1'", store.NotRetryable, false},
+	{"ERR DB index is out of range", store.NotRetryable, false},
+	{"ERR SELECT is not allowed in cluster mode", store.NotRetryable, false},
+	{"ERR This instance has cluster support disabled", store.NotRetryable, false},
+	{"ERR Error compiling script (new function): user_script:1: unexpected symbol near '#'", store.NotRetryable, false},
 	{"ERR ACL failure in script: No permissions to access a key script: a2e6, on @user_script:8.",
-		store.Permanent, false}, // 8.2
+		store.NotRetryable, false}, // 8.2
 	{"ERR The user executing the script can't run this command or subcommand script: 1f8f, on @user_script:8.",
-		store.Permanent, false},
+		store.NotRetryable, false},
 
 	{"ERR Error running script (call to f_1f8f4c): @user_script:60: @user_script: 60: -OOM command not allowed" +
 		" when used memory > 'maxmemory'.",
@@ -77,13 +77,13 @@ var replyRows = []struct {
 		store.NotApplied, true}, // 6.2
 	{"ERR Error running script (call to f_620cd2): @user_script:8: WRONGTYPE Operation against a key holding" +
 		" the wrong kind of value",
-		store.Permanent, false}, // 6.2
+		store.NotRetryable, false}, // 6.2
 	{"ERR Error running script (call to f_a2e69d): @user_script:8: @user_script: 8: The user executing the script" +
-		" can't access at least one of the keys mentioned in the command arguments", store.Permanent, false}, // 6.2
+		" can't access at least one of the keys mentioned in the command arguments", store.NotRetryable, false}, // 6.2
 
-	{"ERR something that nobody has seen yet", store.Unknown, false},
-	{"ERR Error running script ", store.Unknown, false},
-	{"", store.Unknown, false},
+	{"ERR something that nobody has seen yet", store.MaybeApplied, false},
+	{"ERR Error running script ", store.MaybeApplied, false},
+	{"", store.MaybeApplied, false},
 }
 
 func TestAnswersOfServersAreClassified(t *testing.T) {
@@ -106,30 +106,30 @@ func TestAnswersOfServersAreClassified(t *testing.T) {
 var failureRows = []struct {
 	what  string
 	err   error
-	class store.Class
+	class store.ErrorClass
 	again bool
 }{
 	{"certificate refused", &tls.CertificateVerificationError{Err: errors.New("x509: certificate has expired")},
-		store.Permanent, false},
-	{"unknown authority", x509.UnknownAuthorityError{}, store.Permanent, false},
+		store.NotRetryable, false},
+	{"unknown authority", x509.UnknownAuthorityError{}, store.NotRetryable, false},
 	{"server speaks no TLS", tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
-		store.Permanent, false},
+		store.NotRetryable, false},
 	{"server refused TLS", &net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")},
-		store.Permanent, false},
+		store.NotRetryable, false},
 	{"dial", &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, store.NotApplied, true},
 	{"dial", &net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}, store.NotApplied, true},
 	{"dial", &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}, store.NotApplied, true},
 	{"pool timeout", redis.ErrPoolTimeout, store.NotApplied, true},
 	{"pool exhausted", redis.ErrPoolExhausted, store.NotApplied, true},
-	{"client closed", redis.ErrClosed, store.Permanent, false},
-	{"deadline", context.DeadlineExceeded, store.Unknown, false},
-	{"cancelled", context.Canceled, store.Unknown, false},
-	{"connection ended", io.EOF, store.Unknown, true},
-	{"connection ended in a reply", io.ErrUnexpectedEOF, store.Unknown, true},
-	{"read or write failed", &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, store.Unknown, true},
-	{"read or write failed", &net.OpError{Op: "read", Err: syscall.ECONNRESET}, store.Unknown, true},
-	{"read or write failed", &net.OpError{Op: "write", Err: syscall.EPIPE}, store.Unknown, true},
-	{"anything else", errors.New("a hook said no"), store.Unknown, false},
+	{"client closed", redis.ErrClosed, store.NotRetryable, false},
+	{"deadline", context.DeadlineExceeded, store.MaybeApplied, false},
+	{"cancelled", context.Canceled, store.MaybeApplied, false},
+	{"connection ended", io.EOF, store.MaybeApplied, true},
+	{"connection ended in a reply", io.ErrUnexpectedEOF, store.MaybeApplied, true},
+	{"read or write failed", &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, store.MaybeApplied, true},
+	{"read or write failed", &net.OpError{Op: "read", Err: syscall.ECONNRESET}, store.MaybeApplied, true},
+	{"read or write failed", &net.OpError{Op: "write", Err: syscall.EPIPE}, store.MaybeApplied, true},
+	{"anything else", errors.New("a hook said no"), store.MaybeApplied, false},
 }
 
 func TestOtherFailuresAreClassified(t *testing.T) {
@@ -146,7 +146,7 @@ func TestOtherFailuresAreClassified(t *testing.T) {
 	}
 }
 
-func check(t *testing.T, err error, class store.Class, again bool) {
+func check(t *testing.T, err error, class store.ErrorClass, again bool) {
 	t.Helper()
 	if gotClass, gotAgain := redisstore.Classify(err); gotClass != class || gotAgain != again {
 		t.Errorf("%q: got %v, again %v, want %v, %v", err, gotClass, gotAgain, class, again)

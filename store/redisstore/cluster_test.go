@@ -103,8 +103,8 @@ func renewAcross(t *testing.T, client *redis.ClusterClient, s opened) {
 	var renewals []store.Renewal
 	slots := map[bool]bool{}
 	for range 20 {
-		c := store.Renewal{Key: newKey(), Token: store.NewToken()}
-		claims(t, s, request(c.Key, c.Token), 1)
+		c := store.Renewal{Key: newKey(), Owner: store.NewOwner()}
+		claims(t, s, request(c.Key, c.Owner), 1)
 		renewals = append(renewals, c)
 		slots[client.ClusterKeySlot(t.Context(), recordName(c.Key)).Val() < 8192] = true
 	}
@@ -117,7 +117,7 @@ func renewAcross(t *testing.T, client *redis.ClusterClient, s opened) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	renewals = append(renewals, store.Renewal{Key: newKey(), Token: store.NewToken()})
+	renewals = append(renewals, store.Renewal{Key: newKey(), Owner: store.NewOwner()})
 	for i, err := range renewAll(within(t, ample), s, renewals) {
 		if lost := i == 20; lost != errors.Is(err, store.ErrNotOwner) || !lost && err != nil {
 			t.Errorf("renewal %d: got %v", i, err)
@@ -134,7 +134,7 @@ func TestASilentMasterHoldsUpItsOwnKeysOnly(t *testing.T) {
 	s := open(t, client)
 	onMaster := func(k store.Key) int { return slotOf(recordName(k)) / 8192 }
 	for _, k := range newKeys(8) { // connects to both
-		claims(t, s, request(k, store.NewToken()), 1)
+		claims(t, s, request(k, store.NewOwner()), 1)
 	}
 	set.Masters[1].Pause()
 	defer set.Masters[1].Resume()
@@ -145,14 +145,14 @@ func TestASilentMasterHoldsUpItsOwnKeysOnly(t *testing.T) {
 	for _, k := range newKeys(64) {
 		if onMaster(k) == 0 {
 			answered.Go(func() {
-				if v, err := s.Claim(within(t, ample), request(k, store.NewToken())); err != nil || v.State != store.Claimed {
+				if v, err := s.Claim(within(t, ample), request(k, store.NewOwner())); err != nil || v.State != store.Claimed {
 					t.Errorf("claim on the master that answers: got %v, %v", v, err)
 				}
 			})
 			continue
 		}
 		unanswered.Go(func() {
-			if v, err := s.Claim(patience, request(k, store.NewToken())); err == nil {
+			if v, err := s.Claim(patience, request(k, store.NewOwner())); err == nil {
 				t.Errorf("a frozen master answered %v", v)
 			}
 			gone.Add(1)

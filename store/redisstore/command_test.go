@@ -15,13 +15,13 @@ func TestAGrantedClaimIsNoErrorToTheClient(t *testing.T) {
 	for _, protocol := range []int{2, 3} {
 		client := connect(t, storetest.Server(t, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.Protocol = protocol })
 		s := open(t, client)
-		claims(t, s, request(newKey(), store.NewToken()), 1) // tries the fast path out
+		claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path out
 		var sent []redis.Cmder
 		client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
 			sent = append(sent, cmd)
 			return nil, false
 		}})
-		claims(t, s, request(newKey(), store.NewToken()), 1)
+		claims(t, s, request(newKey(), store.NewOwner()), 1)
 		if len(sent) != 1 || sent[0].Err() != nil {
 			t.Errorf("protocol %d: got %v, want one command without an error", protocol, sent)
 		}
@@ -32,7 +32,7 @@ func TestNoReplyButNilGrantsAClaim(t *testing.T) {
 	t.Parallel()
 	client, k := shared(t), newKey()
 	s := open(t, client)
-	if _, err := s.Complete(within(t, ample), k, store.NewToken(), time.Hour); err != nil {
+	if _, err := s.Complete(within(t, ample), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	var reply string
@@ -47,7 +47,7 @@ func TestNoReplyButNilGrantsAClaim(t *testing.T) {
 	}})
 	for i, r := range []string{"", "+OK\r\n", ":1\r\n", "*-1\r\n", "$0\r\n\r\n", "$3\r\n$-1\r\n", "-redis: nil\r\n"} {
 		reply = r
-		v, err := s.Claim(within(t, ample), request(k, store.NewToken()))
+		v, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		if err != nil || v.State != store.Done || replaced != i+1 {
 			t.Errorf("%q, reply %d: got %v, %v; want the script to find the key done", r, replaced, v.State, err)
 		}

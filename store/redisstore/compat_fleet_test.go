@@ -129,9 +129,9 @@ func (f *fleet) run() {
 	case f.book.done:
 		want = store.Done
 	case f.book.parked:
-		want = store.Parked
+		want = store.DeadLettered
 	}
-	if v, err := f.store.Claim(f.t.Context(), request(f.key, store.NewToken())); err != nil || v.State != want {
+	if v, err := f.store.Claim(f.t.Context(), request(f.key, store.NewOwner())); err != nil || v.State != want {
 		f.errorf("when all leases have ended: got %+v, %v, want %v", v, err, want)
 	}
 }

@@ -58,8 +58,8 @@ func TestOurDeliveriesLookLikeTheOriginals(t *testing.T) {
 			ended, _ := dump(t, client)
 
 			empty(t, client)
-			a := store.NewToken()
-			claims(t, ours, store.Claim{Key: k, Token: a, Lease: time.Minute, Horizon: 3 * time.Hour}, 1)
+			a := store.NewOwner()
+			claims(t, ours, store.Claim{Key: k, Owner: a, Lease: time.Minute, AttemptRetention: 3 * time.Hour}, 1)
 			wantSame(t, client, running, map[string]record{g.name: {"CONSUMING", 60_000 * time.Millisecond}})
 			if g.fails {
 				if err := ours.Release(ctx, k, a, true); err != nil {
@@ -108,7 +108,7 @@ func TestEachSideTakesTheOthersRecordForWhatItIs(t *testing.T) {
 	theirs, ours := newOriginal(client), openCompat(t, client)
 	ctx := within(t, ample)
 	k := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
-	name, a := compatName(k), store.NewToken()
+	name, a := compatName(k), store.NewOwner()
 
 	t.Run("G9 our claim", func(t *testing.T) {
 		claims(t, ours, request(k, a), 1)
@@ -127,7 +127,7 @@ func TestEachSideTakesTheOthersRecordForWhatItIs(t *testing.T) {
 	t.Run("our parking", func(t *testing.T) {
 		k := newKey()
 		claims(t, ours, request(k, a), 1)
-		if err := ours.Park(ctx, k, a, time.Hour); err != nil {
+		if err := ours.DeadLetter(ctx, k, a, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		if got := theirs.meets(t, compatName(k)); got != sendsBack {
@@ -159,7 +159,7 @@ func TestEachSideTakesTheOthersRecordForWhatItIs(t *testing.T) {
 		if err := theirs.succeeded(ctx, name); err != nil {
 			t.Fatal(err)
 		}
-		if v := answers(t, ours, k, store.Done); v.Rearmed {
+		if v := answers(t, ours, k, store.Done); v.ExpiryRestored {
 			t.Errorf("got %+v, want nothing to have been given an expiry", v)
 		}
 		wantMain(t, client, name, "CONSUMED", 24*time.Hour)
@@ -191,14 +191,14 @@ func TestSettingsThatTheOriginalSwallowsAreRefused(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	ours, ctx := openCompat(t, client), within(t, ample)
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	if _, err := (original{client: client}).claim(ctx, compatName(k)); err == nil {
 		t.Error("the original claims for 0 ms: got no error, but the server refuses it")
 	}
 	if err := (original{client: client}).succeeded(ctx, compatName(k)); err == nil {
 		t.Error("the original keeps for 0 minutes: got no error, but the server refuses it")
 	}
-	_, err := ours.Claim(ctx, store.Claim{Key: k, Token: a, Horizon: time.Hour})
+	_, err := ours.Claim(ctx, store.Claim{Key: k, Owner: a, AttemptRetention: time.Hour})
 	if !errors.Is(err, store.ErrInvalid) {
 		t.Errorf("claim for 0 ms: got %v, want %v", err, store.ErrInvalid)
 	}
@@ -227,7 +227,7 @@ func TestKeepIsRoundedUpToWholeSeconds(t *testing.T) {
 	} {
 		k := newKey()
 		before := client.Time(t.Context()).Val()
-		if _, err := s.Complete(within(t, ample), k, store.NewToken(), keep); err != nil {
+		if _, err := s.Complete(within(t, ample), k, store.NewOwner(), keep); err != nil {
 			t.Fatal(err)
 		}
 		after := client.Time(t.Context()).Val()
@@ -242,7 +242,7 @@ func TestTheNamesOfTheOriginalAreAmbiguous(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s := openCompat(t, client)
-	claims(t, s, request(store.Key{Application: "app", Topic: "t", Tag: "a", ID: "b"}, store.NewToken()), 1)
+	claims(t, s, request(store.Key{Application: "app", Topic: "t", Tag: "a", ID: "b"}, store.NewOwner()), 1)
 	answers(t, s, store.Key{Application: "app", Topic: "t", ID: "a:b"}, store.Busy)
 	for _, sep := range []string{"|", "/", "%3A", "\x00", "{", "}", "}{", " ", "_", ".", ",", "\xff"} {
 		for _, k := range []store.Key{
@@ -250,7 +250,7 @@ func TestTheNamesOfTheOriginalAreAmbiguous(t *testing.T) {
 			{Application: "app", Topic: "t", Tag: "a", ID: "b" + sep + "c"},
 			{Application: "app" + sep + "t", Topic: "a", Tag: "b", ID: "c"},
 		} {
-			claims(t, s, request(k, store.NewToken()), 1)
+			claims(t, s, request(k, store.NewOwner()), 1)
 		}
 	}
 	names, _ := dump(t, client)

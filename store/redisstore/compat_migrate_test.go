@@ -23,7 +23,7 @@ func TestSharedClaimsSurviveTheMoveOfTheirSlot(t *testing.T) {
 	client := connectCluster(t, c.Addrs()[0], nil)
 	s, m := openCompat(t, client), newMover(t, c)
 	for survived := 0; survived < 5; {
-		k, a := newKey(), store.NewToken()
+		k, a := newKey(), store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		slot := slotOf(companionName(k))
 		from := 0
@@ -37,7 +37,7 @@ func TestSharedClaimsSurviveTheMoveOfTheirSlot(t *testing.T) {
 			t.Errorf("before the first key has moved: %v", err)
 		}
 		m.moveKey(from, 1-from, compatName(k))
-		if err := renew(); store.ClassOf(err) != store.NotApplied || errors.Is(err, store.ErrNotOwner) {
+		if err := renew(); store.ErrorClassOf(err) != store.NotApplied || errors.Is(err, store.ErrNotOwner) {
 			t.Errorf("when one key has moved: got %v, want a refusal that permits a repeat", err)
 		}
 		m.moveKey(from, 1-from, companionName(k))
@@ -76,7 +76,7 @@ func (m *mover) shift(node int, k store.Key) int64 {
 		}
 		ends[i], _ = end.Int64() // an integer, or Exec would have failed
 	}
-	return ends[1] - ends[0] - request(k, store.Token{}).Horizon.Milliseconds()
+	return ends[1] - ends[0] - request(k, store.Owner{}).AttemptRetention.Milliseconds()
 }
 
 func (m *mover) moveKey(from, to int, name string) {

@@ -90,7 +90,7 @@ func (n *theirNode) ends(f *fleet) {
 
 // ourNode is one of ours. It may be late, and it may crash.
 type ourNode struct {
-	token   store.Token
+	token   store.Owner
 	running bool
 }
 
@@ -118,7 +118,7 @@ func (n *ourNode) turn(f *fleet) {
 		})
 	case p < 10:
 		settle(func() error {
-			err := f.store.Park(ctx, f.key, n.token, time.Minute)
+			err := f.store.DeadLetter(ctx, f.key, n.token, time.Minute)
 			if err == nil {
 				f.happened("our park")
 				f.book.parked, f.book.exposed, f.book.ours = true, false, time.Time{}
@@ -133,10 +133,10 @@ func (n *ourNode) turn(f *fleet) {
 }
 
 func (n *ourNode) claims(f *fleet) {
-	n.token = store.NewToken()
+	n.token = store.NewOwner()
 	sent := time.Now()
 	v, err := f.store.Claim(f.t.Context(), store.Claim{
-		Key: f.key, Token: n.token, Lease: fleetLease, Horizon: fleetHorizon,
+		Key: f.key, Owner: n.token, Lease: fleetLease, AttemptRetention: fleetHorizon,
 	})
 	b := &f.book
 	switch {
@@ -158,7 +158,7 @@ func (n *ourNode) claims(f *fleet) {
 		if f.happened("our done"); !b.done {
 			f.errorf("we skip what nobody has done")
 		}
-	case v.State != store.Parked || !b.parked:
+	case v.State != store.DeadLettered || !b.parked:
 		f.errorf("claim: got %+v although %+v", v, *b)
 	}
 }

@@ -14,18 +14,18 @@ import (
 )
 
 // steps are what an owner may do to its claim.
-var steps = map[string]func(*testing.T, opened, store.Key, store.Token) error{
-	"release": func(t *testing.T, s opened, k store.Key, a store.Token) error {
+var steps = map[string]func(*testing.T, opened, store.Key, store.Owner) error{
+	"release": func(t *testing.T, s opened, k store.Key, a store.Owner) error {
 		return s.Release(within(t, ample), k, a, true)
 	},
-	"renew": func(t *testing.T, s opened, k store.Key, a store.Token) error {
+	"renew": func(t *testing.T, s opened, k store.Key, a store.Owner) error {
 		return s.Renew(within(t, ample), k, a)
 	},
-	"park": func(t *testing.T, s opened, k store.Key, a store.Token) error {
-		return s.Park(within(t, ample), k, a, time.Hour)
+	"park": func(t *testing.T, s opened, k store.Key, a store.Owner) error {
+		return s.DeadLetter(within(t, ample), k, a, time.Hour)
 	},
-	"fence": func(t *testing.T, s opened, k store.Key, a store.Token) error {
-		_, err := s.Fence(within(t, ample), k, a)
+	"fence": func(t *testing.T, s opened, k store.Key, a store.Owner) error {
+		_, err := s.FencingToken(within(t, ample), k, a)
 		return err
 	},
 }
@@ -45,8 +45,8 @@ func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			k, a := newKey(), store.NewToken()
-			claims(t, s, store.Claim{Key: k, Token: a, Lease: 5 * time.Minute, Horizon: time.Hour}, 1)
+			k, a := newKey(), store.NewOwner()
+			claims(t, s, store.Claim{Key: k, Owner: a, Lease: 5 * time.Minute, AttemptRetention: time.Hour}, 1)
 			lose(t, k)
 			if got := theirs.meets(t, compatName(k)); got != runs {
 				t.Fatalf("the original %s", got)
@@ -58,7 +58,7 @@ func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 				}
 			}
 			wantBusy(t, s, k, a, theirs.expire)
-			wantBusy(t, s, k, store.NewToken(), theirs.expire)
+			wantBusy(t, s, k, store.NewOwner(), theirs.expire)
 			if now := client.PExpireTime(t.Context(), compatName(k)).Val(); now != ends {
 				t.Errorf("the original's claim now ends at %v, want %v", now, ends)
 			}
@@ -68,7 +68,7 @@ func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 				t.Fatal(err)
 			}
 			lapse(t, client, k)
-			claims(t, s, request(k, store.NewToken()), 2)
+			claims(t, s, request(k, store.NewOwner()), 2)
 			completes(t, s, k, a, store.Late)
 			wantMain(t, client, compatName(k), "CONSUMED", time.Hour)
 		})
@@ -81,7 +81,7 @@ func TestCompletingWhileTheOriginalHoldsTheKeyIsLate(t *testing.T) {
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)
 	for _, keep := range []time.Duration{time.Minute, time.Hour} {
-		k, a := newKey(), store.NewToken()
+		k, a := newKey(), store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := theirs.failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)
@@ -119,7 +119,7 @@ func TestOurClaimSurvivesTheOriginalsDelete(t *testing.T) {
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)
 	for name, step := range steps {
-		k, a := newKey(), store.NewToken()
+		k, a := newKey(), store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := theirs.failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)
@@ -134,10 +134,10 @@ func TestOurClaimSurvivesTheOriginalsDelete(t *testing.T) {
 			completes(t, s, k, a, store.Completed)
 		case "park":
 			wantMain(t, client, compatName(k), "CONSUMING", time.Hour)
-			answers(t, s, k, store.Parked)
+			answers(t, s, k, store.DeadLettered)
 		case "release":
 			wantMain(t, client, compatName(k), "", 0)
-			claims(t, s, request(k, store.NewToken()), 2)
+			claims(t, s, request(k, store.NewOwner()), 2)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestTheOriginalsCompletionEndsOurClaim(t *testing.T) {
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)
 	theirs.retention = 7 * 24 * time.Hour
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	if err := theirs.succeeded(t.Context(), compatName(k)); err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func TestTheOriginalsCompletionEndsOurClaim(t *testing.T) {
 		}
 	}
 	answers(t, s, k, store.Done)
-	completes(t, s, k, a, store.AlreadyDone)
+	completes(t, s, k, a, store.CompletedByOther)
 	wantMain(t, client, compatName(k), "CONSUMED", theirs.retention) // ours is for an hour
 }
 
@@ -169,7 +169,7 @@ func TestTheOriginalsDeleteOfDone(t *testing.T) {
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)
 	theirs.retention = time.Minute
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	completes(t, s, k, a, store.Recreated)
 	if err := theirs.succeeded(t.Context(), compatName(k)); err != nil {
 		t.Fatal(err)
@@ -204,13 +204,13 @@ func TestAParkedKeyStaysParkedWhenTheOriginalDeletesIt(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	claims(t, s, request(k, a), 1)
-	err := errors.Join(s.Park(within(t, ample), k, a, time.Hour), theirs.failed(t.Context(), compatName(k)))
+	err := errors.Join(s.DeadLetter(within(t, ample), k, a, time.Hour), theirs.failed(t.Context(), compatName(k)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers(t, s, k, store.Parked)
+	answers(t, s, k, store.DeadLettered)
 	if got := theirs.meets(t, compatName(k)); got != runs {
 		t.Errorf("the original %s, want that it %s", got, runs)
 	}
@@ -218,7 +218,7 @@ func TestAParkedKeyStaysParkedWhenTheOriginalDeletesIt(t *testing.T) {
 	if err := client.Persist(t.Context(), companionName(k)).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if v := answers(t, s, k, store.Parked); !v.Rearmed {
+	if v := answers(t, s, k, store.DeadLettered); !v.ExpiryRestored {
 		t.Errorf("got %+v, want the companion to have been given an expiry", v)
 	}
 	if now := client.PExpireTime(t.Context(), compatName(k)).Val(); now != ends {
@@ -239,7 +239,7 @@ func TestTheOriginalsClaimIsNotOursInItsLastMilliseconds(t *testing.T) {
 	theirs.expire = 8 * time.Millisecond
 	judged := 0
 	for range 100 {
-		k, a := newKey(), store.NewToken()
+		k, a := newKey(), store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		lapse(t, client, k)
 		began := time.Now()
@@ -263,10 +263,10 @@ func TestAttemptsAreCountedInTheLastMillisecondOfALease(t *testing.T) {
 	t.Parallel()
 	s := openCompat(t, private(t))
 	for range 200 {
-		r := store.Claim{Key: newKey(), Token: store.NewToken(), Lease: time.Millisecond, Horizon: time.Hour}
+		r := store.Claim{Key: newKey(), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour}
 		claims(t, s, r, 1)
 		for {
-			r.Token = store.NewToken()
+			r.Owner = store.NewOwner()
 			v, err := s.Claim(within(t, ample), r)
 			if err != nil || v.State != store.Busy && (v.State != store.Claimed || v.Attempt != 2) {
 				t.Fatalf("claim: got %+v, %v, want busy or attempt 2", v, err)
@@ -284,7 +284,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 	theirs, s := newOriginal(client), openCompat(t, client)
 	for _, before := range []string{"free", "released", "lapsed"} {
 		for range 10 {
-			k, a := newKey(), store.NewToken()
+			k, a := newKey(), store.NewOwner()
 			if before != "free" {
 				claims(t, s, request(k, a), 1)
 			}
@@ -307,7 +307,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 					}
 				})
 				all.Go(func() {
-					if v, err := s.Claim(t.Context(), request(k, store.NewToken())); err != nil {
+					if v, err := s.Claim(t.Context(), request(k, store.NewOwner())); err != nil {
 						t.Error(err)
 					} else if v.State == store.Claimed {
 						granted.Add(1)

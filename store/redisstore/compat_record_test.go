@@ -15,13 +15,13 @@ func TestSharedRecordsAreAsDocumented(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s, ctx := openCompat(t, client), within(t, ample)
-	k, a, b := newKey(), store.NewToken(), store.NewToken()
-	r := store.Claim{Key: k, Token: a, Lease: 20 * time.Second, Horizon: 30 * time.Second}
+	k, a, b := newKey(), store.NewOwner(), store.NewOwner()
+	r := store.Claim{Key: k, Owner: a, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second}
 
 	running, shown := fmt.Sprintf("P|%s|1|0|20000|30000|", a), record{"CONSUMING", 20 * time.Second}
 	claims(t, s, r, 1)
 	wantPair(t, client, k, shown, record{running + "0", 50 * time.Second})
-	fence, err := s.Fence(ctx, k, a)
+	fence, err := s.FencingToken(ctx, k, a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,14 +30,14 @@ func TestSharedRecordsAreAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantPair(t, client, k, record{}, record{fmt.Sprintf("R|%s|0|0|30000|%d", a, fence), 30 * time.Second})
-	r.Token = b
+	r.Owner = b
 	claims(t, s, r, 1)
 	if err := s.Release(ctx, k, b, true); err != nil {
 		t.Fatal(err)
 	}
-	r.Token = a
+	r.Owner = a
 	claims(t, s, r, 2)
-	if err := s.Park(ctx, k, a, time.Minute); err != nil {
+	if err := s.DeadLetter(ctx, k, a, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	shown = record{"CONSUMING", time.Minute}
@@ -65,7 +65,7 @@ func TestAnExpiryThatAMainKeyLostIsGivenBack(t *testing.T) {
 		{"CONSUMING", claim, 45 * second, store.Busy, 20 * second, 50 * second},
 		{"CONSUMING", claim, 25 * second, store.Busy, 20 * second, 50 * second}, // it would have lapsed
 		{"CONSUMING", released, 25 * second, store.Busy, minute, 25 * second},
-		{"CONSUMING", parked, 25 * second, store.Parked, minute, minute},
+		{"CONSUMING", parked, 25 * second, store.DeadLettered, minute, minute},
 	} {
 		k := newKey()
 		if err := client.Set(t.Context(), compatName(k), c.word, 0).Err(); err != nil {
@@ -76,15 +76,15 @@ func TestAnExpiryThatAMainKeyLostIsGivenBack(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		want := store.Verdict{State: c.state, Rearmed: true}
+		want := store.ClaimResult{State: c.state, ExpiryRestored: true}
 		if c.state == store.Busy {
-			want.Left = c.left
+			want.LeaseLeft = c.left
 		}
-		if got, err := s.Claim(within(t, ample), request(k, store.NewToken())); got != want || err != nil {
+		if got, err := s.Claim(within(t, ample), request(k, store.NewOwner())); got != want || err != nil {
 			t.Errorf("claim on %q, %q: got %+v, %v, want %+v", c.word, c.value, got, err, want)
 		}
 		wantPair(t, client, k, record{c.word, c.left}, record{c.value, c.rest})
-		if again := answers(t, s, k, c.state); again.Rearmed {
+		if again := answers(t, s, k, c.state); again.ExpiryRestored {
 			t.Errorf("second claim on %q, %q: got %+v, want nothing to have been given an expiry", c.word, c.value, again)
 		}
 	}
@@ -100,7 +100,7 @@ func TestAClaimIsKnownAfterItsSlotHasMoved(t *testing.T) {
 		-time.Second: store.ErrNotOwner, time.Second: store.ErrNotOwner,
 	} {
 		for name, step := range steps {
-			k, a := newKey(), store.NewToken()
+			k, a := newKey(), store.NewOwner()
 			claims(t, s, request(k, a), 1)
 			ends := client.PExpireTime(t.Context(), compatName(k)).Val() + shift
 			if err := client.PExpireAt(t.Context(), compatName(k), time.UnixMilli(ends.Milliseconds())).Err(); err != nil {
@@ -121,7 +121,7 @@ func TestASpoiledCompanionIsCorruptUnlessTheKeyIsDone(t *testing.T) {
 		for word, want := range map[string]store.State{
 			"": store.Corrupt, "CONSUMING": store.Corrupt, "CONSUMED": store.Done, "GARBAGE": store.Corrupt,
 		} {
-			k, a := newKey(), store.NewToken()
+			k, a := newKey(), store.NewOwner()
 			if err := client.Set(ctx, companionName(k), value, time.Minute).Err(); err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +136,7 @@ func TestASpoiledCompanionIsCorruptUnlessTheKeyIsDone(t *testing.T) {
 			wantPair(t, client, k, record{word, time.Minute}, record{value, time.Minute})
 		}
 	}
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	if err := client.Set(ctx, companionName(k), "GARBAGE", time.Minute).Err(); err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestASpoiledCompanionIsCorruptUnlessTheKeyIsDone(t *testing.T) {
 	}
 	answers(t, s, k, store.Corrupt)
 	_, err := s.Complete(ctx, k, a, time.Hour)
-	wantFailure(t, err, store.Permanent, "WRONGTYPE")
+	wantFailure(t, err, store.NotRetryable, "WRONGTYPE")
 }
 
 // What a claim must answer about any two values, told in another language than
@@ -178,7 +178,7 @@ func FuzzClaimOnAnyPair(f *testing.F) {
 			}
 		}
 		want, attempt := expectedOfPair(word, value)
-		v, err := s.Claim(ctx, request(k, store.NewToken()))
+		v, err := s.Claim(ctx, request(k, store.NewOwner()))
 		if err != nil || v.State != want || v.Attempt != attempt {
 			t.Errorf("claim on %q, %q: got %+v, %v, want %v attempt %d", word, value, v, err, want, attempt)
 		}
@@ -194,7 +194,7 @@ func expectedOfPair(word, value string) (state store.State, attempt int) {
 		return store.Done, 0
 	case word != "" && word != "CONSUMING":
 		return store.Corrupt, 0
-	case state == store.Corrupt || state == store.Done || state == store.Parked:
+	case state == store.Corrupt || state == store.Done || state == store.DeadLettered:
 		return state, 0
 	case word == "CONSUMING":
 		return store.Busy, 0

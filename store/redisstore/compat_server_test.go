@@ -34,7 +34,7 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsToken(t *testing.T) {
 	s := openCompat(t, connect(t, p.Addr(), func(o *redis.Options) {
 		o.ReadTimeout, o.PoolSize = 300*time.Millisecond, 1
 	}))
-	ctx, k, a, b := within(t, ample), newKey(), store.NewToken(), store.NewToken()
+	ctx, k, a, b := within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
 
 	p.SwallowReplies(1)
@@ -46,7 +46,7 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsToken(t *testing.T) {
 	p.CutReplies(1)
 	claims(t, s, request(k, b), 1)
 	p.SwallowReplies(1)
-	if errs := renewAll(ctx, s, []store.Renewal{{Key: k, Token: b}, {Key: k, Token: a}}); errs[0] != nil ||
+	if errs := renewAll(ctx, s, []store.Renewal{{Key: k, Owner: b}, {Key: k, Owner: a}}); errs[0] != nil ||
 		!errors.Is(errs[1], store.ErrNotOwner) {
 		t.Errorf("renew: got %v, want renewed and not owner", errs)
 	}
@@ -57,7 +57,7 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsToken(t *testing.T) {
 func TestAServerWithoutMemoryRefusesSharedClaimsAndTakesCompletes(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, ctx, a := openCompat(t, client), within(t, ample), store.NewToken()
+	s, ctx, a := openCompat(t, client), within(t, ample), store.NewOwner()
 	ran, failed, poison, deleted := newKey(), newKey(), newKey(), newKey()
 	for _, k := range []store.Key{ran, failed, poison, deleted} {
 		claims(t, s, request(k, a), 1)
@@ -69,19 +69,19 @@ func TestAServerWithoutMemoryRefusesSharedClaimsAndTakesCompletes(t *testing.T) 
 		t.Fatal(err)
 	}
 	k := newKey()
-	_, err := s.Claim(ctx, request(k, store.NewToken()))
+	_, err := s.Claim(ctx, request(k, store.NewOwner()))
 	wantFailure(t, err, store.NotApplied, "OOM")
 	wantPair(t, client, k, record{}, record{})
-	renewals := []store.Renewal{{Key: ran, Token: a}, {Key: deleted, Token: a}}
+	renewals := []store.Renewal{{Key: ran, Owner: a}, {Key: deleted, Owner: a}}
 	if err := errors.Join(renewAll(ctx, s, renewals)...); err != nil {
 		t.Errorf("renew: %v", err)
 	}
 	completes(t, s, ran, a, store.Completed)
-	if err := errors.Join(s.Release(ctx, failed, a, true), s.Park(ctx, poison, a, time.Hour)); err != nil {
+	if err := errors.Join(s.Release(ctx, failed, a, true), s.DeadLetter(ctx, poison, a, time.Hour)); err != nil {
 		t.Errorf("release, park: %v", err)
 	}
 	answers(t, s, ran, store.Done)
-	answers(t, s, poison, store.Parked)
+	answers(t, s, poison, store.DeadLettered)
 	wantMain(t, client, compatName(failed), "", 0)
 	wantMain(t, client, compatName(deleted), "CONSUMING", time.Minute)
 }
@@ -143,7 +143,7 @@ func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {
 	}
 	doubts(t, s)
 	for _, id := range []string{"1", "{", "{1}", "}", "{}", "}{1}"} {
-		k, a := store.Key{Application: "app", Topic: "orders", ID: id}, store.NewToken()
+		k, a := store.Key{Application: "app", Topic: "orders", ID: id}, store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := newOriginal(admin).failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)
@@ -157,7 +157,7 @@ func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {
 		"KEYS":        client.Keys(context.Background(), "*").Err(),
 		"FLUSHALL":    client.FlushAll(context.Background()).Err(),
 	} {
-		if class, _ := redisstore.Classify(err); err == nil || class != store.Permanent {
+		if class, _ := redisstore.Classify(err); err == nil || class != store.NotRetryable {
 			t.Errorf("%s: got %v, want it refused", name, err)
 		}
 	}

@@ -144,10 +144,10 @@ func wantPair(t testing.TB, client redis.UniversalClient, k store.Key, main, com
 }
 
 // wantBusy wants a claim to be refused for just below d.
-func wantBusy(t testing.TB, s opened, k store.Key, token store.Token, d time.Duration) {
+func wantBusy(t testing.TB, s opened, k store.Key, token store.Owner, d time.Duration) {
 	t.Helper()
 	v, err := s.Claim(within(t, ample), request(k, token))
-	if v.State != store.Busy || v.Left > d || v.Left < d-10*time.Second || v.Rearmed || err != nil {
+	if v.State != store.Busy || v.LeaseLeft > d || v.LeaseLeft < d-10*time.Second || v.ExpiryRestored || err != nil {
 		t.Errorf("claim: got %+v, %v, want busy for %v", v, err, d)
 	}
 }

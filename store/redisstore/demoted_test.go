@@ -29,21 +29,21 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		return []opened{open(t, client), single(java)}
 	}
 	for _, s := range stores(admin) {
-		completes(t, s, k, store.NewToken(), store.Recreated)
+		completes(t, s, k, store.NewOwner(), store.Recreated)
 	}
 	if err := admin.Do(within(t, ample), "replicaof", "127.0.0.1", "1").Err(); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range stores(admin) {
-		_, claim := s.Claim(within(t, ample), request(k, store.NewToken()))
+		_, claim := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		_, get := s.Get(within(t, ample), k)
-		_, notes := s.Notes(within(t, ample), []string{"board"})
-		questions := []store.Question{{Key: k}}
-		s.Know(within(t, ample), questions)
+		_, notes := s.GetMetadata(within(t, ample), []string{"board"})
+		questions := []store.DoneQuery{{Key: k}}
+		s.LookUp(within(t, ample), questions)
 		for what, err := range map[string]error{
 			"claim": claim, "get": get, "notes": notes, "know": questions[0].Err,
-			"renew":   s.Renew(within(t, ample), k, store.NewToken()),
-			"release": s.Release(within(t, ample), k, store.NewToken(), true),
+			"renew":   s.Renew(within(t, ample), k, store.NewOwner()),
+			"release": s.Release(within(t, ample), k, store.NewOwner(), true),
 			"forget":  s.Forget(within(t, ample), newKey()),
 		} {
 			if !redis.IsReadOnlyError(err) {

@@ -56,7 +56,7 @@
 // Redis can lose records: the latest ones in a fail-over, because it replicates
 // after it has answered, or in a crash without appendonly; any of them if it evicts.
 // Keys without their records run again. Complete reports this as Recreated, and
-// [Store.Pulse] detects it, as well as a change of the server's clock.
+// [Store.Heartbeat] detects it, as well as a change of the server's clock.
 //
 // If a key is completed twice, the second complete restores a longer keep of the
 // first in a second step. If the process ends between the two steps, the shorter
@@ -76,11 +76,11 @@
 //	D|token|keep                               done        expires after keep
 //	X|token|attempt|keep                       parked      expires after keep
 //
-// The last 16 digits of a token name the message, see [store.Token.For]. attempt
+// The last 16 digits of a token name the message, see [store.Owner.For]. attempt
 // counts the claims, without those released before a run, and runs those released
 // after one.
 //
-// [Store.Pulse] uses the names Options.Prefix{…}application:node for an hour and
+// [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and
 // Options.Prefix{…}application:doubt for 31 days. Between the braces is the word
 // pulse or, in a cluster, a number; there is no colon, unlike in a record's name.
 // Each board of notes is a hash with the name Options.Prefix, notes: and a digest.
@@ -117,7 +117,7 @@
 // A cluster client also needs +cluster|slots, and +command, which go-redis
 // otherwise asks for again and again. Forget also needs +del, Scan +scan or, of a cluster,
 // +cluster|getkeysinslot. +hset and +hgetall are for notes, in which the listeners keep their
-// key settings and the counts for dedupctl. Know is faster with +getex.
+// key settings and the counts for dedupctl. LookUp is faster with +getex.
 //
 // # Beside the Java original
 //

@@ -41,9 +41,9 @@ func ExampleNewJavaCompatible() {
 	}
 	// The application is the name that the original is given: by custom, the consumer group.
 	key := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
-	token := store.NewToken()
+	token := store.NewOwner()
 	verdict, err := store.One(records).Claim(context.Background(), store.Claim{
-		Key: key, Token: token, Lease: 30 * time.Second, Horizon: 3 * time.Hour,
+		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 	})
 	if err != nil || verdict.State != store.Claimed {
 		log.Fatal("the original has it, or has done it: ", verdict, err)
@@ -74,10 +74,10 @@ func ExampleStore_Claim() {
 		log.Fatal(err)
 	}
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
-	token := store.NewToken()
+	token := store.NewOwner()
 	one := store.One(records)
 	verdict, err := one.Claim(ctx, store.Claim{
-		Key: key, Token: token, Lease: 30 * time.Second, Horizon: 3 * time.Hour,
+		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 	})
 	if err != nil || verdict.State != store.Claimed {
 		log.Fatal("not ours to run: ", verdict, err)

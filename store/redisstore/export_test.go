@@ -20,12 +20,12 @@ func Decode(value string) (kind, token string, keep int64, ok bool) {
 }
 
 // FastClaim is the command of the fast path of a claim.
-func FastClaim(name string, t store.Token, lease, horizon int64) []any {
+func FastClaim(name string, t store.Owner, lease, horizon int64) []any {
 	return fastClaim(context.Background(), name, string(appendClaim(nil, t, lease, horizon)), lease, horizon).Args()
 }
 
 // FastComplete is the command of the fast path of a complete.
-func FastComplete(name string, t store.Token, keep int64) []any {
+func FastComplete(name string, t store.Owner, keep int64) []any {
 	return fastComplete(context.Background(), name, string(appendDone(nil, t, keep)), keep).Args()
 }
 

@@ -16,7 +16,7 @@ import (
 // record as it is then.
 
 // appendClaim appends the value of a first claim.
-func appendClaim(value []byte, t store.Token, lease, horizon int64) []byte {
+func appendClaim(value []byte, t store.Owner, lease, horizon int64) []byte {
 	value = hex.AppendEncode(append(value, "P|"...), t[:])
 	value = strconv.AppendInt(append(value, "|1|0|"...), lease, 10)
 	value = strconv.AppendInt(append(value, '|'), horizon, 10)
@@ -24,13 +24,13 @@ func appendClaim(value []byte, t store.Token, lease, horizon int64) []byte {
 }
 
 // appendDone appends the value of a done record.
-func appendDone(value []byte, t store.Token, keep int64) []byte {
+func appendDone(value []byte, t store.Owner, keep int64) []byte {
 	value = hex.AppendEncode(append(value, "D|"...), t[:])
 	return strconv.AppendInt(append(value, '|'), keep, 10)
 }
 
 // tokenOf is the wire form of the token in a value.
-func tokenOf(value string) string { return value[2 : 2+2*len(store.Token{})] }
+func tokenOf(value string) string { return value[2 : 2+2*len(store.Owner{})] }
 
 // fastCmd is the command of a fast path. It answers the value that it met, or [redis.Nil].
 type fastCmd interface {
@@ -161,9 +161,9 @@ func (s *Store) takesFastPath(ctx context.Context) bool {
 // notes what came of it. An error means that the server did not tell.
 func (s *Store) tryFastPath(ctx context.Context) error {
 	const lease, horizon, keep = 60_000, 60_000, 1_000 // ms; the record is gone after keep
-	name, t := s.scratch(), store.NewToken()
+	name, t := s.scratch(), store.NewOwner()
 	first := string(appendClaim(nil, t, lease, horizon))
-	second := string(appendClaim(nil, store.NewToken(), lease, horizon))
+	second := string(appendClaim(nil, store.NewOwner(), lease, horizon))
 	done := string(appendDone(nil, t, keep))
 	cmds := []*redis.StringCmd{
 		redis.NewStringCmd(ctx, fastClaim(ctx, name, first, lease, horizon).Args()...),
@@ -181,7 +181,7 @@ func (s *Store) tryFastPath(ctx context.Context) error {
 		class, _ := classify(err)
 		switch {
 		case err == redis.Nil && want == "", err == nil && met == want:
-		case err == redis.Nil, err == nil, isReply(err) && class == store.Unknown:
+		case err == redis.Nil, err == nil, isReply(err) && class == store.MaybeApplied:
 			s.fast.Store(refused)
 			return nil
 		default: // such as a server that is loading: it does not tell

@@ -21,7 +21,7 @@ func TestWhatIsPlainTakesNoScript(t *testing.T) {
 	}
 	r := &recorder{}
 	client.AddHook(r.hook())
-	k, a, b := newKey(), store.NewToken(), store.NewToken()
+	k, a, b := newKey(), store.NewOwner(), store.NewOwner()
 
 	claims(t, s, request(k, a), 1)
 	wantCommands(t, r, "a claim on a free key", "set")
@@ -33,7 +33,7 @@ func TestWhatIsPlainTakesNoScript(t *testing.T) {
 	wantCommands(t, r, "a complete", "set")
 	answers(t, s, k, store.Done)
 	wantCommands(t, r, "a claim on a done key", "set")
-	completes(t, s, k, b, store.AlreadyDone)
+	completes(t, s, k, b, store.CompletedByOther)
 	wantCommands(t, r, "a second complete", "set")
 	if _, err := s.Complete(within(t, ample), k, a, time.Minute); err != nil {
 		t.Fatal(err)
@@ -53,10 +53,10 @@ func TestTheFastPathIsTriedOnceInOneRoundTrip(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
 	s := open(t, client)
-	claims(t, open(t, client), request(newKey(), store.NewToken()), 1) // connects
+	claims(t, open(t, client), request(newKey(), store.NewOwner()), 1) // connects
 	n := trips(client)
 	for i := range int64(5) {
-		claims(t, s, request(newKey(), store.NewToken()), 1)
+		claims(t, s, request(newKey(), store.NewOwner()), 1)
 		if got, want := n.Load(), 2+i; got != want {
 			t.Fatalf("claim %d: got %d round trips, want %d", i+1, got, want)
 		}
@@ -84,7 +84,7 @@ func TestAServerThatRefusesTheFastPathGetsScripts(t *testing.T) {
 			client := shared(t)
 			client.AddHook(hook)
 			s, r, k := open(t, client), &recorder{}, newKey()
-			claims(t, s, request(k, store.NewToken()), 1)
+			claims(t, s, request(k, store.NewOwner()), 1)
 			client.AddHook(r.hook())
 			answers(t, s, k, store.Busy)
 			if got := r.took(); strings.Contains(got, "set") {
@@ -102,10 +102,10 @@ func TestANodeThatRefusesTheFastPathLaterGetsScripts(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s, r, k := open(t, client), &recorder{}, newKey()
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	client.AddHook(r.hook())
 	beforeSeven(client) // a fail-over to an older server
-	claims(t, s, request(k, store.NewToken()), 1)
+	claims(t, s, request(k, store.NewOwner()), 1)
 	if got := r.took(); !strings.HasPrefix(got, "set eval") {
 		t.Errorf("the claim that was refused took the commands %q, want SET and then a script", got)
 	}
@@ -124,12 +124,12 @@ func TestAServerThatDoesNotTellIsAskedAgain(t *testing.T) {
 		return answer("LOADING Redis is loading the dataset in memory"), loading.Load() && onRecords(cmd)
 	}})
 	s := open(t, client)
-	_, err := s.Claim(within(t, ample), request(newKey(), store.NewToken()))
+	_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
 	wantFailure(t, err, store.NotApplied, "LOADING")
 	loading.Store(false)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	r := &recorder{}
 	client.AddHook(r.hook())
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	wantCommands(t, r, "a claim on a free key", "set")
 }

@@ -22,7 +22,7 @@ func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 		name   string
 		args   []string // of the server
 		orders [][]any  // what an administrator then says
-		class  store.Class
+		class  store.ErrorClass
 		code   string
 	}{
 		{"replica", nil, [][]any{{"replicaof", "127.0.0.1", "1"}}, store.NotApplied, "READONLY"},
@@ -31,11 +31,11 @@ func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 		{"too few replicas", []string{"--min-replicas-to-write", "1"}, nil, store.NotApplied, "NOREPLICAS"},
 		{"cluster without its slots", []string{"--cluster-enabled", "yes"}, nil, store.NotApplied, "CLUSTERDOWN"},
 		{"no memory", []string{"--maxmemory", "1"}, nil, store.NotApplied, "OOM"},
-		{"no password given", nil, [][]any{{"config", "set", "requirepass", "secret"}}, store.Permanent, "NOAUTH"},
+		{"no password given", nil, [][]any{{"config", "set", "requirepass", "secret"}}, store.NotRetryable, "NOAUTH"},
 		{"no right to run scripts", nil, [][]any{{"acl", "setuser", "default", "-evalsha", "-eval", "-set"}},
-			store.Permanent, "NOPERM"},
-		{"no right to write", nil, [][]any{{"acl", "setuser", "default", "-set"}}, store.Permanent, "ERR"},
-		{"no right to the keys", nil, [][]any{{"acl", "setuser", "default", "resetkeys"}}, store.Permanent, "NOPERM"},
+			store.NotRetryable, "NOPERM"},
+		{"no right to write", nil, [][]any{{"acl", "setuser", "default", "-set"}}, store.NotRetryable, "ERR"},
+		{"no right to the keys", nil, [][]any{{"acl", "setuser", "default", "resetkeys"}}, store.NotRetryable, "NOPERM"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -46,14 +46,14 @@ func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 					t.Fatalf("%v: %v", command, err)
 				}
 			}
-			_, err := open(t, connect(t, server.Addr(), hasty)).Claim(within(t, ample), request(newKey(), store.NewToken()))
+			_, err := open(t, connect(t, server.Addr(), hasty)).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, c.class, c.code)
 		})
 	}
 }
 
 // wantFailure wants an error of this driver, of the class and with the text.
-func wantFailure(t *testing.T, err error, class store.Class, text string) {
+func wantFailure(t *testing.T, err error, class store.ErrorClass, text string) {
 	t.Helper()
 	var e *store.Error
 	if !errors.As(err, &e) || e.Driver != "redisstore" || e.Class != class || !strings.Contains(err.Error(), text) {
@@ -73,13 +73,13 @@ func TestABusyServerIsNotApplied(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	k := newKey()
-	_, err := s.Claim(within(t, ample), request(k, store.NewToken()))
+	_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 	wantFailure(t, err, store.NotApplied, "BUSY")
 	if err := admin.ScriptKill(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
 	<-loop
-	claims(t, s, request(k, store.NewToken()), 1)
+	claims(t, s, request(k, store.NewOwner()), 1)
 }
 
 // Without memory nothing new begins, and everything that runs can end.
@@ -89,26 +89,26 @@ func TestAServerWithoutMemoryRefusesClaimsAndTakesCompletes(t *testing.T) {
 	client := connect(t, server.Addr(), nil)
 	s, ctx := open(t, client), within(t, ample)
 	ran, failed, poison := newKey(), newKey(), newKey()
-	a := store.NewToken()
+	a := store.NewOwner()
 	for _, k := range []store.Key{ran, failed, poison} {
 		claims(t, s, request(k, a), 1)
 	}
 	if err := client.ConfigSet(ctx, "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Claim(ctx, request(newKey(), store.NewToken()))
+	_, err := s.Claim(ctx, request(newKey(), store.NewOwner()))
 	wantFailure(t, err, store.NotApplied, "OOM")
 	answers(t, s, ran, store.Busy)
-	renewals := []store.Renewal{{Key: ran, Token: a}, {Key: failed, Token: a}}
+	renewals := []store.Renewal{{Key: ran, Owner: a}, {Key: failed, Owner: a}}
 	if err := errors.Join(renewAll(ctx, s, renewals)...); err != nil {
 		t.Errorf("renew: %v", err)
 	}
 	completes(t, s, ran, a, store.Completed)
-	if err := errors.Join(s.Release(ctx, failed, a, true), s.Park(ctx, poison, a, time.Hour)); err != nil {
+	if err := errors.Join(s.Release(ctx, failed, a, true), s.DeadLetter(ctx, poison, a, time.Hour)); err != nil {
 		t.Errorf("release, park: %v", err)
 	}
 	answers(t, s, ran, store.Done)
-	answers(t, s, poison, store.Parked)
+	answers(t, s, poison, store.DeadLettered)
 }
 
 func TestRecordsSurviveAKillWithAppendonly(t *testing.T) {
@@ -117,14 +117,14 @@ func TestRecordsSurviveAKillWithAppendonly(t *testing.T) {
 	server := testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "no")
 	s := open(t, connect(t, server.Addr(), hasty))
 	done, running := newKey(), newKey()
-	a := store.NewToken()
+	a := store.NewOwner()
 	claims(t, s, request(done, a), 1)
 	completes(t, s, done, a, store.Completed)
 	claims(t, s, request(running, a), 1)
 
 	server.Kill()
 	_, err := s.Claim(within(t, ample), request(newKey(), a))
-	if err == nil || store.ClassOf(err) == store.Permanent {
+	if err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 		t.Errorf("claim on a server that is gone: got %v, want an error that permits a repeat", err)
 	}
 	server.Restart()
@@ -137,11 +137,11 @@ func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
 	s := open(t, connect(t, server.Addr(), nil))
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
 	server.Pause()
 	_, err := s.Claim(within(t, 100*time.Millisecond), request(k, a))
-	wantFailure(t, err, store.Unknown, "")
+	wantFailure(t, err, store.MaybeApplied, "")
 	server.Resume()
 	claims(t, s, request(k, a), 1) // whether the first copy arrived or not
 }
@@ -162,8 +162,8 @@ func TestAWrongPasswordIsPermanentAndNeverShown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := open(t, connect(t, c.addr, func(o *redis.Options) { o.Username, o.Password = c.user, c.password }))
-			_, err := s.Claim(within(t, ample), request(newKey(), store.NewToken()))
-			wantFailure(t, err, store.Permanent, c.text)
+			_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
+			wantFailure(t, err, store.NotRetryable, c.text)
 			for _, text := range []string{err.Error(), s.Check(within(t, ample)).Error()} {
 				if strings.Contains(text, secret) || strings.Contains(text, guess) {
 					t.Errorf("the error shows a password: %s", text)
@@ -172,7 +172,7 @@ func TestAWrongPasswordIsPermanentAndNeverShown(t *testing.T) {
 		})
 	}
 	claims(t, open(t, connect(t, server.Addr(), func(o *redis.Options) { o.Password = secret })),
-		request(newKey(), store.NewToken()), 1)
+		request(newKey(), store.NewOwner()), 1)
 }
 
 func TestTLSFailsClosed(t *testing.T) {
@@ -184,17 +184,17 @@ func TestTLSFailsClosed(t *testing.T) {
 		name   string
 		server *testserver.RedisServer
 		tls    *tls.Config
-		class  store.Class
+		class  store.ErrorClass
 		text   string
 	}{
 		{"wrong name", testserver.Redis(t, ca.Issue(t, "elsewhere.example", tomorrow).RedisArgs(ca)...),
-			&tls.Config{RootCAs: ca.Pool()}, store.Permanent, "certificate"},
+			&tls.Config{RootCAs: ca.Pool()}, store.NotRetryable, "certificate"},
 		{"expired", testserver.Redis(t, ca.Issue(t, "127.0.0.1", yesterday).RedisArgs(ca)...),
-			&tls.Config{RootCAs: ca.Pool()}, store.Permanent, "expired"},
-		{"unknown authority", good, &tls.Config{RootCAs: testserver.NewCA(t).Pool()}, store.Permanent, "unknown authority"},
+			&tls.Config{RootCAs: ca.Pool()}, store.NotRetryable, "expired"},
+		{"unknown authority", good, &tls.Config{RootCAs: testserver.NewCA(t).Pool()}, store.NotRetryable, "unknown authority"},
 		{"plain server, which waits for the end of a line", testserver.Redis(t),
-			&tls.Config{RootCAs: ca.Pool()}, store.Unknown, ""},
-		{"plain client", good, nil, store.Unknown, ""},
+			&tls.Config{RootCAs: ca.Pool()}, store.MaybeApplied, ""},
+		{"plain client", good, nil, store.MaybeApplied, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -202,10 +202,10 @@ func TestTLSFailsClosed(t *testing.T) {
 				hasty(o)
 				o.TLSConfig, o.DialTimeout = c.tls, time.Second
 			}))
-			_, err := s.Claim(within(t, 5*time.Second), request(newKey(), store.NewToken()))
+			_, err := s.Claim(within(t, 5*time.Second), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, c.class, c.text)
 		})
 	}
 	s := open(t, connect(t, good.Addr(), func(o *redis.Options) { o.TLSConfig = &tls.Config{RootCAs: ca.Pool()} }))
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 }

@@ -113,17 +113,17 @@ func TestWhatAHookHasNotSentIsNotRecorded(t *testing.T) {
 	client, broken := shared(t), new(atomic.Bool)
 	client.AddHook(breaker{around{func(error) {}}, broken})
 	s := open(t, client)
-	ctx, a, keys := within(t, ample), store.NewToken(), newKeys(2)
+	ctx, a, keys := within(t, ample), store.NewOwner(), newKeys(2)
 	settlements := make([]store.Settlement, len(keys))
 	for i, k := range keys {
 		claims(t, s, request(k, a), 1)
-		settlements[i] = store.Settlement{Key: k, Token: a, End: store.Complete, Keep: time.Hour}
+		settlements[i] = store.Settlement{Key: k, Owner: a, End: store.Complete, Retention: time.Hour}
 	}
 	broken.Store(true)
 	s.Settle(ctx, settlements)
 	for _, settled := range settlements {
 		if settled.Err == nil {
-			t.Errorf("got %v, want an error", settled.Completion)
+			t.Errorf("got %v, want an error", settled.Result)
 		}
 	}
 }

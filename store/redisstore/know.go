@@ -9,19 +9,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Know tells which keys are done, in one round trip (one per server of a cluster). It sends
+// LookUp tells which keys are done, in one round trip (one per server of a cluster). It sends
 // two commands for each key, which read and run no script.
-func (s *Store) Know(ctx context.Context, questions []store.Question) {
-	ask(ctx, s, questions, s.know, func(q *store.Question, c *call) {
+func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
+	ask(ctx, s, questions, s.know, func(q *store.DoneQuery, c *call) {
 		r, err := sight(c.result())
-		if q.Left, q.Err = 0, err; r.Status == store.StatusDone {
-			q.Left = r.ExpiresIn
+		if q.ExpiresIn, q.Err = 0, err; r.Status == store.StatusDone {
+			q.ExpiresIn = r.ExpiresIn
 		}
 	})
 }
 
 // know makes c a question. The script answers where the commands do not.
-func (s *Store) know(ctx context.Context, c *call, q *store.Question) error {
+func (s *Store) know(ctx context.Context, c *call, q *store.DoneQuery) error {
 	if err := q.Validate(); err != nil {
 		return fmt.Errorf("redisstore: know: %w", err)
 	}
@@ -70,7 +70,7 @@ func withDates(cmds []redis.Cmder) []redis.Cmder {
 	return all
 }
 
-// judgeKnown turns the value of a record into an answer of lua/look.lua, as far as Know
+// judgeKnown turns the value of a record into an answer of lua/look.lua, as far as LookUp
 // reads it.
 func judgeKnown(c *call, met string, found bool) []int64 {
 	if r, ok := decode(met); found && ok && r.kind == 'D' {

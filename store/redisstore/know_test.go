@@ -41,7 +41,7 @@ func TestQuestionsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 			t.Fatal(err)
 		}
 		done := newKey()
-		completes(t, single(s), done, store.NewToken(), store.Recreated)
+		completes(t, single(s), done, store.NewOwner(), store.Recreated)
 		seen := new(pipelines)
 		client.AddHook(seen)
 		for _, c := range []struct {
@@ -51,15 +51,15 @@ func TestQuestionsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 			{[]store.Key{done}, "pttl getex"},
 			{[]store.Key{done, newKey(), done}, "pttl getex pttl getex pttl getex"},
 		} {
-			questions := make([]store.Question, len(c.keys))
+			questions := make([]store.DoneQuery, len(c.keys))
 			for i, k := range c.keys {
 				questions[i].Key = k
 			}
 			seen.sent = nil
-			s.Know(within(t, ample), questions)
+			s.LookUp(within(t, ample), questions)
 			for i, q := range questions {
-				if known := q.Left > 59*time.Minute && q.Left <= time.Hour; q.Err != nil || known != (c.keys[i] == done) {
-					t.Errorf("question %d of %d: got %v, %v", i+1, len(questions), q.Left, q.Err)
+				if known := q.ExpiresIn > 59*time.Minute && q.ExpiresIn <= time.Hour; q.Err != nil || known != (c.keys[i] == done) {
+					t.Errorf("question %d of %d: got %v, %v", i+1, len(questions), q.ExpiresIn, q.Err)
 				}
 			}
 			if !slices.Equal(seen.sent, []string{c.commands}) {

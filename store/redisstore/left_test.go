@@ -24,12 +24,12 @@ func commandsOn(log []string, k store.Key) string {
 
 // leftBehind returns a claim that its caller has left on the wire, in a group on
 // a frozen connection.
-func leftBehind(t *testing.T, p *puppet, s opened) (store.Key, store.Token) {
+func leftBehind(t *testing.T, p *puppet, s opened) (store.Key, store.Owner) {
 	t.Helper()
 	p.freeze(2)
 	ended := claimsAtOnce(s, 2, 50*time.Millisecond)
 	left := ended()[1]
-	wantFailure(t, left.err, store.Unknown, "deadline")
+	wantFailure(t, left.err, store.MaybeApplied, "deadline")
 	return left.key, left.token
 }
 
@@ -55,7 +55,7 @@ func TestAReleaseIsSentWhenItsClaimIsBackThoughItsCallerHasGone(t *testing.T) {
 		k, a := leftBehind(t, p, s)
 		began := time.Now()
 		err := s.Release(within(t, 50*time.Millisecond), k, a, false)
-		wantFailure(t, err, store.Unknown, "deadline")
+		wantFailure(t, err, store.MaybeApplied, "deadline")
 		if took := time.Since(began); took != 50*time.Millisecond {
 			t.Errorf("release: took %v, want 50ms", took)
 		}
@@ -75,7 +75,7 @@ func TestAClaimIsNotRepeatedWhileItIsOnTheWire(t *testing.T) {
 		s, _ := ready(t, p, redisstore.Options{})
 		k, a := leftBehind(t, p, s)
 		_, err := s.Claim(within(t, 50*time.Millisecond), request(k, a))
-		wantFailure(t, err, store.Unknown, "deadline")
+		wantFailure(t, err, store.MaybeApplied, "deadline")
 		time.AfterFunc(100*time.Millisecond, p.thaw)
 		claims(t, s, request(k, a), 1) // the puppet's script says so
 		if got := commandsOn(p.took(), k); got != "set set script" {
@@ -90,7 +90,7 @@ func TestOtherOwnersDoNotWaitForAClaimThatWasLeft(t *testing.T) {
 		s, _ := ready(t, p, redisstore.Options{})
 		k, _ := leftBehind(t, p, s)
 		began := time.Now()
-		_, err := s.Claim(within(t, ample), request(k, store.NewToken()))
+		_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		if took := time.Since(began); err != nil || took > 20*time.Millisecond {
 			t.Errorf("claim by another: got %v after %v, want an answer at once", err, took)
 		}
@@ -104,8 +104,8 @@ func TestABatchWaitsForItsClaimsThatWereLeft(t *testing.T) {
 		k, a := leftBehind(t, p, s)
 		requests := append(batch(1), request(k, a))
 		s.Store.Claim(within(t, 50*time.Millisecond), requests)
-		wantFailure(t, requests[1].Err, store.Unknown, "deadline")
-		if requests[0].Verdict.State != store.Claimed {
+		wantFailure(t, requests[1].Err, store.MaybeApplied, "deadline")
+		if requests[0].Result.State != store.Claimed {
 			t.Errorf("got %+v for the other claim, want claimed", requests[0])
 		}
 		if log := p.took(); slices.Contains(log, "script "+recordName(k)) {

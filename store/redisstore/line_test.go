@@ -23,7 +23,7 @@ func ready(t *testing.T, p *puppet, o redisstore.Options) (opened, *redis.Client
 		t.Fatal(err)
 	}
 	s := single(records)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	p.took()
 	return s, client
 }
@@ -31,7 +31,7 @@ func ready(t *testing.T, p *puppet, o redisstore.Options) (opened, *redis.Client
 // claimed is what became of a claim, and when.
 type claimed struct {
 	key   store.Key
-	token store.Token
+	token store.Owner
 	state store.State
 	err   error
 	took  time.Duration
@@ -43,7 +43,7 @@ func claimsAtOnce(s opened, n int, deadline time.Duration) (ended func() []claim
 	all := make([]claimed, n)
 	var claiming sync.WaitGroup
 	for i := range all {
-		all[i].key, all[i].token = newKey(), store.NewToken()
+		all[i].key, all[i].token = newKey(), store.NewOwner()
 		claiming.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), deadline)
 			defer cancel()
@@ -100,7 +100,7 @@ func TestALoneCallGoesByItselfUnderItsOwnContext(t *testing.T) {
 		var seen any
 		client.AddHook(contexts{func(ctx context.Context) { seen = ctx.Value(mark{}) }})
 		ctx := context.WithValue(t.Context(), mark{}, "the caller's")
-		if _, err := s.Claim(ctx, request(newKey(), store.NewToken())); err != nil || seen != "the caller's" {
+		if _, err := s.Claim(ctx, request(newKey(), store.NewOwner())); err != nil || seen != "the caller's" {
 			t.Errorf("a hook saw the value %v, %v, want the caller's", seen, err)
 		}
 	})
@@ -129,7 +129,7 @@ func TestEveryCallEndsAtItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 		p.freeze(1000)
 		const deadline = 300 * time.Millisecond
 		for i, c := range claimsAtOnce(s, 100, deadline)() {
-			if c.took != deadline || c.state != 0 || store.ClassOf(c.err) == store.Permanent {
+			if c.took != deadline || c.state != 0 || store.ErrorClassOf(c.err) == store.NotRetryable {
 				t.Errorf("claim %d: got %v, %v after %v, want an error after %v", i, c.state, c.err, c.took, deadline)
 			}
 		}
@@ -145,7 +145,7 @@ func TestACancelledCallEndsAtOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		began := time.Now()
 		time.AfterFunc(time.Millisecond, cancel)
-		_, err := s.Claim(ctx, request(newKey(), store.NewToken()))
+		_, err := s.Claim(ctx, request(newKey(), store.NewOwner()))
 		wantFailure(t, err, store.NotApplied, "canceled")
 		if took := time.Since(began); took != time.Millisecond {
 			t.Errorf("claim: took %v, want 1ms", took)

@@ -139,7 +139,7 @@ type grant struct {
 // server had gone, and in doubt when it was answered only then: perhaps by the
 // heir, to which the call was repeated.
 type end struct {
-	completion    store.Completion
+	completion    store.CompleteResult
 	late, inDoubt bool
 	at            time.Time
 }
@@ -150,8 +150,8 @@ func (w *witness) Claim(ctx context.Context, claims []store.Claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range claims {
-		if c.Err == nil && c.Verdict.State == store.Claimed {
-			w.grants[c.Key] = append(w.grants[c.Key], grant{c.Verdict.Attempt, late})
+		if c.Err == nil && c.Result.State == store.Claimed {
+			w.grants[c.Key] = append(w.grants[c.Key], grant{c.Result.Attempt, late})
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (w *witness) Settle(ctx context.Context, settlements []store.Settlement) {
 	defer w.mu.Unlock()
 	for _, s := range settlements {
 		if s.Err == nil && s.End == store.Complete {
-			w.ends[s.Key] = append(w.ends[s.Key], end{s.Completion, late, !late && w.gone.Load(), time.Now()})
+			w.ends[s.Key] = append(w.ends[s.Key], end{s.Result, late, !late && w.gone.Load(), time.Now()})
 		}
 	}
 }

@@ -64,14 +64,14 @@ func sight(answer []int64, err error) (store.Record, error) {
 		return store.Record{}, errors.New("redisstore: look: the script answered an unknown status")
 	}
 	r := store.Record{
-		Status: store.Status(answer[0]), Attempt: int(answer[5]), Runs: int(answer[6]), Fence: answer[9],
-		Lease: ms(answer[7]), Horizon: ms(answer[8]), LeaseLeft: ms(answer[10]), ExpiresIn: ms(answer[11]),
+		Status: store.Status(answer[0]), Attempt: int(answer[5]), Runs: int(answer[6]), FencingToken: answer[9],
+		Lease: ms(answer[7]), AttemptRetention: ms(answer[8]), LeaseLeft: ms(answer[10]), ExpiresIn: ms(answer[11]),
 	}
 	for i, n := range answer[1:5] {
-		binary.BigEndian.PutUint32(r.Token[4*i:], uint32(n))
+		binary.BigEndian.PutUint32(r.Owner[4*i:], uint32(n))
 	}
-	if r.Status != store.StatusConsuming && r.Status != store.StatusLapsed {
-		r.Keep, r.Lease, r.Horizon = r.Lease, 0, 0
+	if r.Status != store.StatusRunning && r.Status != store.StatusRetrying {
+		r.Retention, r.Lease, r.AttemptRetention = r.Lease, 0, 0
 	}
 	return r, nil
 }

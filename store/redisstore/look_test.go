@@ -34,7 +34,7 @@ func TestALookTellsWhatTheNextClaimWillMakeOfARecord(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s := open(t, client)
-	token, err := store.ParseToken(someToken)
+	token, err := store.ParseOwner(someToken)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,28 +44,28 @@ func TestALookTellsWhatTheNextClaimWillMakeOfARecord(t *testing.T) {
 		want  store.Record
 	}{
 		{"P|" + someToken + "|3|0|20000|30000|7", 40 * time.Second, store.Record{
-			Status: store.StatusConsuming, Token: token, Attempt: 3, Lease: 20 * time.Second, Horizon: 30 * time.Second, Fence: 7,
+			Status: store.StatusRunning, Owner: token, Attempt: 3, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second, FencingToken: 7,
 			LeaseLeft: 10 * time.Second, ExpiresIn: 40 * time.Second,
 		}},
 		{"P|" + someToken + "|1|0|20000|30000|0", 0, store.Record{
-			Status: store.StatusConsuming, Token: token, Attempt: 1, Lease: 20 * time.Second, Horizon: 30 * time.Second,
+			Status: store.StatusRunning, Owner: token, Attempt: 1, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second,
 			LeaseLeft: 20 * time.Second, ExpiresIn: 50 * time.Second,
 		}},
 		{"P|" + someToken + "|1|0|20000|30000|0", time.Hour, store.Record{
-			Status: store.StatusConsuming, Token: token, Attempt: 1, Lease: 20 * time.Second, Horizon: 30 * time.Second,
+			Status: store.StatusRunning, Owner: token, Attempt: 1, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second,
 			LeaseLeft: 20 * time.Second, ExpiresIn: 50 * time.Second,
 		}},
 		{"P|" + someToken + "|1|0|20000|30000|0", 29 * time.Second, store.Record{
-			Status: store.StatusLapsed, Token: token, Attempt: 1, Lease: 20 * time.Second, Horizon: 30 * time.Second,
+			Status: store.StatusRetrying, Owner: token, Attempt: 1, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second,
 			LeaseLeft: -time.Second, ExpiresIn: 29 * time.Second,
 		}},
 		{"R|" + someToken + "|0|0|30000|9", 20 * time.Second, store.Record{
-			Status: store.StatusLapsed, Token: token, Horizon: 30 * time.Second, Fence: 9,
+			Status: store.StatusRetrying, Owner: token, AttemptRetention: 30 * time.Second, FencingToken: 9,
 			LeaseLeft: -10 * time.Second, ExpiresIn: 20 * time.Second,
 		}},
-		{"D|" + someToken + "|60000", 0, store.Record{Status: store.StatusDone, Token: token, Keep: time.Minute, ExpiresIn: time.Minute}},
+		{"D|" + someToken + "|60000", 0, store.Record{Status: store.StatusDone, Owner: token, Retention: time.Minute, ExpiresIn: time.Minute}},
 		{"X|00000000000000000000000000000000|5|60000", time.Minute, store.Record{
-			Status: store.StatusParked, Attempt: 5, Keep: time.Minute, ExpiresIn: time.Minute,
+			Status: store.StatusDead, Attempt: 5, Retention: time.Minute, ExpiresIn: time.Minute,
 		}},
 		{"nonsense", time.Minute, store.Record{Status: store.StatusCorrupt, ExpiresIn: time.Minute}},
 		{"", 0, store.Record{Status: store.StatusCorrupt}},
@@ -115,7 +115,7 @@ func TestRecordsOfTheOriginalAreShown(t *testing.T) {
 	}
 	looks(t, s, store.Record{Key: done, Status: store.StatusDone, ExpiresIn: time.Minute})
 	looks(t, s, store.Record{
-		Key: claimed, Status: store.StatusConsuming, LeaseLeft: time.Minute, ExpiresIn: time.Minute,
+		Key: claimed, Status: store.StatusRunning, LeaseLeft: time.Minute, ExpiresIn: time.Minute,
 	})
 	if err := s.Forget(within(t, ample), claimed); !errors.Is(err, store.ErrInFlight) {
 		t.Errorf("forget a claim: got %v, want it in flight", err)
@@ -123,13 +123,13 @@ func TestRecordsOfTheOriginalAreShown(t *testing.T) {
 	if err := s.Forget(within(t, ample), done); err != nil {
 		t.Errorf("forget: %v", err)
 	}
-	claims(t, s, request(done, store.NewToken()), 1)
+	claims(t, s, request(done, store.NewOwner()), 1)
 }
 
 func TestRecordsSharedWithTheOriginalAreNotListed(t *testing.T) {
 	t.Parallel()
 	_, err := openCompat(t, private(t)).Scan(within(t, ample), store.Query{Limit: 1})
-	if !errors.Is(err, errors.ErrUnsupported) || store.ClassOf(err) != store.Permanent {
+	if !errors.Is(err, errors.ErrUnsupported) || store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("got %v, want a permanent error that wraps ErrUnsupported", err)
 	}
 }

@@ -73,7 +73,7 @@ func cleanServer(ctx context.Context, client *redis.Client) error {
 }
 
 // prefix keeps what one run of these tests writes apart from everything else.
-var prefix = "redisstore-test-" + store.NewToken().String() + ":"
+var prefix = "redisstore-test-" + store.NewOwner().String() + ":"
 
 // connect returns a client as the package comment recommends it, changed by
 // change if that is not nil.
@@ -126,15 +126,15 @@ const ample = 30 * time.Second
 
 // newKey is a key that no other test uses.
 func newKey() store.Key {
-	return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: store.NewToken().String()}
+	return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: store.NewOwner().String()}
 }
 
 // recordName is the documented name of the record of k.
 func recordName(k store.Key) string { return prefix + "{" + k.String() + "}" }
 
 // request is a claim that does not lapse during a test.
-func request(k store.Key, t store.Token) store.Claim {
-	return store.Claim{Key: k, Token: t, Lease: time.Minute, Horizon: time.Hour}
+func request(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Hour}
 }
 
 // claims wants a claim to be granted as the given attempt.
@@ -147,9 +147,9 @@ func claims(t *testing.T, s opened, r store.Claim, attempt int) {
 }
 
 // answers wants a claim to be answered with a state other than Claimed.
-func answers(t *testing.T, s opened, k store.Key, want store.State) store.Verdict {
+func answers(t *testing.T, s opened, k store.Key, want store.State) store.ClaimResult {
 	t.Helper()
-	v, err := s.Claim(within(t, ample), request(k, store.NewToken()))
+	v, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 	if err != nil || v.State != want {
 		t.Fatalf("claim: got %+v, %v, want %v", v, err, want)
 	}
@@ -157,7 +157,7 @@ func answers(t *testing.T, s opened, k store.Key, want store.State) store.Verdic
 }
 
 // completes wants a complete to be answered with want.
-func completes(t *testing.T, s opened, k store.Key, token store.Token, want store.Completion) {
+func completes(t *testing.T, s opened, k store.Key, token store.Owner, want store.CompleteResult) {
 	t.Helper()
 	got, err := s.Complete(within(t, ample), k, token, time.Hour)
 	if err != nil || got != want {

@@ -67,8 +67,8 @@ func hold(t *testing.T, client redis.UniversalClient) holding {
 	s := open(t, client)
 	h := holding{store: s}
 	for _, k := range keysBelow(moving, 20) {
-		c := store.Renewal{Key: k, Token: store.NewToken()}
-		claims(t, s, request(c.Key, c.Token), 1)
+		c := store.Renewal{Key: k, Owner: store.NewOwner()}
+		claims(t, s, request(c.Key, c.Owner), 1)
 		h.claims = append(h.claims, c)
 	}
 	return h
@@ -108,7 +108,7 @@ func (h holding) during(t *testing.T, client redis.UniversalClient, do func()) [
 func (h holding) complete(t *testing.T) {
 	t.Helper()
 	for _, c := range h.claims {
-		if got, err := h.store.Complete(within(t, ample), c.Key, c.Token, time.Hour); err != nil || got != store.Completed {
+		if got, err := h.store.Complete(within(t, ample), c.Key, c.Owner, time.Hour); err != nil || got != store.Completed {
 			t.Errorf("complete: got %v, %v, want completed", got, err)
 		}
 	}
@@ -215,8 +215,8 @@ func (m *mover) tryAgain(addr string) {
 	client.OnNewNode(func(node *redis.Client) { node.AddHook(answers) })
 	s := open(t, client)
 	answers.left.Store(2)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	answers.left.Store(100)
-	_, err := s.Claim(within(t, ample), request(newKey(), store.NewToken()))
+	_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
 	wantFailure(t, err, store.NotApplied, "TRYAGAIN")
 }

@@ -19,24 +19,24 @@ var postLua string
 //go:embed lua/notes.lua
 var notesLua string
 
-// Post saves the notes in one round trip. The Redis user needs the right to HSET.
-func (s *Store) Post(ctx context.Context, notes []store.Note) error {
-	if err := store.ValidateNotes(notes); err != nil {
+// PutMetadata saves the notes in one round trip. The Redis user needs the right to HSET.
+func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	if err := store.ValidateMetadata(notes); err != nil {
 		return fmt.Errorf("redisstore: post: %w", err)
 	}
 	pipe := s.client.Pipeline()
 	for _, n := range notes {
-		pipe.Eval(ctx, postLua, []string{s.boardName(n.Board)}, n.Name, n.Text, n.Keep.Milliseconds())
+		pipe.Eval(ctx, postLua, []string{s.boardName(n.Group)}, n.Name, n.Text, n.Retention.Milliseconds())
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
-		s.reconnect(s.boardName(notes[0].Board), err)
+		s.reconnect(s.boardName(notes[0].Group), err)
 		return failedOnce("post", err)
 	}
 	return nil
 }
 
-// Notes reads the boards in one round trip. The Redis user needs the right to HGETALL.
-func (s *Store) Notes(ctx context.Context, boards []string) (notes []store.Note, _ error) {
+// GetMetadata reads the boards in one round trip. The Redis user needs the right to HGETALL.
+func (s *Store) GetMetadata(ctx context.Context, boards []string) (notes []store.Metadata, _ error) {
 	pipe, answers := s.client.Pipeline(), make([]*redis.Cmd, len(boards))
 	for i, board := range boards {
 		answers[i] = pipe.Eval(ctx, masterLua+notesLua, []string{s.boardName(board)})
@@ -52,7 +52,7 @@ func (s *Store) Notes(ctx context.Context, boards []string) (notes []store.Note,
 		}
 		for ; len(fields) >= 3; fields = fields[3:] {
 			age, _ := number(fields[1]) // the script writes nothing else
-			notes = append(notes, store.Note{Board: boards[i], Name: fields[0], Text: fields[2], Age: ms(age)})
+			notes = append(notes, store.Metadata{Group: boards[i], Name: fields[0], Text: fields[2], Age: ms(age)})
 		}
 	}
 	return notes, nil

@@ -18,13 +18,13 @@ func (s *Store) renew(_ context.Context, c *call, r *store.Renewal) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: renew: %w", err)
 	}
-	c.op, c.script, c.name, c.token = "renew", renewScript, s.name(r.Key), r.Token.String()
+	c.op, c.script, c.name, c.token = "renew", renewScript, s.name(r.Key), r.Owner.String()
 	return nil
 }
 
-// Fence returns a higher number than every one before for k. It uses the clock of
+// FencingToken returns a higher number than every one before for k. It uses the clock of
 // the server that has the record.
-func (s *Store) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	if err := store.ValidateOwned(k, t); err != nil {
 		return 0, fmt.Errorf("redisstore: fence: %w", err)
 	}

@@ -16,10 +16,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Pulse returns a beat for the server, or for every master of a cluster that has 64
+// Heartbeat returns a beat for the server, or for every master of a cluster that has 64
 // slots in a row. It asks all masters at the same time and does not retry. Do not use
 // a proxy that sends INFO to changing servers: every pulse would look like a failover.
-func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("redisstore: pulse: %w", err)
 	}
@@ -27,13 +27,13 @@ func (s *Store) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) 
 		return nil, failedOnce("pulse", notSent{err})
 	}
 	parts, err := s.parts(ctx)
-	beats, errs := make([]*store.Beat, len(parts)), make([]error, len(parts))
+	beats, errs := make([]*store.HeartbeatReply, len(parts)), make([]error, len(parts))
 	var asked sync.WaitGroup
 	for i, part := range parts {
 		asked.Go(func() { beats[i], errs[i] = s.beat(ctx, part, p) })
 	}
 	asked.Wait()
-	var answered []store.Beat
+	var answered []store.HeartbeatReply
 	for _, b := range beats {
 		if b != nil {
 			answered = append(answered, *b)
@@ -82,7 +82,7 @@ func (s *Store) parts(ctx context.Context) ([]part, error) {
 }
 
 // beat asks one part, in one round trip.
-func (s *Store) beat(ctx context.Context, at part, p store.Pulse) (*store.Beat, error) {
+func (s *Store) beat(ctx context.Context, at part, p store.Heartbeat) (*store.HeartbeatReply, error) {
 	q := s.question(ctx, at.tag, p)
 	pipe := at.client.Pipeline()
 	for _, cmd := range q.all() {
@@ -112,19 +112,19 @@ type question struct {
 	process, counts *redis.StringCmd
 }
 
-func (s *Store) question(ctx context.Context, tag string, p store.Pulse) question {
+func (s *Store) question(ctx context.Context, tag string, p store.Heartbeat) question {
 	name := s.pulseName(tag, p.Application)
 	doubt := name + "doubt"
 	q := question{
 		number: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
-			"px", store.PulseKeep.Milliseconds(), "get"),
+			"px", store.HeartbeatRetention.Milliseconds(), "get"),
 		left:    redis.NewDurationCmd(ctx, time.Millisecond, "pttl", doubt),
 		clock:   redis.NewTimeCmd(ctx, "time"),
 		process: redis.NewStringCmd(ctx, "info", "server"),
 		counts:  redis.NewStringCmd(ctx, "info", "stats"),
 	}
-	if p.Doubt {
-		q.doubt = redis.NewStatusCmd(ctx, "set", doubt, p.Number, "px", store.DoubtKeep.Milliseconds())
+	if p.LossSuspected {
+		q.doubt = redis.NewStatusCmd(ctx, "set", doubt, p.Number, "px", store.SuspectedLossRetention.Milliseconds())
 	}
 	return q
 }
@@ -138,7 +138,7 @@ func (q question) all() []redis.Cmder {
 }
 
 // beat is the answer.
-func (q question) beat(at part) (*store.Beat, error) {
+func (q question) beat(at part) (*store.HeartbeatReply, error) {
 	before, err := q.number.Int64()
 	if err == redis.Nil {
 		before, err = 0, nil
@@ -153,12 +153,12 @@ func (q question) beat(at part) (*store.Beat, error) {
 	}
 	told := parseInfo(q.process.Val() + q.counts.Val())
 	evicted, _ := strconv.ParseInt(told["evicted_keys"], 10, 64) // 0 where a service hides it
-	b := &store.Beat{
+	b := &store.HeartbeatReply{
 		Part: at.tag, Server: at.server, Before: before, Run: told["run_id"], Evicted: evicted, Time: q.clock.Val(),
-		Doubt: -1,
+		SinceLossSuspected: -1,
 	}
 	if left := q.left.Val(); left >= 0 {
-		b.Doubt = max(0, store.DoubtKeep-left)
+		b.SinceLossSuspected = max(0, store.SuspectedLossRetention-left)
 	}
 	return b, nil
 }

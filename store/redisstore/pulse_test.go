@@ -12,10 +12,10 @@ import (
 )
 
 // doubts sends a pulse that makes use of everything.
-func doubts(t *testing.T, s opened) []store.Beat {
+func doubts(t *testing.T, s opened) []store.HeartbeatReply {
 	t.Helper()
-	p := store.Pulse{Application: "a:b{c}", Node: store.NewToken(), Number: 1, Doubt: true}
-	beats, err := s.Pulse(within(t, ample), p)
+	p := store.Heartbeat{Application: "a:b{c}", Node: store.NewOwner(), Number: 1, LossSuspected: true}
+	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil {
 		t.Errorf("pulse: %v", err)
 	}
@@ -43,8 +43,8 @@ func TestPulsesEndByThemselvesAndAreNoRecords(t *testing.T) {
 				}
 				lives[client.PTTL(t.Context(), name).Val().Round(time.Minute)]++
 			}
-			if len(lives) != 2 || lives[store.PulseKeep] != 1 || lives[store.DoubtKeep] != 1 {
-				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, store.PulseKeep, store.DoubtKeep)
+			if len(lives) != 2 || lives[store.HeartbeatRetention] != 1 || lives[store.SuspectedLossRetention] != 1 {
+				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, store.HeartbeatRetention, store.SuspectedLossRetention)
 			}
 		})
 	}
@@ -54,15 +54,15 @@ func TestAMasterThatDoesNotAnswerIsLeftOut(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 2, 0)
 	s := open(t, connectCluster(t, c.Addrs()[0], nil))
-	p := store.Pulse{Application: "app", Node: store.NewToken(), Number: 1}
-	if beats, err := s.Pulse(within(t, ample), p); err != nil || len(beats) != 2 || beats[0].Run == beats[1].Run {
+	p := store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 1}
+	if beats, err := s.Heartbeat(within(t, ample), p); err != nil || len(beats) != 2 || beats[0].Run == beats[1].Run {
 		t.Fatalf("got %+v, %v, want the beats of two masters", beats, err)
 	}
 	c.Masters[1].Pause()
 	defer c.Masters[1].Resume()
 	p.Number = 2
-	beats, err := s.Pulse(within(t, 500*time.Millisecond), p)
-	if err == nil || store.ClassOf(err) == store.Permanent || !strings.Contains(err.Error(), c.Masters[1].Addr()) {
+	beats, err := s.Heartbeat(within(t, 500*time.Millisecond), p)
+	if err == nil || store.ErrorClassOf(err) == store.NotRetryable || !strings.Contains(err.Error(), c.Masters[1].Addr()) {
 		t.Errorf("got %v, want an error that names the silent master", err)
 	}
 	if len(beats) != 1 || beats[0].Server != c.Masters[0].Addr() || beats[0].Before != 1 {
@@ -76,10 +76,10 @@ func TestAPulseFollowsASlotThatIsMoving(t *testing.T) {
 	m := newMover(t, c)
 	client := connectCluster(t, c.Addrs()[0], nil)
 	s := open(t, client)
-	p := store.Pulse{Application: "app", Node: store.NewToken(), Number: 1}
+	p := store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 1}
 	pulse := func() {
 		t.Helper()
-		beats, err := s.Pulse(within(t, ample), p)
+		beats, err := s.Heartbeat(within(t, ample), p)
 		if err != nil || len(beats) != 2 || beats[0].Before != p.Number-1 || beats[0].Server != c.Masters[0].Addr() {
 			t.Errorf("got %+v, %v, want both masters, the first to remember %d", beats, err, p.Number-1)
 		}

@@ -19,12 +19,12 @@ func TestRecordsAreAsDocumented(t *testing.T) {
 	client := shared(t)
 	s, ctx := open(t, client), within(t, ample)
 	k, parked := newKey(), newKey()
-	a, b := store.NewToken(), store.NewToken()
-	r := store.Claim{Key: k, Token: a, Lease: 20 * time.Second, Horizon: 30 * time.Second}
+	a, b := store.NewOwner(), store.NewOwner()
+	r := store.Claim{Key: k, Owner: a, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second}
 
 	claims(t, s, r, 1)
 	stored(t, client, k, "P|"+a.String()+"|1|0|20000|30000|0", 50*time.Second)
-	fence, err := s.Fence(ctx, k, a)
+	fence, err := s.FencingToken(ctx, k, a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestRecordsAreAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	stored(t, client, k, fmt.Sprintf("R|%s|0|0|30000|%d", a, fence), 30*time.Second)
-	r.Token = b
+	r.Owner = b
 	claims(t, s, r, 1)
 	stored(t, client, k, fmt.Sprintf("P|%s|1|0|20000|30000|%d", b, fence), 50*time.Second)
 	completes(t, s, k, b, store.Completed)
@@ -41,7 +41,7 @@ func TestRecordsAreAsDocumented(t *testing.T) {
 
 	r.Key = parked
 	claims(t, s, r, 1)
-	if err := s.Park(ctx, parked, b, time.Minute); err != nil {
+	if err := s.DeadLetter(ctx, parked, b, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	stored(t, client, parked, "X|"+b.String()+"|1|60000", time.Minute)
@@ -77,13 +77,13 @@ func TestAnExpiryThatIsTooLateIsCorrected(t *testing.T) {
 	s, scripts := open(t, client), open(t, older)
 	for _, c := range []struct {
 		value string
-		want  store.Verdict
+		want  store.ClaimResult
 		life  time.Duration
 	}{
 		{"P|" + someToken + "|1|0|20000|30000|0",
-			store.Verdict{State: store.Busy, Left: 20 * time.Second, Rearmed: true}, 50 * time.Second},
-		{"D|" + someToken + "|60000", store.Verdict{State: store.Done, Rearmed: true}, time.Minute},
-		{"X|" + someToken + "|1|60000", store.Verdict{State: store.Parked, Rearmed: true}, time.Minute},
+			store.ClaimResult{State: store.Busy, LeaseLeft: 20 * time.Second, ExpiryRestored: true}, 50 * time.Second},
+		{"D|" + someToken + "|60000", store.ClaimResult{State: store.Done, ExpiryRestored: true}, time.Minute},
+		{"X|" + someToken + "|1|60000", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, time.Minute},
 	} {
 		s := s
 		if c.want.State == store.Done {
@@ -93,14 +93,14 @@ func TestAnExpiryThatIsTooLateIsCorrected(t *testing.T) {
 		if err := client.Set(t.Context(), recordName(k), c.value, time.Hour).Err(); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := s.Claim(within(t, ample), request(k, store.NewToken())); got != c.want || err != nil {
+		if got, err := s.Claim(within(t, ample), request(k, store.NewOwner())); got != c.want || err != nil {
 			t.Errorf("claim on %q: got %+v, %v, want %+v", c.value, got, err, c.want)
 		}
 		stored(t, client, k, c.value, c.life)
 		again := c.want
-		again.Rearmed, again.Left = false, 0
-		got, err := s.Claim(within(t, ample), request(k, store.NewToken()))
-		if got.Left = 0; got != again || err != nil {
+		again.ExpiryRestored, again.LeaseLeft = false, 0
+		got, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
+		if got.LeaseLeft = 0; got != again || err != nil {
 			t.Errorf("second claim on %q: got %+v, %v, want %+v", c.value, got, err, again)
 		}
 	}
@@ -110,7 +110,7 @@ func TestTheOwnersRepeatGivesAnExpiryBack(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s, ctx := open(t, client), within(t, ample)
-	owner, err := store.ParseToken(someToken)
+	owner, err := store.ParseOwner(someToken)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,11 +120,11 @@ func TestTheOwnersRepeatGivesAnExpiryBack(t *testing.T) {
 		life  time.Duration
 	}{
 		{"P|" + someToken + "|1|0|20000|30000|9000000000000", func(k store.Key) error {
-			_, err := s.Fence(ctx, k, owner)
+			_, err := s.FencingToken(ctx, k, owner)
 			return err
 		}, 50 * time.Second},
 		{"R|" + someToken + "|1|0|30000|0", func(k store.Key) error { return s.Release(ctx, k, owner, true) }, 30 * time.Second},
-		{"X|" + someToken + "|1|60000", func(k store.Key) error { return s.Park(ctx, k, owner, time.Hour) }, time.Minute},
+		{"X|" + someToken + "|1|60000", func(k store.Key) error { return s.DeadLetter(ctx, k, owner, time.Hour) }, time.Minute},
 	} {
 		k := newKey()
 		if err := client.Set(ctx, recordName(k), c.value, 0).Err(); err != nil {
@@ -176,7 +176,7 @@ func TestMalformedRecordsAreCorruptAndLeftAlone(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s := open(t, client)
-	owner, err := store.ParseToken(someToken)
+	owner, err := store.ParseOwner(someToken)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestMalformedRecordsAreCorruptAndLeftAlone(t *testing.T) {
 		if err := client.Set(t.Context(), recordName(k), value, time.Minute).Err(); err != nil {
 			t.Fatal(err)
 		}
-		for _, token := range []store.Token{owner, store.NewToken()} {
+		for _, token := range []store.Owner{owner, store.NewOwner()} {
 			if v, err := s.Claim(within(t, ample), request(k, token)); v.State != store.Corrupt || err != nil {
 				t.Errorf("claim on %q: got %+v, %v, want corrupt", value, v, err)
 			}
@@ -216,7 +216,7 @@ func FuzzClaimOnAnyValue(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer client.Del(ctx, recordName(k))
-		v, err := s.Claim(ctx, request(k, store.NewToken()))
+		v, err := s.Claim(ctx, request(k, store.NewOwner()))
 		want, attempt := expected(value)
 		if err != nil || v.State != want || v.Attempt != attempt {
 			t.Errorf("claim on %q: got %+v, %v, want %v attempt %d", value, v, err, want, attempt)
@@ -243,7 +243,7 @@ func expected(value string) (store.State, int) {
 	case m[5] == "D":
 		return store.Done, 0
 	}
-	return store.Parked, 0
+	return store.DeadLettered, 0
 }
 
 // lapsed tells whether less than the horizon is left of the minute that every

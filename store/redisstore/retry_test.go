@@ -79,12 +79,12 @@ func TestALostReplyIsRepeatedAndRecognisedByItsToken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, s, tries := behind(t, nil)
-			ctx, k, a, b := within(t, ample), newKey(), store.NewToken(), store.NewToken()
+			ctx, k, a, b := within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
 
 			lose(p)
 			claims(t, s, request(k, a), 1)
 			lose(p)
-			if errs := renewAll(ctx, s, []store.Renewal{{Key: k, Token: a}, {Key: newKey(), Token: a}}); errs[0] != nil ||
+			if errs := renewAll(ctx, s, []store.Renewal{{Key: k, Owner: a}, {Key: newKey(), Owner: a}}); errs[0] != nil ||
 				!errors.Is(errs[1], store.ErrNotOwner) {
 				t.Errorf("renew: got %v, want renewed and not owner", errs)
 			}
@@ -106,10 +106,10 @@ func TestALostReplyIsRepeatedAndRecognisedByItsToken(t *testing.T) {
 func TestALostReplyWithoutRetriesIsUnknown(t *testing.T) {
 	t.Parallel()
 	p, s, tries := behind(t, func(o *redis.Options) { o.MaxRetries, o.ReadTimeout = -1, 3*time.Second })
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	p.SwallowReplies(1)
 	v, err := s.Claim(within(t, ample), request(k, a))
-	if v.State != 0 || store.ClassOf(err) != store.Unknown || tries.Load() != 1 {
+	if v.State != 0 || store.ErrorClassOf(err) != store.MaybeApplied || tries.Load() != 1 {
 		t.Fatalf("claim: got %+v, %v after %d tries, want an unknown outcome after one", v, err, tries.Load())
 	}
 	answers(t, open(t, shared(t)), k, store.Busy) // it had been applied
@@ -121,19 +121,19 @@ func TestARefusalAfterALostReplyIsUnknown(t *testing.T) {
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), func(o *redis.Options) { o.DialerRetries = 1 })
 	s := open(t, client)
-	claims(t, s, request(newKey(), store.NewToken()), 1)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 
 	client.AddHook(around{func(error) { p.Refuse(true) }})
 	k := newKey()
 	p.CutReplies(1)
-	_, err := s.Claim(within(t, ample), request(k, store.NewToken()))
-	if got := store.ClassOf(err); got != store.Unknown || !isRefused(err) {
+	_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
+	if got := store.ErrorClassOf(err); got != store.MaybeApplied || !isRefused(err) {
 		t.Errorf("reply lost, then refused: got %v (%v), want an unknown outcome", err, got)
 	}
 	answers(t, open(t, shared(t)), k, store.Busy) // it had been applied
 
-	_, err = s.Claim(within(t, ample), request(newKey(), store.NewToken()))
-	if got := store.ClassOf(err); got != store.NotApplied || !isRefused(err) {
+	_, err = s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
+	if got := store.ErrorClassOf(err); got != store.NotApplied || !isRefused(err) {
 		t.Errorf("refused from the start: got %v (%v), want not applied", err, got)
 	}
 }
@@ -161,7 +161,7 @@ func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // whose time waits for a busy machine
 		client := connect(t, "127.0.0.1:1", func(o *redis.Options) { o.DialerRetries = 1 })
 		client.AddHook(refusedThenSilent{around{func(error) {}}, new(atomic.Int32)})
-		_, err := open(t, client).Claim(within(t, 200*time.Millisecond), request(newKey(), store.NewToken()))
+		_, err := open(t, client).Claim(within(t, 200*time.Millisecond), request(newKey(), store.NewOwner()))
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("got %v, want the deadline and the refusal", err)
 		}
@@ -182,19 +182,19 @@ func TestAContextThatHasEndedCostsNoIO(t *testing.T) {
 	cancel()
 	overdue, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 	defer cancel()
-	k, a := newKey(), store.NewToken()
+	k, a := newKey(), store.NewOwner()
 	for _, ctx := range []context.Context{cancelled, overdue} {
 		errs := []error{}
 		_, err := s.Claim(ctx, request(k, a))
 		errs = append(errs, err)
 		_, err = s.Complete(ctx, k, a, time.Hour)
-		errs = append(errs, err, s.Release(ctx, k, a, true), s.Park(ctx, k, a, time.Hour))
-		_, err = s.Fence(ctx, k, a)
+		errs = append(errs, err, s.Release(ctx, k, a, true), s.DeadLetter(ctx, k, a, time.Hour))
+		_, err = s.FencingToken(ctx, k, a)
 		errs = append(errs, err)
-		errs = append(errs, renewAll(ctx, s, []store.Renewal{{Key: k, Token: a}, {Key: k, Token: a}})...)
+		errs = append(errs, renewAll(ctx, s, []store.Renewal{{Key: k, Owner: a}, {Key: k, Owner: a}})...)
 		for _, err := range errs {
-			if !errors.Is(err, ctx.Err()) || store.ClassOf(err) != store.NotApplied {
-				t.Errorf("got %v (%v), want %v, not applied", err, store.ClassOf(err), ctx.Err())
+			if !errors.Is(err, ctx.Err()) || store.ErrorClassOf(err) != store.NotApplied {
+				t.Errorf("got %v (%v), want %v, not applied", err, store.ErrorClassOf(err), ctx.Err())
 			}
 		}
 	}
@@ -210,10 +210,10 @@ func TestACallIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 				p.Heal()
 				s := open(t, connect(t, p.Addr(), patient))
 				if warm {
-					claims(t, s, request(newKey(), store.NewToken()), 1)
+					claims(t, s, request(newKey(), store.NewOwner()), 1)
 				}
 				p.BlackHole(true)
-				return overrun(t, s, store.NewToken())
+				return overrun(t, s, store.NewOwner())
 			})
 		})
 	}
@@ -224,12 +224,12 @@ func TestEveryCallOfManyIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { patient(o); o.PoolSize = 100 }))
 	fastestOfThree(t, func() time.Duration {
 		p.Heal()
-		claims(t, s, request(newKey(), store.NewToken()), 1)
+		claims(t, s, request(newKey(), store.NewOwner()), 1)
 		var callers sync.WaitGroup
 		overruns := make([]time.Duration, 64)
 		for i := range overruns {
 			callers.Go(func() {
-				for token := store.NewToken(); ; token = store.NewToken() {
+				for token := store.NewOwner(); ; token = store.NewOwner() {
 					if overruns[i] = overrun(t, s, token); overruns[i] != 0 {
 						return
 					}
@@ -249,7 +249,7 @@ func patient(o *redis.Options) { o.ReadTimeout, o.MaxRetries = blackHole, 1 }
 
 // overrun claims a key and returns how much longer than its deadline that took,
 // or 0 if the claim was granted.
-func overrun(t *testing.T, s opened, token store.Token) time.Duration {
+func overrun(t *testing.T, s opened, token store.Owner) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	from := time.Now()
@@ -257,7 +257,7 @@ func overrun(t *testing.T, s opened, token store.Token) time.Duration {
 	if err == nil && v.State == store.Claimed {
 		return 0
 	}
-	if v.State != 0 || err == nil || store.ClassOf(err) == store.Permanent {
+	if v.State != 0 || err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 		t.Errorf("claim: got %v, %v, want an error that permits a repeat", v, err)
 	}
 	return max(time.Since(from)-deadline, 1)

@@ -42,7 +42,7 @@ func needsRights(t *testing.T, s opened, grant func() error) {
 	}
 	_, err := scan()
 	for call, err := range map[string]error{"forget": s.Forget(ctx, k), "scan": err} {
-		if store.ClassOf(err) != store.Permanent {
+		if store.ErrorClassOf(err) != store.NotRetryable {
 			t.Errorf("%s without the right: got %v, want a permanent error", call, err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 		"FLUSHALL":                client.FlushAll(t.Context()).Err(),
 		"CONFIG":                  client.ConfigGet(t.Context(), "*").Err(),
 	} {
-		if class, _ := redisstore.Classify(err); err == nil || class != store.Permanent {
+		if class, _ := redisstore.Classify(err); err == nil || class != store.NotRetryable {
 			t.Errorf("%s: got %v, want it refused", name, err)
 		}
 	}

@@ -121,7 +121,7 @@ func meets(r *store.Record, q store.Query) bool {
 
 // kinds are those of records that may have a status, 0 for what cannot be read.
 var kinds = [...]string{
-	store.StatusConsuming: "P", store.StatusLapsed: "PR", store.StatusDone: "D", store.StatusParked: "X",
+	store.StatusRunning: "P", store.StatusRetrying: "PR", store.StatusDone: "D", store.StatusDead: "X",
 	store.StatusCorrupt: "\x00",
 }
 
@@ -150,5 +150,5 @@ func failedScan(err error) error {
 }
 
 func notListed(err error) error {
-	return &store.Error{Driver: "redisstore", Op: "scan", Class: store.Permanent, Err: err}
+	return &store.Error{Driver: "redisstore", Op: "scan", Class: store.NotRetryable, Err: err}
 }

@@ -93,7 +93,7 @@ func TestAScanDoesNotHoldUpAMasterForACrowdedSlot(t *testing.T) {
 		for more := true; more && err == nil; more = w.took(page) {
 			page, err = s.Scan(within(t, ample), w.query)
 		}
-		if store.ClassOf(err) != store.Permanent || !strings.Contains(err.Error(), strconv.Itoa(crowded)) {
+		if store.ErrorClassOf(err) != store.NotRetryable || !strings.Contains(err.Error(), strconv.Itoa(crowded)) {
 			t.Errorf("a slot %s: got %v, want a permanent error that names it", what, err)
 		}
 	}
@@ -113,7 +113,7 @@ func survived(t *testing.T, s opened, keys []store.Key, exactly bool, strike fun
 		page, err := s.Scan(brief, w.query)
 		cancel()
 		switch {
-		case ctx.Err() != nil || store.ClassOf(err) == store.Permanent || errors.Is(err, store.ErrInvalid):
+		case ctx.Err() != nil || store.ErrorClassOf(err) == store.NotRetryable || errors.Is(err, store.ErrInvalid):
 			t.Fatalf("the scan does not get on: %v", err)
 		case err == nil && !w.took(page):
 			w.wants(t, keys, exactly)

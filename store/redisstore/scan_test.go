@@ -23,7 +23,7 @@ func finish(t *testing.T, s opened, keys []store.Key) {
 	t.Helper()
 	var ends []store.Settlement
 	for _, k := range keys {
-		ends = append(ends, store.Settlement{Key: k, Token: store.NewToken(), End: store.Complete, Keep: time.Hour})
+		ends = append(ends, store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: time.Hour})
 	}
 	s.Store.Settle(within(t, ample), ends)
 	for i, end := range ends {
@@ -134,7 +134,7 @@ func TestAScanForAStatusFindsWhatALookShows(t *testing.T) {
 		}
 		want[r.Status][k] = 1
 	}
-	for status := store.StatusConsuming; status <= store.StatusCorrupt; status++ {
+	for status := store.StatusRunning; status <= store.StatusCorrupt; status++ {
 		w := newWalk(store.MaxScan)
 		w.query.Status = status
 		for w.step(t, s) {

@@ -23,15 +23,15 @@ func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a, b := store.NewToken(), store.NewToken()
+	a, b := store.NewOwner(), store.NewOwner()
 	keys := []store.Key{newKey(), newKey(), newKey(), newKey()}
 	var renewals []store.Renewal
 	for _, k := range keys {
 		flush()
 		claims(t, s, request(k, a), 1)
-		renewals = append(renewals, store.Renewal{Key: k, Token: a})
+		renewals = append(renewals, store.Renewal{Key: k, Owner: a})
 	}
-	renewals[2].Token = b
+	renewals[2].Owner = b
 	flush()
 	for i, err := range renewAll(ctx, s, renewals) {
 		if i == 2 && !errors.Is(err, store.ErrNotOwner) || i != 2 && err != nil {
@@ -39,7 +39,7 @@ func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 		}
 	}
 	flush()
-	if n, err := s.Fence(ctx, keys[0], a); n <= 0 || err != nil {
+	if n, err := s.FencingToken(ctx, keys[0], a); n <= 0 || err != nil {
 		t.Errorf("fence: got %d, %v", n, err)
 	}
 	flush()
@@ -49,12 +49,12 @@ func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 		t.Errorf("release: %v", err)
 	}
 	flush()
-	if err := s.Park(ctx, keys[2], a, ample); err != nil {
+	if err := s.DeadLetter(ctx, keys[2], a, ample); err != nil {
 		t.Errorf("park: %v", err)
 	}
 	answers(t, s, keys[0], store.Done)
 	claims(t, s, request(keys[1], b), 2)
-	answers(t, s, keys[2], store.Parked)
+	answers(t, s, keys[2], store.DeadLettered)
 }
 
 // flusher empties the script cache between the commands of a pipeline.
@@ -73,12 +73,12 @@ func (flusher) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Process
 func TestAFlushWithinAPipelineLosesNothing(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
-	s, a := open(t, client), store.NewToken()
+	s, a := open(t, client), store.NewOwner()
 	var renewals []store.Renewal
 	for range 5 {
 		k := newKey()
 		claims(t, s, request(k, a), 1)
-		renewals = append(renewals, store.Renewal{Key: k, Token: a})
+		renewals = append(renewals, store.Renewal{Key: k, Owner: a})
 	}
 	if err := errors.Join(renewAll(within(t, ample), s, renewals)...); err != nil { // the server has the script now
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestAServerWithoutScriptFlagsGetsPlainScripts(t *testing.T) {
 	client := connect(t, testserver.Redis(t).Addr(), nil)
 	o := &older{around: around{func(error) {}}}
 	client.AddHook(o)
-	s, a := open(t, client), store.NewToken()
+	s, a := open(t, client), store.NewOwner()
 
 	keys := make([]store.Key, 20)
 	var all sync.WaitGroup

@@ -16,7 +16,7 @@ type simOwner struct {
 	lease, horizon, keep time.Duration
 
 	phase  simPhase
-	token  store.Token
+	token  store.Owner
 	sent   time.Duration // when the call that claims began
 	until  time.Duration // until when it believes to hold the key while it runs
 	longer int64         // what its complete has overwritten
@@ -34,7 +34,7 @@ const (
 
 func (s *sim) newOwner(id int) *simOwner {
 	return &simOwner{
-		s: s, id: id, fast: s.random.IntN(4) > 0, phase: simIdle, token: store.NewToken(),
+		s: s, id: id, fast: s.random.IntN(4) > 0, phase: simIdle, token: store.NewOwner(),
 		lease: s.hours(4), horizon: s.hours(6), keep: s.hours(20),
 	}
 }
@@ -43,7 +43,7 @@ func (s *sim) newOwner(id int) *simOwner {
 func (o *simOwner) act() {
 	switch p := o.s.random.IntN(10); {
 	case o.phase == simIdle && o.s.blind && p < 9:
-		o.token = store.NewToken()
+		o.token = store.NewOwner()
 		o.complete()
 	case o.phase == simIdle:
 		o.begin()
@@ -74,7 +74,7 @@ func (o *simOwner) end(why string) {
 // begin is a new delivery.
 func (o *simOwner) begin() {
 	if o.s.rules.newToken {
-		o.token = store.NewToken()
+		o.token = store.NewOwner()
 	}
 	o.phase, o.sent = simClaiming, o.s.now
 	o.goOn()

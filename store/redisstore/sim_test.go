@@ -26,7 +26,7 @@ import (
 
 // rules are the rules of the package, and in a test one of them left out.
 type rules struct {
-	claim         func(name string, t store.Token, lease, horizon int64) []any
+	claim         func(name string, t store.Owner, lease, horizon int64) []any
 	judgeClaim    func(met string, found bool, token string) []int64
 	judgeComplete func(token string, keep int64, met string, found bool) ([]int64, int64)
 	prolong       string // a script
@@ -65,13 +65,13 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 		change  func(*rules)
 	}{
 		{"NX", func(r *rules) {
-			r.claim = func(name string, t store.Token, lease, horizon int64) []any {
+			r.claim = func(name string, t store.Owner, lease, horizon int64) []any {
 				set := redisstore.FastClaim(name, t, lease, horizon)
 				return append(set[:3:3], set[4:]...)
 			}
 		}},
 		{"the horizon in the life of a grant", func(r *rules) {
-			r.claim = func(name string, t store.Token, lease, horizon int64) []any {
+			r.claim = func(name string, t store.Owner, lease, horizon int64) []any {
 				set := redisstore.FastClaim(name, t, lease, horizon)
 				return append(set[:len(set)-1], lease)
 			}
@@ -136,7 +136,7 @@ type sim struct {
 	violation string
 	granted   int
 
-	over      map[store.Token]bool // owners that have finished
+	over      map[store.Owner]bool // owners that have finished
 	doneUntil time.Duration        // what completes were promised
 	persisted bool                 // the record has lost its expiry since it was written
 }
@@ -150,7 +150,7 @@ const (
 func newSim(t *testing.T, seed uint64, r rules) *sim {
 	s := &sim{
 		t: t, client: shared(t), random: rand.New(rand.NewPCG(seed, 0)), rules: r,
-		name: recordName(newKey()), over: map[store.Token]bool{}, doneUntil: -1,
+		name: recordName(newKey()), over: map[store.Owner]bool{}, doneUntil: -1,
 	}
 	s.blind = s.random.IntN(3) == 0
 	for i := range simOwners {

@@ -13,7 +13,7 @@ import (
 // simMessage is one command on its way.
 type simMessage struct {
 	o       *simOwner
-	token   store.Token
+	token   store.Owner
 	what    string
 	command []any
 

@@ -37,7 +37,7 @@ var crcTable = func() (table [256]uint16) {
 // keysBelow are n new keys whose slots are below limit.
 func keysBelow(limit, n int) []store.Key {
 	var keys []store.Key
-	series := store.NewToken().String()
+	series := store.NewOwner().String()
 	for i := 0; len(keys) < n; i++ {
 		k := store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: fmt.Sprintf("%s-%d", series, i)}
 		if slotOf(recordName(k)) < limit {

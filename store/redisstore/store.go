@@ -67,14 +67,14 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 
 // states are the verdicts of lua/claim.lua; its 0 is not one.
 var states = [...]store.State{
-	1: store.Claimed, 2: store.Busy, 3: store.Done, 4: store.Parked, 5: store.Corrupt,
+	1: store.Claimed, 2: store.Busy, 3: store.Done, 4: store.DeadLettered, 5: store.Corrupt,
 }
 
 // Claim asks for the keys, all in one round trip (one per server of a cluster). Claims
 // of the same key are handled in their order. If the name of a record holds a value of
 // another Redis type, the answer is Corrupt.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
-	ask(ctx, s, claims, s.claim, func(r *store.Claim, c *call) { r.Verdict, r.Err = verdict(c.result()) })
+	ask(ctx, s, claims, s.claim, func(r *store.Claim, c *call) { r.Result, r.Err = verdict(c.result()) })
 }
 
 // claim makes c the claim of r.
@@ -82,11 +82,11 @@ func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: claim: %w", err)
 	}
-	lease, horizon := r.Lease.Milliseconds(), r.Horizon.Milliseconds()
+	lease, horizon := r.Lease.Milliseconds(), r.AttemptRetention.Milliseconds()
 	var text [textSize]byte
 	name := s.appendName(text[:0], r.Key)
-	value := c.address(name, appendClaim(name, r.Token, lease, horizon))
-	c.op, c.script, c.token, c.patience = "claim", claimScript, tokenOf(value), r.Patience
+	value := c.address(name, appendClaim(name, r.Owner, lease, horizon))
+	c.op, c.script, c.token, c.patience = "claim", claimScript, tokenOf(value), r.Linger
 	c.numbers = [3]int64{lease, horizon}
 	if r.NoTakeOver {
 		c.numbers[2] = 1
@@ -96,28 +96,28 @@ func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
 }
 
 // verdict reads the answer to a claim.
-func verdict(answer []int64, err error) (store.Verdict, error) {
+func verdict(answer []int64, err error) (store.ClaimResult, error) {
 	switch {
 	case errorCode(err) == "WRONGTYPE":
-		return store.Verdict{State: store.Corrupt}, nil
+		return store.ClaimResult{State: store.Corrupt}, nil
 	case err != nil:
-		return store.Verdict{}, err
+		return store.ClaimResult{}, err
 	case answer[0] == 0:
-		return store.Verdict{}, store.ErrNotOwner
+		return store.ClaimResult{}, store.ErrNotOwner
 	}
-	v := store.Verdict{State: at(states[:], answer[0]), Rearmed: answer[2] == 1}
+	v := store.ClaimResult{State: at(states[:], answer[0]), ExpiryRestored: answer[2] == 1}
 	switch v.State {
 	case store.Claimed:
-		v.Attempt, v.Runs, v.Rearmed = int(answer[1]), int(answer[2]), false
+		v.Attempt, v.Runs, v.ExpiryRestored = int(answer[1]), int(answer[2]), false
 	case store.Busy:
-		v.Left = time.Duration(answer[1]) * time.Millisecond
+		v.LeaseLeft = time.Duration(answer[1]) * time.Millisecond
 	}
 	return v, nil
 }
 
 // completions are the results of lua/complete.lua.
-var completions = [...]store.Completion{
-	1: store.Completed, 2: store.AlreadyDone, 3: store.Late, 4: store.Recreated, 5: store.Repaired,
+var completions = [...]store.CompleteResult{
+	1: store.Completed, 2: store.CompletedByOther, 3: store.Late, 4: store.Recreated, 5: store.Repaired,
 }
 
 // Settle ends the claims, all in one round trip (one per server of a cluster). On Redis
@@ -125,8 +125,8 @@ var completions = [...]store.Completion{
 // string that is not a record. A value of another Redis type stays, and Err is Permanent.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	ask(ctx, s, settlements, s.settle, func(t *store.Settlement, c *call) {
-		if t.Completion = 0; t.End == store.Complete {
-			t.Completion, t.Err = completion(c.result())
+		if t.Result = 0; t.End == store.Complete {
+			t.Result, t.Err = completion(c.result())
 			return
 		}
 		t.Err = owned(c.result())
@@ -143,28 +143,28 @@ func (s *Store) settle(ctx context.Context, c *call, t *store.Settlement) error 
 	case store.Complete:
 		s.complete(ctx, c, t)
 		return nil
-	case store.Park:
-		c.script, c.numbers[0] = parkScript, t.Keep.Milliseconds()
+	case store.DeadLetter:
+		c.script, c.numbers[0] = parkScript, t.Retention.Milliseconds()
 	case store.Release:
 		if c.script = releaseScript; t.Ran {
 			c.numbers[0] = 1
 		}
 	}
-	c.name, c.token = s.name(t.Key), t.Token.String()
+	c.name, c.token = s.name(t.Key), t.Owner.String()
 	return nil
 }
 
 func (s *Store) complete(ctx context.Context, c *call, t *store.Settlement) {
-	ms := t.Keep.Milliseconds()
+	ms := t.Retention.Milliseconds()
 	var text [textSize]byte
 	name := s.appendName(text[:0], t.Key)
-	value := c.address(name, appendDone(name, t.Token, ms))
+	value := c.address(name, appendDone(name, t.Owner, ms))
 	c.script, c.token, c.numbers[0] = completeScript, tokenOf(value), ms
 	c.fast, c.judge = fastComplete(ctx, c.name, value, ms), judgeComplete
 }
 
 // completion reads the answer to a complete.
-func completion(answer []int64, err error) (store.Completion, error) {
+func completion(answer []int64, err error) (store.CompleteResult, error) {
 	if err != nil {
 		return 0, err
 	}

@@ -18,10 +18,10 @@ const keepTime = 24 * time.Hour
 
 func request(id string) store.Claim {
 	return store.Claim{
-		Key:     store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: id},
-		Token:   store.NewToken(),
-		Lease:   30 * time.Second,
-		Horizon: 3 * time.Hour,
+		Key:              store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: id},
+		Owner:            store.NewOwner(),
+		Lease:            30 * time.Second,
+		AttemptRetention: 3 * time.Hour,
 	}
 }
 
@@ -54,7 +54,7 @@ func benchmarkBatch(b *testing.B, mode string) {
 		}
 		s.Claim(context.Background(), requests)
 		for _, a := range requests {
-			if a.Verdict.State != store.Claimed {
+			if a.Result.State != store.Claimed {
 				b.Fatal(a)
 			}
 		}
@@ -66,14 +66,14 @@ func benchmarkBatch(b *testing.B, mode string) {
 func BenchmarkClaimDone(b *testing.B) {
 	s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
 	r := request("done")
-	if _, err := store.One(s).Complete(b.Context(), r.Key, r.Token, keepTime); err != nil {
+	if _, err := store.One(s).Complete(b.Context(), r.Key, r.Owner, keepTime); err != nil {
 		b.Fatal(err)
 	}
 	claims := []store.Claim{r}
 	b.ReportAllocs()
 	for b.Loop() {
-		if s.Claim(context.Background(), claims); claims[0].Verdict.State != store.Done {
-			b.Fatal(claims[0].Verdict.State, claims[0].Err)
+		if s.Claim(context.Background(), claims); claims[0].Result.State != store.Done {
+			b.Fatal(claims[0].Result.State, claims[0].Err)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func BenchmarkClaimAndComplete(b *testing.B) {
 		if _, err := store.One(s).Claim(context.Background(), r); err != nil {
 			b.Error(err)
 		}
-		if _, err := store.One(s).Complete(context.Background(), r.Key, r.Token, keepTime); err != nil {
+		if _, err := store.One(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 			b.Error(err)
 		}
 	})

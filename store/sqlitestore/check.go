@@ -26,7 +26,7 @@ func (s *Store) Check(ctx context.Context) error {
 func (w *writer) check(o Options, now int64) error {
 	ctx := context.Background()
 	if err := errors.Join(checkColumns(ctx, w.conn, o.Table), checkVersion(ctx, w.conn, o.Table)); err != nil {
-		return failed("check", store.Permanent, err)
+		return failed("check", store.NotRetryable, err)
 	}
 	var errs []error
 	want := map[string]string{"FULL": "2", "NORMAL": "1"}
@@ -35,7 +35,7 @@ func (w *writer) check(o Options, now int64) error {
 		if err := w.conn.QueryRowContext(ctx, `PRAGMA `+pragma).Scan(&got); err != nil {
 			errs = append(errs, failed("check", classify(err), err))
 		} else if got != want {
-			errs = append(errs, failed("check", store.Permanent, fmt.Errorf(
+			errs = append(errs, failed("check", store.NotRetryable, fmt.Errorf(
 				"PRAGMA %s is %s, want %s; open the store again, and find what changes it", pragma, got, want)))
 		}
 	}
@@ -47,14 +47,14 @@ func (w *writer) check(o Options, now int64) error {
 
 // scratch writes a record of no application's and changes it.
 func (w *writer) scratch(now int64) error {
-	t := store.NewToken()
+	t := store.NewOwner()
 	s := stepOf(store.Key{Application: "check", Topic: "check", ID: t.String()}, nil)
 	f, err := w.find(&s)
 	if err != nil {
 		return err
 	}
 	for range 2 {
-		f.row.Settle(&store.Settlement{Token: t, End: store.Complete, Keep: store.MinDuration}, now)
+		f.row.Settle(&store.Settlement{Owner: t, End: store.Complete, Retention: store.MinDuration}, now)
 		if err := w.write(f); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ const (
 // classes are those of the primary result codes. SQLite undoes a transaction
 // that ends in any of them. What is missing means that the statement, the table
 // or the file is not what it must be, which only somebody can change.
-var classes = map[int]store.Class{
+var classes = map[int]store.ErrorClass{
 	codeBusy:   store.NotApplied,
 	codeLocked: store.NotApplied,
 	codeFull:   store.NotApplied, // the disk, or PRAGMA max_page_count
@@ -46,7 +46,7 @@ func isBusy(err error) bool {
 }
 
 // classify tells what a call did that failed before its commit.
-func classify(err error) store.Class {
+func classify(err error) store.ErrorClass {
 	code := resultCode(err)
 	if class, ok := classes[code]; ok {
 		return class
@@ -54,21 +54,21 @@ func classify(err error) store.Class {
 	if code == 0 { // not SQLite's: a context, or database/sql
 		return store.NotApplied
 	}
-	return store.Permanent
+	return store.NotRetryable
 }
 
 // classifyCommit tells what a call did whose commit failed. A log whose last
 // write failed may be found complete after a restart.
-func classifyCommit(err error) store.Class {
+func classifyCommit(err error) store.ErrorClass {
 	switch code := resultCode(err); code {
 	case codeIO, 0:
-		return store.Unknown
+		return store.MaybeApplied
 	default:
 		return classify(err)
 	}
 }
 
-func failed(op string, class store.Class, err error) error {
+func failed(op string, class store.ErrorClass, err error) error {
 	return &store.Error{Driver: "sqlitestore", Op: op, Class: class, Err: err}
 }
 
@@ -85,7 +85,7 @@ var remedies = map[int]string{
 func startFailed(op string, err error) error {
 	class, code := classify(err), resultCode(err)
 	if code == 0 && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
-		class = store.Permanent
+		class = store.NotRetryable
 	}
 	if remedy := remedies[code]; remedy != "" {
 		err = fmt.Errorf("%w; %s", err, remedy)

@@ -23,7 +23,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 		return nil, "", invalid("digests", err)
 	}
 	now := time.Now()
-	if first := now.Add(q.Left).UnixMilli(); at.expires <= first {
+	if first := now.Add(q.MinExpiresIn).UnixMilli(); at.expires <= first {
 		at.expires, at.hash = first, []byte{0xff}
 	}
 	page, err := s.digests(ctx, &at, rule.Consumed, at.expires, at.hash, now.Add(store.MaxDuration).UnixMilli(), q.Limit)

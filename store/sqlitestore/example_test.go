@@ -27,9 +27,9 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		one, token := store.One(records), store.NewToken()
+		one, token := store.One(records), store.NewOwner()
 		verdict, err := one.Claim(ctx, store.Claim{
-			Key: key, Token: token, Lease: 30 * time.Second, Horizon: 3 * time.Hour,
+			Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 		})
 		if err != nil {
 			log.Fatal(err)

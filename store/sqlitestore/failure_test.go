@@ -25,7 +25,7 @@ func TestAFullDiskAppliesNothingAndForgetsNothing(t *testing.T) {
 		r := request(strings.Repeat("x", 200) + strconv.Itoa(i))
 		v, err := store.One(s).Claim(t.Context(), r)
 		if err != nil {
-			if store.ClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "full") || strings.Contains(err.Error(), "xxx") {
+			if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "full") || strings.Contains(err.Error(), "xxx") {
 				t.Errorf("got %v, want class not applied, the cause and no key", err)
 			}
 			full = i
@@ -40,7 +40,7 @@ func TestAFullDiskAppliesNothingAndForgetsNothing(t *testing.T) {
 		t.Fatal("the disk was never full")
 	}
 	claim(t, s, held[0].Key.ID, store.Busy)
-	if got, err := store.One(s).Complete(t.Context(), held[0].Key, held[0].Token, keepTime); got != store.Completed {
+	if got, err := store.One(s).Complete(t.Context(), held[0].Key, held[0].Owner, keepTime); got != store.Completed {
 		t.Errorf("a complete, which adds no row: got %v, %v", got, err)
 	}
 	more := open(t, path, sqlitestore.Options{}) // a disk with more room
@@ -58,13 +58,13 @@ func TestATableThatIsGoneIsAPermanentError(t *testing.T) {
 	r := claim(t, s, "1", store.Claimed)
 	execute(t, connect(t, path), `ALTER TABLE dedup_record RENAME TO elsewhere`)
 	_, err := store.One(s).Claim(t.Context(), request("2"))
-	if store.ClassOf(err) != store.Permanent || !strings.Contains(err.Error(), "no such table") {
+	if store.ErrorClassOf(err) != store.NotRetryable || !strings.Contains(err.Error(), "no such table") {
 		t.Errorf("claim: got %v, want a permanent error that says so", err)
 	}
-	if _, err := s.Get(t.Context(), r.Key); store.ClassOf(err) != store.Permanent {
+	if _, err := s.Get(t.Context(), r.Key); store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("get: got %v, want a permanent error", err)
 	}
-	if err := s.Check(t.Context()); store.ClassOf(err) != store.Permanent {
+	if err := s.Check(t.Context()); store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("check: got %v, want a permanent error", err)
 	}
 }

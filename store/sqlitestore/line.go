@@ -68,7 +68,7 @@ func (l *line) do(ctx context.Context, c *call) error {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		return failed(c.op, store.Permanent, errClosed)
+		return failed(c.op, store.NotRetryable, errClosed)
 	}
 	l.waiting = append(l.waiting, c)
 	if !l.running {
@@ -93,7 +93,7 @@ func (l *line) leave(ctx context.Context, c *call) error {
 	case c.finished:
 		return c.err
 	case c.taken:
-		return failed(c.op, store.Unknown, ctx.Err())
+		return failed(c.op, store.MaybeApplied, ctx.Err())
 	}
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
@@ -210,7 +210,7 @@ func together(waiting []*call) (n int) {
 // what another has asked.
 func (l *line) execute(calls []*call) {
 	class, err := l.writer.apply(calls)
-	if err == nil || len(calls) == 1 || class == store.Unknown {
+	if err == nil || len(calls) == 1 || class == store.MaybeApplied {
 		l.finish(calls, class, err)
 		return
 	}
@@ -225,7 +225,7 @@ func (l *line) execute(calls []*call) {
 }
 
 // finish tells the callers.
-func (l *line) finish(calls []*call, class store.Class, err error) {
+func (l *line) finish(calls []*call, class store.ErrorClass, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range calls {

@@ -27,7 +27,7 @@ func TestACallThatLeavesWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 	var stays sync.WaitGroup
 	stays.Go(func() { claim(t, s, "stays", store.Claimed) })
 	_, err := store.One(s).Claim(ctx, request("leaves"))
-	if store.ClassOf(err) != store.NotApplied || !errors.Is(err, context.DeadlineExceeded) {
+	if store.ErrorClassOf(err) != store.NotApplied || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want the deadline and class not applied", err)
 	}
 	unlock()
@@ -44,7 +44,7 @@ func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 	s := open(t, path, sqlitestore.Options{BusyTimeout: 20 * time.Millisecond})
 	unlock := lock(t, path)
 	_, err := store.One(s).Claim(t.Context(), request("1"))
-	if store.ClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "locked") {
+	if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "locked") {
 		t.Errorf("got %v, want class not applied and the cause", err)
 	}
 	unlock()
@@ -70,7 +70,7 @@ func TestACallThatLeavesWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 	}()
 	r := request("slow")
 	v, err := store.One(s).Claim(ctx, r)
-	if store.ClassOf(err) != store.Unknown || !errors.Is(err, context.Canceled) || v.State != 0 {
+	if store.ErrorClassOf(err) != store.MaybeApplied || !errors.Is(err, context.Canceled) || v.State != 0 {
 		t.Errorf("got %v, %v; want the end of the context and class outcome unknown", v, err)
 	}
 	close(goOn)
@@ -101,7 +101,7 @@ func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 				if v.State != store.Claimed {
 					t.Errorf("a good claim among bad ones: got %v, %v", v, err)
 				}
-			case store.ClassOf(err) != store.Permanent || v.State != 0 || !strings.Contains(err.Error(), "none of those"):
+			case store.ErrorClassOf(err) != store.NotRetryable || v.State != 0 || !strings.Contains(err.Error(), "none of those"):
 				t.Errorf("a bad claim: got %v, %v, want a permanent error with the cause", v, err)
 			}
 		})
@@ -156,7 +156,7 @@ func TestNoKeyOfManyCallersIsLostOrMixedUp(t *testing.T) {
 				if v.State != store.Claimed || v.Attempt != 1 {
 					t.Errorf("got %v, %v", v, err)
 				}
-				if got, err := store.One(s).Complete(t.Context(), r.Key, r.Token, keepTime); got != store.Completed {
+				if got, err := store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Completed {
 					t.Errorf("got %v, %v", got, err)
 				}
 			}

@@ -13,9 +13,9 @@ var _ store.Noter = (*Store)(nil)
 
 func (s *Store) notesTable() string { return `"` + s.options.Table + `_notes"` }
 
-// Post saves the notes in one transaction, and removes those that have expired.
-func (s *Store) Post(ctx context.Context, notes []store.Note) error {
-	if err := invalid("post", store.ValidateNotes(notes)); err != nil {
+// PutMetadata saves the notes in one transaction, and removes those that have expired.
+func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	if err := invalid("post", store.ValidateMetadata(notes)); err != nil {
 		return err
 	}
 	notes = slices.Clone(notes) // they may still be saved when the caller has gone
@@ -25,14 +25,14 @@ func (s *Store) Post(ctx context.Context, notes []store.Note) error {
 		for i := 0; i < len(notes) && err == nil; i++ {
 			n := &notes[i]
 			_, err = w.conn.ExecContext(ctx, `REPLACE INTO `+s.notesTable()+` VALUES (?, ?, ?, ?, ?)`,
-				[]byte(n.Board), n.Name, []byte(n.Text), now, now+n.Keep.Milliseconds())
+				[]byte(n.Group), n.Name, []byte(n.Text), now, now+n.Retention.Milliseconds())
 		}
 		return true, err
 	}})
 }
 
-// Notes reads the boards with one statement. It does not wait for writers.
-func (s *Store) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+// GetMetadata reads the boards with one statement. It does not wait for writers.
+func (s *Store) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	notes, err := s.notes(ctx, boards)
 	if err != nil {
 		return nil, failed("notes", classify(err), err)
@@ -40,7 +40,7 @@ func (s *Store) Notes(ctx context.Context, boards []string) ([]store.Note, error
 	return notes, nil
 }
 
-func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Note, _ error) {
+func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Metadata, _ error) {
 	now := time.Now().UnixMilli()
 	args := []any{now}
 	for _, board := range boards {
@@ -53,9 +53,9 @@ func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Note,
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var n store.Note
+		var n store.Metadata
 		var posted int64
-		if err := rows.Scan(&n.Board, &n.Name, &n.Text, &posted); err != nil {
+		if err := rows.Scan(&n.Group, &n.Name, &n.Text, &posted); err != nil {
 			return nil, err
 		}
 		n.Age = time.Duration(max(now-posted, 0)) * time.Millisecond

@@ -162,7 +162,7 @@ func TestARecordStandsBesideTheTablesOfAnApplication(t *testing.T) {
 	if err := errors.Join(s.Close(), s.Close()); err != nil {
 		t.Errorf("close twice: %v", err)
 	}
-	if _, err := store.One(s).Claim(t.Context(), request("2")); store.ClassOf(err) != store.Permanent {
+	if _, err := store.One(s).Claim(t.Context(), request("2")); store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("a claim after close: got %v, want a permanent error", err)
 	}
 	execute(t, db, `INSERT INTO orders VALUES (2)`) // it is the application's, and still open
@@ -197,7 +197,7 @@ func TestAReadOnlyDatabaseIsRefused(t *testing.T) {
 	defer ro.Close()
 	for name, db := range map[string]*sql.DB{"mode=ro": ro, "query_only": connect(t, path, "query_only(1)")} {
 		_, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{})
-		if store.ClassOf(err) != store.Permanent || !strings.Contains(fmt.Sprint(err), "readonly") {
+		if store.ErrorClassOf(err) != store.NotRetryable || !strings.Contains(fmt.Sprint(err), "readonly") {
 			t.Errorf("%s: got %v, want a permanent error that says so", name, err)
 		}
 	}
@@ -211,7 +211,7 @@ func refused(t *testing.T, path string, wants ...string) {
 		_ = s.Close()
 		t.Fatalf("opened, want an error that says %q", wants)
 	}
-	if store.ClassOf(err) != store.Permanent {
+	if store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("got %v, want a permanent error", err)
 	}
 	for _, want := range wants {

@@ -69,7 +69,7 @@ func completeForEver(s *sqlitestore.Store) error {
 				if err != nil || v.State != store.Claimed {
 					return
 				}
-				if _, err := store.One(s).Complete(context.Background(), r.Key, r.Token, keepTime); err != nil {
+				if _, err := store.One(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 					return
 				}
 				fmt.Println(r.Key.ID)

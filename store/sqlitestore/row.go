@@ -37,8 +37,8 @@ func (v *values) row() rule.Record {
 		most int64
 	}{
 		{&r.Attempts, math.MaxInt32}, {&r.Runs, math.MaxInt32},
-		{&r.Lease, maxDuration}, {&r.Horizon, maxDuration}, {&r.Keep, maxDuration},
-		{&r.Fence, math.MaxInt64}, {&r.Expires, math.MaxInt64},
+		{&r.Lease, maxDuration}, {&r.AttemptRetention, maxDuration}, {&r.Retention, maxDuration},
+		{&r.FencingToken, math.MaxInt64}, {&r.Expires, math.MaxInt64},
 	} {
 		n, isNumber := v[2+i].(int64)
 		if !isNumber || n < 0 || n > number.most {
@@ -57,5 +57,5 @@ var maxDuration = store.MaxDuration.Milliseconds()
 
 // arguments are the columns of a row to be written.
 func arguments(r *rule.Record) []any {
-	return []any{r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.Horizon, r.Keep, r.Fence, r.Expires}
+	return []any{r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires}
 }

@@ -24,19 +24,19 @@ func TestARowOfWrongValuesIsCorruptAndIsRepairedByAComplete(t *testing.T) {
 	} {
 		r := claim(t, s, set, store.Claimed)
 		execute(t, db, `UPDATE dedup_record SET `+set+` WHERE id = ?`, []byte(set))
-		for _, token := range []store.Token{r.Token, store.NewToken()} {
-			r.Token = token
+		for _, token := range []store.Owner{r.Owner, store.NewOwner()} {
+			r.Owner = token
 			if v, err := store.One(s).Claim(t.Context(), r); v.State != store.Corrupt || err != nil {
 				t.Errorf("%s: got %v, %v, want corrupt", set, v, err)
 			}
-			if err := store.One(s).Release(t.Context(), r.Key, r.Token, true); !errors.Is(err, store.ErrNotOwner) {
+			if err := store.One(s).Release(t.Context(), r.Key, r.Owner, true); !errors.Is(err, store.ErrNotOwner) {
 				t.Errorf("%s: release: got %v, want not owner", set, err)
 			}
 		}
 		if got, err := s.Get(t.Context(), r.Key); got.Status != store.StatusCorrupt || err != nil {
 			t.Errorf("%s: get: got %+v, %v, want corrupt", set, got, err)
 		}
-		if got, err := store.One(s).Complete(t.Context(), r.Key, r.Token, keepTime); got != store.Repaired || err != nil {
+		if got, err := store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Repaired || err != nil {
 			t.Errorf("%s: complete: got %v, %v, want repaired", set, got, err)
 		}
 		claim(t, s, set, store.Done)
@@ -53,10 +53,10 @@ func FuzzRow(f *testing.F) {
 		most := store.MaxDuration.Milliseconds()
 		row := sqlitestore.Decode([9]any{status, owner, attempts, runs, lease, horizon, keep, fence, expires})
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
-			row.Expires != expires || row.Fence != fence) {
+			row.Expires != expires || row.FencingToken != fence) {
 			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)
 		}
-		if row.Lease < 0 || row.Lease > most || row.Horizon < 0 || row.Horizon > most || row.Keep < 0 || row.Keep > most {
+		if row.Lease < 0 || row.Lease > most || row.AttemptRetention < 0 || row.AttemptRetention > most || row.Retention < 0 || row.Retention > most {
 			t.Errorf("got %+v, want durations of the contract", row)
 		}
 		if v := row.Shown(now); v.Attempt < 0 || v.ExpiresIn > 2*store.MaxDuration || v.LeaseLeft > store.MaxDuration {
@@ -65,8 +65,8 @@ func FuzzRow(f *testing.F) {
 		before := row
 		c := request("1")
 		row.Claim(&c, now)
-		if c.Verdict.State == store.Claimed && !before.Absent(now) && !strings.Contains("CONSUMING RELEASED PARKED", before.Status) {
-			t.Errorf("%+v was granted: %v, %v", before, c.Verdict, c.Err)
+		if c.Result.State == store.Claimed && !before.Absent(now) && !strings.Contains("CONSUMING RELEASED PARKED", before.Status) {
+			t.Errorf("%+v was granted: %v, %v", before, c.Result, c.Err)
 		}
 		if row.Status != "" && row.Expires-now > 2*most {
 			t.Errorf("got %+v after a claim, want an expiry within a life", row)
@@ -75,7 +75,7 @@ func FuzzRow(f *testing.F) {
 }
 
 func hexOf(owner []byte) string {
-	var t store.Token
+	var t store.Owner
 	copy(t[:], owner)
 	return t.String()
 }

@@ -15,10 +15,10 @@ import (
 // words are the statuses of the table that a query looks at, one after another.
 // Other queries look at all rows.
 var words = map[store.Status][]string{
-	store.StatusConsuming: {rule.Consuming},
-	store.StatusLapsed:    {rule.Consuming, rule.Released},
-	store.StatusDone:      {rule.Consumed},
-	store.StatusParked:    {rule.Parked},
+	store.StatusRunning:  {rule.Consuming},
+	store.StatusRetrying: {rule.Consuming, rule.Released},
+	store.StatusDone:     {rule.Consumed},
+	store.StatusDead:     {rule.Parked},
 }
 
 // cursor is where a scan stands: behind a row of the word, or behind one of all

@@ -35,7 +35,7 @@ var (
 // Claim asks for the right to run each key, in one transaction.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Verdict = store.Verdict{}
+		claims[i].Result = store.ClaimResult{}
 	}
 	each(ctx, s.line, claims, func(c *store.Claim) (string, store.Key, *error) { return "claim", c.Key, &c.Err },
 		(*store.Claim).Validate, (*rule.Record).Claim)
@@ -44,7 +44,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 // Settle ends each claim, in one transaction. Complete also repairs a corrupt record.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
-		settlements[i].Completion = 0
+		settlements[i].Result = 0
 	}
 	each(ctx, s.line, settlements,
 		func(t *store.Settlement) (string, store.Key, *error) { return t.End.String(), t.Key, &t.Err },
@@ -55,7 +55,7 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	each(ctx, s.line, renewals, func(n *store.Renewal) (string, store.Key, *error) { return "renew", n.Key, &n.Err },
 		(*store.Renewal).Validate, func(row *rule.Record, n *store.Renewal, now int64) (changed bool) {
-			changed, n.Err = row.Renew(n.Token, now)
+			changed, n.Err = row.Renew(n.Owner, now)
 			return changed
 		})
 }
@@ -83,16 +83,16 @@ func each[E any](ctx context.Context, l *line, elements []E, about func(*E) (op 
 		switch op, _, err := about(&elements[i]); {
 		case *err != nil: // invalid
 		case failure != nil:
-			*err = failed(op, store.ClassOf(failure), errors.Unwrap(failure))
+			*err = failed(op, store.ErrorClassOf(failure), errors.Unwrap(failure))
 		default:
 			elements[i] = copies[i]
 		}
 	}
 }
 
-// Fence returns a higher number than every one before for k, and at least the time in
+// FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds.
-func (s *Store) Fence(ctx context.Context, k store.Key, t store.Token) (int64, error) {
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	if err := invalid("fence", store.ValidateOwned(k, t)); err != nil {
 		return 0, err
 	}

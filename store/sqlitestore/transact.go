@@ -13,19 +13,19 @@ import (
 var _ store.Transactor = (*Store)(nil)
 
 // Transact runs do in a transaction that also writes the record. Your tables must be in
-// the same database. Keep do short: SQLite has one writer at a time, so all other calls
+// the same database. Retention do short: SQLite has one writer at a time, so all other calls
 // that write wait for it, up to BusyTimeout.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.Verdict, error) {
+	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := invalid("transact", r.Validate()); err != nil {
-		return store.Verdict{}, err
+		return store.ClaimResult{}, err
 	}
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
-		return store.Verdict{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, failed("transact", classify(err), err)
 	}
 	defer tx.Rollback() // does nothing after the commit
-	x := &transaction{s, tx, stepOf(r.Key, nil), r.Token}
+	x := &transaction{s, tx, stepOf(r.Key, nil), r.Owner}
 	v, err := x.claim(ctx)
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -33,7 +33,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if err := do(ctx, tx, v.Attempt); err != nil {
 		return v, err
 	}
-	if err := x.complete(ctx, r.Keep); err != nil {
+	if err := x.complete(ctx, r.Retention); err != nil {
 		return v, err
 	}
 	return v, x.commit(ctx)
@@ -44,31 +44,31 @@ type transaction struct {
 	store *Store
 	tx    *sql.Tx
 	step  step // the key and its hash
-	token store.Token
+	token store.Owner
 }
 
 // claim takes the lock of the writer and then claims.
-func (x *transaction) claim(ctx context.Context) (store.Verdict, error) {
+func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	err := x.store.patiently(ctx, func() error {
 		_, err := x.tx.ExecContext(ctx, x.store.named(`DELETE FROM dedup_record WHERE key_hash = x''`))
 		return err
 	})
 	if err != nil {
-		return store.Verdict{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, failed("transact", classify(err), err)
 	}
 	row, found, err := x.read(ctx)
 	if err != nil {
-		return store.Verdict{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, failed("transact", classify(err), err)
 	}
 	const unseen = time.Minute // nobody ever sees the claim
-	c := store.Claim{Token: x.token, Lease: unseen, Horizon: unseen}
-	if changed := row.Claim(&c, time.Now().UnixMilli()); !changed || c.Verdict.State != store.Claimed {
-		return c.Verdict, c.Err
+	c := store.Claim{Owner: x.token, Lease: unseen, AttemptRetention: unseen}
+	if changed := row.Claim(&c, time.Now().UnixMilli()); !changed || c.Result.State != store.Claimed {
+		return c.Result, c.Err
 	}
 	if err := x.write(ctx, &row, found); err != nil {
-		return store.Verdict{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, failed("transact", classify(err), err)
 	}
-	return c.Verdict, nil
+	return c.Result, nil
 }
 
 // errUndone is a transaction whose record has gone.
@@ -83,7 +83,7 @@ func (x *transaction) complete(ctx context.Context, keep time.Duration) error {
 		return failed("transact", store.NotApplied, errUndone)
 	}
 	if err == nil {
-		row.Settle(&store.Settlement{Token: x.token, End: store.Complete, Keep: keep}, time.Now().UnixMilli())
+		row.Settle(&store.Settlement{Owner: x.token, End: store.Complete, Retention: keep}, time.Now().UnixMilli())
 		err = x.write(ctx, &row, found)
 	}
 	if err != nil {
@@ -99,7 +99,7 @@ func (x *transaction) commit(ctx context.Context) error {
 		return nil
 	}
 	class := classifyCommit(err)
-	if class == store.Unknown {
+	if class == store.MaybeApplied {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 		defer cancel()
 		var v values

@@ -53,11 +53,11 @@ func (b *shop) sold(k store.Key, want int) {
 	}
 }
 
-func (b *shop) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (store.Verdict, error) {
-	return b.s.Transact(b.t.Context(), store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour}, do)
+func (b *shop) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
+	return b.s.Transact(b.t.Context(), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, do)
 }
 
-func (b *shop) answers(k store.Key, want store.State) store.Verdict {
+func (b *shop) answers(k store.Key, want store.State) store.ClaimResult {
 	b.t.Helper()
 	v, err := b.transact(k, b.sell(k))
 	if err != nil || v.State != want {
@@ -94,7 +94,7 @@ func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 		_, err := tx.ExecContext(ctx, `BEGIN`)
 		return errors.Join(err, b.sell(k)(ctx, tx, attempt))
 	})
-	if store.ClassOf(err) != store.NotApplied {
+	if store.ErrorClassOf(err) != store.NotApplied {
 		t.Fatalf("got %v, want an error that says that nothing has changed", err)
 	}
 	b.sold(k, 0)
@@ -138,12 +138,12 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 		})
 	}()
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Token: store.NewToken(), Keep: time.Hour},
+	_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour},
 		func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			defer cancel()
 			return b.sell(k)(ctx, tx, attempt)
 		})
-	if store.ClassOf(err) != store.NotApplied {
+	if store.ErrorClassOf(err) != store.NotApplied {
 		t.Fatalf("got %v, want an error that says that nothing has changed", err)
 	}
 	b.sold(k, 0)

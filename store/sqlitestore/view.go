@@ -27,11 +27,11 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	return recordOf(bounded, &row, now), nil
 }
 
-// Know tells which keys are done, with one SELECT for each. It does not wait for writers.
-func (s *Store) Know(ctx context.Context, questions []store.Question) {
+// LookUp tells which keys are done, with one SELECT for each. It does not wait for writers.
+func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	for i := range questions {
 		q := &questions[i]
-		if q.Left, q.Err = 0, invalid("know", q.Validate()); q.Err != nil {
+		if q.ExpiresIn, q.Err = 0, invalid("know", q.Validate()); q.Err != nil {
 			continue
 		}
 		row, now, err := s.look(ctx, q.Key.Bounded())
@@ -39,7 +39,7 @@ func (s *Store) Know(ctx context.Context, questions []store.Question) {
 			q.Err = failed("know", classify(err), err)
 			continue
 		}
-		q.Left = row.Known(now)
+		q.ExpiresIn = row.Known(now)
 	}
 }
 

@@ -25,12 +25,12 @@ func TestGetTellsWhatThereIs(t *testing.T) {
 	}
 	r := claim(t, s, "~1\x00", store.Claimed)
 	got, err := s.Get(t.Context(), r.Key)
-	if err != nil || got.Key != r.Key || got.Hashed || got.Status != store.StatusConsuming || got.Token != r.Token ||
-		got.Attempt != 1 || got.Lease != r.Lease || got.Horizon != r.Horizon || got.LeaseLeft > r.Lease || got.LeaseLeft <= 0 {
+	if err != nil || got.Key != r.Key || got.Hashed || got.Status != store.StatusRunning || got.Owner != r.Owner ||
+		got.Attempt != 1 || got.Lease != r.Lease || got.AttemptRetention != r.AttemptRetention || got.LeaseLeft > r.Lease || got.LeaseLeft <= 0 {
 		t.Errorf("got %+v, %v; want the claim %+v", got, err, r)
 	}
 	long := request(strings.Repeat("x", 300))
-	if _, err := store.One(s).Complete(t.Context(), long.Key, long.Token, keepTime); err != nil {
+	if _, err := store.One(s).Complete(t.Context(), long.Key, long.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	got, err = s.Get(t.Context(), long.Key)
@@ -47,7 +47,7 @@ func TestForgetRemovesWhatIsNotRunning(t *testing.T) {
 	if err := s.Forget(t.Context(), r.Key); !errors.Is(err, store.ErrInFlight) {
 		t.Errorf("in flight: got %v, want that it is", err)
 	}
-	if _, err := store.One(s).Complete(t.Context(), r.Key, r.Token, keepTime); err != nil {
+	if _, err := store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Forget(t.Context(), r.Key); err != nil || count(t, path) != 0 {
@@ -70,7 +70,7 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 	}
 	s.Claim(t.Context(), batch)
 	for _, a := range batch {
-		if a.Verdict.State != store.Claimed {
+		if a.Result.State != store.Claimed {
 			t.Fatal(a)
 		}
 	}
@@ -103,8 +103,8 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 	for i := range 60 {
 		r := request(strconv.Itoa(i))
 		r.Key.Application, r.Lease = []string{"billing", "~shipping"}[i/30], keepTime
-		status := []store.Status{store.StatusConsuming, store.StatusLapsed, store.StatusDone, store.StatusParked}[i%4]
-		if status == store.StatusLapsed && i%3 == 0 {
+		status := []store.Status{store.StatusRunning, store.StatusRetrying, store.StatusDone, store.StatusDead}[i%4]
+		if status == store.StatusRetrying && i%3 == 0 {
 			r.Lease = time.Millisecond
 		}
 		if v, err := store.One(s).Claim(t.Context(), r); v.State != store.Claimed {
@@ -113,11 +113,11 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 		var err error
 		switch {
 		case status == store.StatusDone:
-			_, err = store.One(s).Complete(t.Context(), r.Key, r.Token, keepTime)
-		case status == store.StatusParked:
-			err = store.One(s).Park(t.Context(), r.Key, r.Token, keepTime)
-		case status == store.StatusLapsed && i%3 != 0:
-			err = store.One(s).Release(t.Context(), r.Key, r.Token, true)
+			_, err = store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime)
+		case status == store.StatusDead:
+			err = store.One(s).DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
+		case status == store.StatusRetrying && i%3 != 0:
+			err = store.One(s).Release(t.Context(), r.Key, r.Owner, true)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -142,13 +142,13 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 			}
 		}
 	}
-	q := store.Query{Status: store.StatusLapsed, Overdue: time.Hour, Limit: 10}
+	q := store.Query{Status: store.StatusRetrying, Overdue: time.Hour, Limit: 10}
 	if got := scanned(t, s, q); len(got) != 0 {
 		t.Errorf("overdue for an hour: got %q, want none", got)
 	}
 	q.Overdue = time.Millisecond
 	time.Sleep(2 * time.Millisecond)
-	if got := scanned(t, s, q); !slices.Equal(got, sorted(want[store.StatusLapsed])) {
+	if got := scanned(t, s, q); !slices.Equal(got, sorted(want[store.StatusRetrying])) {
 		t.Errorf("overdue for a millisecond: got %q, want all that have lapsed", got)
 	}
 }
@@ -169,7 +169,7 @@ func TestAScanFindsWhatNobodyUnderstandsAndLeavesOutWhatHasExpired(t *testing.T)
 	if got, want := scanned(t, s, store.Query{Limit: 2}), []string{"billingalive", "billingcorrupt"}; !slices.Equal(got, want) {
 		t.Errorf("all: got %q, want %q", got, want)
 	}
-	if got := scanned(t, s, store.Query{Status: store.StatusLapsed, Limit: 2}); len(got) != 0 {
+	if got := scanned(t, s, store.Query{Status: store.StatusRetrying, Limit: 2}); len(got) != 0 {
 		t.Errorf("lapsed: got %q, want none", got)
 	}
 }

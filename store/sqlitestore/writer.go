@@ -88,7 +88,7 @@ func (w *writer) begin() error {
 func (w *writer) rollback() { _, _ = w.undo.Exec() }
 
 // apply does all calls in the transaction that has begun, and ends it.
-func (w *writer) apply(calls []*call) (store.Class, error) {
+func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
 	changed, err := w.work(calls)
 	if err != nil {
 		w.rollback()

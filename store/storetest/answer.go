@@ -12,24 +12,24 @@ var answerCases = []Case{{
 	Sentence: 9,
 	Why:      "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",
 	run: func(x *trial) {
-		k, a := x.key("reused"), store.NewToken()
+		k, a := x.key("reused"), store.NewOwner()
 		claims := []store.Claim{x.request(k, a)}
 		x.wantAnswers(x.claimAll(claims...), store.Claimed)
-		claims[0].Token = store.Token{}
+		claims[0].Owner = store.Owner{}
 		x.wantAnswers(x.claimAll(claims...), 0)
-		claims[0].Token = a
+		claims[0].Owner = a
 		x.wantAnswers(x.claimAll(claims...), store.Claimed)
 
 		renewals := []store.Renewal{{Key: k}}
 		x.renewAll(renewals, store.ErrInvalid)
-		renewals[0].Token = a
+		renewals[0].Owner = a
 		x.renewAll(renewals, nil)
 
 		ends := []store.Settlement{x.done(k.ID, a)}
 		x.wantCompletions(x.settleAll(ends...), store.Completed)
-		ends[0].Keep = 0
+		ends[0].Retention = 0
 		x.wantCompletions(x.settleAll(ends...), 0)
-		ends[0].Keep = long
+		ends[0].Retention = long
 		x.wantCompletions(x.settleAll(ends...), store.Completed)
 	},
 }, {
@@ -45,8 +45,8 @@ func (x *trial) noLateAnswer() {
 	const calls = 20
 	claims, ends, renewals := make([]store.Claim, calls), make([]store.Settlement, calls), make([]store.Renewal, calls)
 	for i := range calls {
-		k, t := x.numbered(i), store.NewToken()
-		claims[i], ends[i], renewals[i] = x.request(k, t), x.done(k.ID, t), store.Renewal{Key: k, Token: t}
+		k, t := x.numbered(i), store.NewOwner()
+		claims[i], ends[i], renewals[i] = x.request(k, t), x.done(k.ID, t), store.Renewal{Key: k, Owner: t}
 		ctx, cancel := context.WithTimeout(x.ctx, time.Duration(i)*x.h.Unit/1000)
 		x.store.Claim(ctx, claims[i:i+1])
 		x.store.Renew(ctx, renewals[i:i+1])
@@ -54,9 +54,9 @@ func (x *trial) noLateAnswer() {
 		claims[i], ends[i], renewals[i] = store.Claim{}, store.Settlement{}, store.Renewal{}
 		cancel()
 	}
-	x.claimed(x.request(x.key("meanwhile"), store.NewToken()))
+	x.claimed(x.request(x.key("meanwhile"), store.NewOwner()))
 	x.wait(x.h.Unit)
-	x.claimed(x.request(x.key("later"), store.NewToken()))
+	x.claimed(x.request(x.key("later"), store.NewOwner()))
 	for i := range calls {
 		if claims[i] != (store.Claim{}) || ends[i] != (store.Settlement{}) || renewals[i] != (store.Renewal{}) {
 			x.failf("got %+v, %+v and %+v after the calls had returned, want nothing", claims[i], ends[i], renewals[i])

@@ -11,7 +11,7 @@ var batchCases = []Case{{
 	Sentence: 1,
 	Why:      "a message would run, or be skipped, because of another message's answer",
 	run: func(x *trial) {
-		a, b, c := store.NewToken(), store.NewToken(), store.NewToken()
+		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(x.key("busy"), a))
 		x.claimed(x.request(x.key("done"), a))
 		x.complete(x.key("done"), a, long, store.Completed)
@@ -32,7 +32,7 @@ var batchCases = []Case{{
 	Sentence: 1,
 	Why:      "two duplicates in one batch would run at the same time",
 	run: func(x *trial) {
-		k, a, b := x.key("twice"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
 		x.wantAnswers(x.claimAll(x.request(k, a), x.request(k, b)), store.Claimed, store.Busy)
 		x.complete(k, a, long, store.Completed)
 	},
@@ -46,16 +46,16 @@ var batchCases = []Case{{
 	Sentence: 1,
 	Why:      "a message that always fails would run for ever as long as it comes in batches",
 	run: func(x *trial) {
-		failed, silent, a := x.key("failed"), x.key("silent"), store.NewToken()
+		failed, silent, a := x.key("failed"), x.key("silent"), store.NewOwner()
 		x.claimed(x.request(failed, a))
 		x.release(failed, a, true, nil)
 		x.claimed(x.lapsing(silent, a))
 		x.wait(2 * x.h.Unit)
-		got := x.claimAll(x.request(failed, store.NewToken()), x.request(silent, store.NewToken()))
+		got := x.claimAll(x.request(failed, store.NewOwner()), x.request(silent, store.NewOwner()))
 		x.wantAnswers(got, store.Claimed, store.Claimed)
 		for i, runs := range []int{1, 0} {
-			if x.err == nil && (got[i].Verdict.Attempt != 2 || got[i].Verdict.Runs != runs) {
-				x.failf("claim in a batch: got %+v, want attempt 2 after %d runs", got[i].Verdict, runs)
+			if x.err == nil && (got[i].Result.Attempt != 2 || got[i].Result.Runs != runs) {
+				x.failf("claim in a batch: got %+v, want attempt 2 after %d runs", got[i].Result, runs)
 			}
 		}
 	},
@@ -65,19 +65,19 @@ var batchCases = []Case{{
 	Why:      "one message with a mistaken setting would keep all the others from running",
 	run: func(x *trial) {
 		k := x.key("invalid")
-		r := x.request(k, store.NewToken())
+		r := x.request(k, store.NewOwner())
 		r.Lease = 0
-		got := x.claimAll(x.request(x.key("before"), store.NewToken()), r, x.request(x.key("after"), store.NewToken()))
+		got := x.claimAll(x.request(x.key("before"), store.NewOwner()), r, x.request(x.key("after"), store.NewOwner()))
 		x.wantAnswers(got, store.Claimed, 0, store.Claimed)
 		x.wantRefused(got, 1, store.ErrInvalid)
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 	},
 }, {
 	Name:     "a batch of settlements answers each in its place",
 	Sentence: 5,
 	Why:      "a finished message would be taken for one that failed, and the other way round",
 	run: func(x *trial) {
-		a, b := store.NewToken(), store.NewToken()
+		a, b := store.NewOwner(), store.NewOwner()
 		for _, id := range []string{"ran", "failed", "held", "finished"} {
 			x.claimed(x.request(x.key(id), a))
 		}
@@ -86,11 +86,11 @@ var batchCases = []Case{{
 			x.done("ran", a), x.givenBack("held", b, true), x.done("vanished", a),
 			x.givenBack("failed", a, true), x.done("finished", b),
 		)
-		x.wantCompletions(got, store.Completed, 0, store.Recreated, 0, store.AlreadyDone)
+		x.wantCompletions(got, store.Completed, 0, store.Recreated, 0, store.CompletedByOther)
 		x.wantNotOwner(got, 1)
 		for id, want := range map[string]store.State{"ran": store.Done, "held": store.Busy, "vanished": store.Done,
 			"failed": store.Claimed, "finished": store.Done} {
-			x.answers(x.request(x.key(id), store.NewToken()), want)
+			x.answers(x.request(x.key(id), store.NewOwner()), want)
 		}
 		x.settleAll()
 	},
@@ -99,52 +99,52 @@ var batchCases = []Case{{
 	Sentence: 4,
 	Why:      "a topic with a short keep would shorten the keep of the other topics in its batch",
 	run: func(x *trial) {
-		a := store.NewToken()
+		a := store.NewOwner()
 		x.claimed(x.request(x.key("long"), a))
 		x.claimed(x.request(x.key("short"), a))
 		brief := x.done("short", a)
-		brief.Keep = x.h.Unit
+		brief.Retention = x.h.Unit
 		x.wantCompletions(x.settleAll(x.done("long", a), brief), store.Completed, store.Completed)
 		x.wait(2 * x.h.Unit)
-		x.answers(x.request(x.key("long"), store.NewToken()), store.Done)
-		x.claimed(x.request(x.key("short"), store.NewToken()))
+		x.answers(x.request(x.key("long"), store.NewOwner()), store.Done)
+		x.claimed(x.request(x.key("short"), store.NewOwner()))
 	},
 }, {
 	Name: "a batch of releases counts the attempts that ran",
 	Why:  "deferring a batch without running it would bring its messages closer to being parked",
 	run: func(x *trial) {
-		a := store.NewToken()
+		a := store.NewOwner()
 		x.claimed(x.request(x.key("ran"), a))
 		x.claimed(x.request(x.key("held"), a))
 		x.settleAll(x.givenBack("ran", a, true), x.givenBack("held", a, false))
-		x.attempt(x.request(x.key("ran"), store.NewToken()), 2)
-		x.attempt(x.request(x.key("held"), store.NewToken()), 1)
+		x.attempt(x.request(x.key("ran"), store.NewOwner()), 2)
+		x.attempt(x.request(x.key("held"), store.NewOwner()), 1)
 	},
 }, {
 	Name:     "an invalid settlement is refused alone among its batch",
 	Sentence: 7,
 	Why:      "one mistaken setting would leave a whole batch of finished messages to run again",
 	run: func(x *trial) {
-		a := store.NewToken()
+		a := store.NewOwner()
 		for _, id := range []string{"before", "invalid", "after"} {
 			x.claimed(x.request(x.key(id), a))
 		}
 		invalid := x.done("invalid", a)
-		invalid.Keep = store.MinDuration - 1
+		invalid.Retention = store.MinDuration - 1
 		got := x.settleAll(x.done("before", a), invalid, x.done("after", a))
 		x.wantCompletions(got, store.Completed, 0, store.Completed)
 		x.wantError("an invalid settlement", got[1].Err, store.ErrInvalid)
-		x.answers(x.request(x.key("invalid"), store.NewToken()), store.Busy)
+		x.answers(x.request(x.key("invalid"), store.NewOwner()), store.Busy)
 	},
 }}
 
 // done and givenBack settle a key of the case.
-func (x *trial) done(id string, t store.Token) store.Settlement {
-	return store.Settlement{Key: x.key(id), Token: t, End: store.Complete, Keep: long}
+func (x *trial) done(id string, t store.Owner) store.Settlement {
+	return store.Settlement{Key: x.key(id), Owner: t, End: store.Complete, Retention: long}
 }
 
-func (x *trial) givenBack(id string, t store.Token, ran bool) store.Settlement {
-	return store.Settlement{Key: x.key(id), Token: t, End: store.Release, Ran: ran}
+func (x *trial) givenBack(id string, t store.Owner, ran bool) store.Settlement {
+	return store.Settlement{Key: x.key(id), Owner: t, End: store.Release, Ran: ran}
 }
 
 // claimAll claims in one call and returns the claims with their answers.
@@ -165,7 +165,7 @@ func (x *trial) settleAll(settlements ...store.Settlement) []store.Settlement {
 // wantAnswers wants these states in this order; 0 is a claim that fails.
 func (x *trial) wantAnswers(got []store.Claim, want ...store.State) {
 	for i, c := range got {
-		if state := c.Verdict.State; state != want[i] || (c.Err != nil) != (want[i] == 0) {
+		if state := c.Result.State; state != want[i] || (c.Err != nil) != (want[i] == 0) {
 			x.failf("claim %d of %d in a batch: got %v, %v, want %v", i+1, len(want), state, c.Err, want[i])
 		}
 	}
@@ -177,9 +177,9 @@ func (x *trial) wantRefused(got []store.Claim, i int, want error) {
 
 // wantCompletions wants these completions in this order; 0 is a release, or a
 // settlement that fails.
-func (x *trial) wantCompletions(got []store.Settlement, want ...store.Completion) {
+func (x *trial) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
 	for i, t := range got {
-		if c := t.Completion; c != want[i] || c != 0 && t.Err != nil {
+		if c := t.Result; c != want[i] || c != 0 && t.Err != nil {
 			x.failf("settlement %d of %d in a batch: got %v, %v, want %v", i+1, len(want), c, t.Err, want[i])
 		}
 	}
@@ -207,7 +207,7 @@ func (x *trial) raceOfBatches() {
 	for i := range contenders {
 		claims[i] = make([]store.Claim, raceKeys)
 		for j := range raceKeys { // each batch begins with another key
-			claims[i][(i+j)%raceKeys] = x.request(x.numbered(j), store.NewToken())
+			claims[i][(i+j)%raceKeys] = x.request(x.numbered(j), store.NewOwner())
 		}
 		ended.Go(func() {
 			<-start
@@ -222,10 +222,10 @@ func (x *trial) raceOfBatches() {
 		for i := range contenders {
 			switch got := claims[i][(i+j)%raceKeys]; {
 			case x.failed("claim in a concurrent batch", got.Err):
-			case got.Verdict.State == store.Claimed:
+			case got.Result.State == store.Claimed:
 				granted++
-			case got.Verdict.State != store.Busy:
-				x.failf("claim in a concurrent batch: got %v, want claimed or busy", got.Verdict.State)
+			case got.Result.State != store.Busy:
+				x.failf("claim in a concurrent batch: got %v, want claimed or busy", got.Result.State)
 			}
 		}
 		if granted != 1 {

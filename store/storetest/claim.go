@@ -11,7 +11,7 @@ var claimCases = []Case{{
 	Sentence: 1,
 	Why:      "a store that refuses free keys stops the consumer",
 	run: func(x *trial) {
-		x.attempt(x.request(x.key("free"), store.NewToken()), 1)
+		x.attempt(x.request(x.key("free"), store.NewOwner()), 1)
 	},
 }, {
 	Name:     "a live claim refuses every other token",
@@ -19,9 +19,9 @@ var claimCases = []Case{{
 	Why:      "two duplicates of a message would run at the same time",
 	run: func(x *trial) {
 		k := x.key("live")
-		x.claimed(x.request(k, store.NewToken()))
-		x.answers(x.request(k, store.NewToken()), store.Busy)
-		x.answers(x.request(k, store.NewToken()), store.Busy)
+		x.claimed(x.request(k, store.NewOwner()))
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
 	Name:     "busy tells the remaining lease by the store's own clock",
@@ -30,7 +30,7 @@ var claimCases = []Case{{
 	run: func(x *trial) {
 		k := x.key("left")
 		from := time.Now()
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		to := time.Now()
 		x.wait(x.h.Unit)
 		x.left(k, long, from, to)
@@ -41,8 +41,8 @@ var claimCases = []Case{{
 	Why:      "if it is early, two callbacks overlap; if it is late, a message can run out of retries after a crash",
 	run: func(x *trial) {
 		k, from := x.key("wait"), time.Now()
-		x.claimed(x.lapsing(k, store.NewToken()))
-		x.takeOver(x.request(k, store.NewToken()))
+		x.claimed(x.lapsing(k, store.NewOwner()))
+		x.takeOver(x.request(k, store.NewOwner()))
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
@@ -50,13 +50,13 @@ var claimCases = []Case{{
 	Sentence: 1,
 	Why:      "after an outage a duplicate would run before the owner has recorded its success",
 	run: func(x *trial) {
-		k, owner := x.key("no take-over"), store.NewToken()
+		k, owner := x.key("no take-over"), store.NewOwner()
 		x.claimed(x.lapsing(k, owner))
 		x.wait(2 * x.h.Unit)
-		other := x.request(k, store.NewToken())
+		other := x.request(k, store.NewOwner())
 		other.NoTakeOver = true
-		if v := x.answers(other, store.Busy); v.Left != 0 {
-			x.failf("claim: got busy with %v left, want 0", v.Left)
+		if v := x.answers(other, store.Busy); v.LeaseLeft != 0 {
+			x.failf("claim: got busy with %v left, want 0", v.LeaseLeft)
 		}
 		x.release(k, owner, true, nil)
 		x.claimed(other)
@@ -67,7 +67,7 @@ var claimCases = []Case{{
 	run: func(x *trial) {
 		k := x.key("attempts")
 		for attempt := 1; attempt <= 3; attempt++ {
-			x.attempt(x.lapsing(k, store.NewToken()), attempt)
+			x.attempt(x.lapsing(k, store.NewOwner()), attempt)
 			x.wait(2 * x.h.Unit)
 		}
 	},
@@ -76,7 +76,7 @@ var claimCases = []Case{{
 	Sentence: 2,
 	Why:      "a claim is repeated if its reply was lost; if that were refused, the message would wait for its own lease",
 	run: func(x *trial) {
-		k, a, b := x.key("again"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("again"), store.NewOwner(), store.NewOwner()
 		x.attempt(x.request(k, a), 1)
 		x.attempt(x.request(k, a), 1)
 		x.release(k, a, true, nil)
@@ -88,7 +88,7 @@ var claimCases = []Case{{
 	Sentence: 2,
 	Why:      "a callback starts only with a full lease ahead of it",
 	run: func(x *trial) {
-		k, a := x.key("rearm"), store.NewToken()
+		k, a := x.key("rearm"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
 		x.wait(2 * x.h.Unit)
 		from := time.Now()
@@ -100,11 +100,11 @@ var claimCases = []Case{{
 	Sentence: 2,
 	Why:      "a request that was stuck in the network would hold the key for an owner that is gone",
 	run: func(x *trial) {
-		k, a := x.key("late copy"), store.NewToken()
+		k, a := x.key("late copy"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.release(k, a, false, nil)
 		x.refused(x.request(k, a))
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 	},
 }}
 
@@ -112,10 +112,10 @@ var claimCases = []Case{{
 // store began between from and to.
 func (x *trial) left(k store.Key, lease time.Duration, from, to time.Time) {
 	most := lease - time.Since(to)
-	v := x.answers(x.request(k, store.NewToken()), store.Busy)
+	v := x.answers(x.request(k, store.NewOwner()), store.Busy)
 	least := lease - time.Since(from)
-	if v.Left < least-x.slack() || v.Left > most+x.slack() {
-		x.failf("claim: got busy with %v left, want %v to %v", v.Left, least, most)
+	if v.LeaseLeft < least-x.slack() || v.LeaseLeft > most+x.slack() {
+		x.failf("claim: got busy with %v left, want %v to %v", v.LeaseLeft, least, most)
 	}
 }
 

@@ -18,14 +18,14 @@ type client struct {
 
 type owner struct {
 	number int
-	token  store.Token
+	token  store.Owner
 	key    int
 }
 
 // turn claims a key, then acts on the answer.
 func (c *client) turn() {
 	c.pause()
-	o := owner{int(c.tokens.Add(1)), store.NewToken(), c.random.IntN(historyKeys)}
+	o := owner{int(c.tokens.Add(1)), store.NewOwner(), c.random.IntN(historyKeys)}
 	got, answered := c.repeat(func() (answer, bool) { return c.claim(o) })
 	switch {
 	case !answered:

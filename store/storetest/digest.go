@@ -48,7 +48,7 @@ var digestCases = []Case{{
 		}
 		k := x.consumed(x.key("done")).Key
 		for left, want := range map[time.Duration]int{long: 1, 4 * long: 0} {
-			got, _ := x.digests(store.DigestQuery{Left: left, Limit: store.MaxScan})
+			got, _ := x.digests(store.DigestQuery{MinExpiresIn: left, Limit: store.MaxScan})
 			x.hasDigest(got, k, want)
 		}
 	},
@@ -60,12 +60,12 @@ var digestCases = []Case{{
 		// With the longest keep, no record of another case lies far behind these.
 		done := func(id string) store.Key {
 			x.wait(x.slack())
-			k, a := x.key(id), store.NewToken()
+			k, a := x.key(id), store.NewOwner()
 			x.claimed(x.request(k, a))
 			x.complete(k, a, store.MaxDuration, store.Completed)
 			return k
 		}
-		q := store.DigestQuery{Limit: 100, Left: store.MaxDuration - long}
+		q := store.DigestQuery{Limit: 100, MinExpiresIn: store.MaxDuration - long}
 		before := x.key("absent")
 		for _, id := range []string{"first", "second", "third"} {
 			k := done(id)
@@ -85,7 +85,7 @@ var digestCases = []Case{{
 		for what, q := range map[string]store.DigestQuery{
 			"no limit":                 {},
 			"a limit beyond MaxScan":   {Limit: store.MaxScan + 1},
-			"a negative Left":          {Limit: 1, Left: -1},
+			"a negative Left":          {Limit: 1, MinExpiresIn: -1},
 			"an After of another page": {Limit: 1, After: "garbage"},
 		} {
 			digests, next, err := x.store.(store.Digester).Digests(x.ctx, q)

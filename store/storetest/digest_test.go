@@ -28,7 +28,7 @@ func digests(s *reference, q store.DigestQuery) (page []store.Digest, next strin
 	}
 	places := make(map[string]store.Digest)
 	for name, rec := range s.records {
-		if rec.state == done && time.Until(rec.expires) > q.Left {
+		if rec.state == done && time.Until(rec.expires) > q.MinExpiresIn {
 			places[fmt.Sprintf("%020d:%s", rec.expires.UnixMilli(), name)] = rule.Hash(rec.key)
 		}
 	}

@@ -22,10 +22,10 @@ func ExampleFlaky() {
 	faults.Next(storetest.Claim, storetest.CutAfter)
 
 	r := store.Claim{
-		Key:     store.Key{Application: "billing", Topic: "orders", ID: "A1001"},
-		Token:   store.NewToken(),
-		Lease:   30 * time.Second,
-		Horizon: 3 * time.Hour,
+		Key:              store.Key{Application: "billing", Topic: "orders", ID: "A1001"},
+		Owner:            store.NewOwner(),
+		Lease:            30 * time.Second,
+		AttemptRetention: 3 * time.Hour,
 	}
 	for range 2 {
 		v, err := s.Claim(context.Background(), r)

@@ -37,15 +37,15 @@ var expiryCases = []Case{{
 	needs:    hasExpiry | persist,
 	run: func(x *trial) {
 		k := x.key("in flight")
-		x.claimed(x.lapsing(k, store.NewToken()))
+		x.claimed(x.lapsing(k, store.NewOwner()))
 		x.plant("Persist", x.h.Persist, k)
 		from := time.Now()
-		v := x.answers(x.request(k, store.NewToken()), store.Busy)
-		if !v.Rearmed || v.Left <= 0 || v.Left > x.h.Unit {
-			x.failf("claim: got %+v, want Rearmed and the lease of %v left", v, x.h.Unit)
+		v := x.answers(x.request(k, store.NewOwner()), store.Busy)
+		if !v.ExpiryRestored || v.LeaseLeft <= 0 || v.LeaseLeft > x.h.Unit {
+			x.failf("claim: got %+v, want ExpiryRestored and the lease of %v left", v, x.h.Unit)
 		}
 		x.expires(k)
-		x.takeOver(x.request(k, store.NewToken()))
+		x.takeOver(x.request(k, store.NewOwner()))
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
@@ -54,14 +54,14 @@ var expiryCases = []Case{{
 	Why:      "it must neither run again nor be kept for ever",
 	needs:    hasExpiry | persist,
 	run: func(x *trial) {
-		k, a := x.key("done"), store.NewToken()
+		k, a := x.key("done"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
 		x.plant("Persist", x.h.Persist, k)
-		x.answers(x.request(k, store.NewToken()), store.Done)
-		x.complete(k, store.NewToken(), long, store.AlreadyDone)
+		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.complete(k, store.NewOwner(), long, store.CompletedByOther)
 		x.expires(k)
-		x.answers(x.request(k, store.NewToken()), store.Done)
+		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name:     "a parked key that lost its expiry stays parked and is given one",
@@ -70,10 +70,10 @@ var expiryCases = []Case{{
 	needs:    hasExpiry | persist,
 	run: func(x *trial) {
 		k := x.key("parked")
-		x.parked(k, store.NewToken(), long)
+		x.parked(k, store.NewOwner(), long)
 		x.plant("Persist", x.h.Persist, k)
-		if v := x.answers(x.request(k, store.NewToken()), store.Parked); !v.Rearmed {
-			x.failf("claim: got %+v, want Rearmed", v)
+		if v := x.answers(x.request(k, store.NewOwner()), store.DeadLettered); !v.ExpiryRestored {
+			x.failf("claim: got %+v, want ExpiryRestored", v)
 		}
 		x.expires(k)
 	},
@@ -82,37 +82,37 @@ var expiryCases = []Case{{
 	Why:   "it may be another version's done: running it or writing over it destroys the only trace",
 	needs: corrupt,
 	run: func(x *trial) {
-		k, a := x.key("corrupt"), store.NewToken()
+		k, a := x.key("corrupt"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.plant("Corrupt", x.h.Corrupt, k)
-		x.answers(x.request(k, store.NewToken()), store.Corrupt)
+		x.answers(x.request(k, store.NewOwner()), store.Corrupt)
 		x.answers(x.request(k, a), store.Corrupt)
 		x.release(k, a, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewToken()), store.Corrupt)
+		x.answers(x.request(k, store.NewOwner()), store.Corrupt)
 	},
 }, {
 	Name:  "completing a record that cannot be understood repairs it",
 	Why:   "the work is done; without its record it would run again",
 	needs: corrupt,
 	run: func(x *trial) {
-		k, a := x.key("repaired"), store.NewToken()
+		k, a := x.key("repaired"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.plant("Corrupt", x.h.Corrupt, k)
 		x.complete(k, a, long, store.Repaired)
-		x.answers(x.request(k, store.NewToken()), store.Done)
+		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name:  "a value of a foreign type is corrupt and left alone",
 	Why:   "it belongs to somebody else: an outage would be retried for ever, an overwrite would destroy it",
 	needs: wrongType,
 	run: func(x *trial) {
-		k, a := x.key("type"), store.NewToken()
+		k, a := x.key("type"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.plant("WrongType", x.h.WrongType, k)
-		x.answers(x.request(k, store.NewToken()), store.Corrupt)
+		x.answers(x.request(k, store.NewOwner()), store.Corrupt)
 		if x.err == nil {
 			_, err := x.one.Complete(x.ctx, k, a, long)
-			if got := store.ClassOf(err); err == nil || got != store.Permanent {
+			if got := store.ErrorClassOf(err); err == nil || got != store.NotRetryable {
 				x.failf("complete on a foreign type: got %v (%v), want a permanent error", err, got)
 			}
 		}
@@ -123,15 +123,15 @@ var expiryCases = []Case{{
 // eachStep calls do with every step that writes a record, each on a live claim
 // of a key of its own.
 func (x *trial) eachStep(do func(k store.Key, step func())) {
-	a := store.NewToken()
+	a := store.NewOwner()
 	steps := map[string]func(store.Key){
 		"claim again":       func(k store.Key) { x.claimed(x.request(k, a)) },
 		"complete":          func(k store.Key) { x.complete(k, a, long, store.Completed) },
-		"complete by other": func(k store.Key) { x.complete(k, store.NewToken(), long, store.Late) },
+		"complete by other": func(k store.Key) { x.complete(k, store.NewOwner(), long, store.Late) },
 		"release":           func(k store.Key) { x.release(k, a, true, nil) },
 		"claim after a release": func(k store.Key) {
 			x.release(k, a, true, nil)
-			x.claimed(x.request(k, store.NewToken()))
+			x.claimed(x.request(k, store.NewOwner()))
 		},
 		"renew": func(k store.Key) { x.renew(k, a, nil) },
 		"park":  func(k store.Key) { x.park(k, a, long, nil) },

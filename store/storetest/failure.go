@@ -15,7 +15,7 @@ var failureCases = []Case{{
 	run: func(x *trial) {
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
-		k, a := x.key("ended"), store.NewToken()
+		k, a := x.key("ended"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.everyCallFails(ctx, x.store, k, a)
 	},
@@ -28,7 +28,7 @@ var failureCases = []Case{{
 		s, began := x.h.Silent(x.t), time.Now()
 		ctx, cancel := context.WithTimeout(x.ctx, 4*x.h.Unit)
 		defer cancel()
-		x.everyCallFails(ctx, s, x.key("silent"), store.NewToken())
+		x.everyCallFails(ctx, s, x.key("silent"), store.NewOwner())
 		if passed, most := time.Since(began), 4*x.h.Unit+5*time.Second; passed > most {
 			x.failf("calls with a deadline of %v took %v", 4*x.h.Unit, passed)
 		}
@@ -40,14 +40,14 @@ var failureCases = []Case{{
 	run: func(x *trial) {
 		for name, spoil := range invalidClaims() {
 			k := x.key(name)
-			r := x.request(k, store.NewToken())
+			r := x.request(k, store.NewOwner())
 			spoil(&r)
 			v, err := x.one.Claim(x.ctx, r)
 			x.wantError("claim with "+name, err, store.ErrInvalid)
 			if v.State != 0 {
 				x.failf("claim with %s: got %v beside an error, want no state", name, v.State)
 			}
-			x.attempt(x.request(k, store.NewToken()), 1)
+			x.attempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
@@ -55,18 +55,18 @@ var failureCases = []Case{{
 	Sentence: 7,
 	Why:      "a keep of zero would erase a record, or keep it for ever",
 	run: func(x *trial) {
-		k, a := x.key("held"), store.NewToken()
+		k, a := x.key("held"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		for _, keep := range invalidDurations {
 			_, err := x.one.Complete(x.ctx, k, a, keep)
 			x.wantError(fmt.Sprintf("complete with keep %v", keep), err, store.ErrInvalid)
-			x.wantError(fmt.Sprintf("park with keep %v", keep), x.one.Park(x.ctx, k, a, keep), store.ErrInvalid)
+			x.wantError(fmt.Sprintf("park with keep %v", keep), x.one.DeadLetter(x.ctx, k, a, keep), store.ErrInvalid)
 		}
 		for name, part := range invalidKeys(k) {
 			x.refusesInvalid(name, part, a)
 		}
-		x.refusesInvalid("a zero token", k, store.Token{})
-		x.answers(x.request(k, store.NewToken()), store.Busy)
+		x.refusesInvalid("a zero token", k, store.Owner{})
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
 		x.claimed(x.request(k, a))
 	},
 }, {
@@ -74,13 +74,13 @@ var failureCases = []Case{{
 	Sentence: 7,
 	Why:      "a forgotten End would mark a message as done that has failed, or run one again that is done",
 	run: func(x *trial) {
-		k, a := x.key("no end"), store.NewToken()
+		k, a := x.key("no end"), store.NewOwner()
 		x.claimed(x.request(k, a))
-		for _, end := range []store.End{0, store.Park + 1, 255} {
-			for _, t := range x.settleAll(store.Settlement{Key: k, Token: a, End: end, Keep: long, Ran: true}) {
+		for _, end := range []store.End{0, store.DeadLetter + 1, 255} {
+			for _, t := range x.settleAll(store.Settlement{Key: k, Owner: a, End: end, Retention: long, Ran: true}) {
 				x.wantError(fmt.Sprintf("settlement with %v", end), t.Err, store.ErrInvalid)
 			}
-			x.answers(x.request(k, store.NewToken()), store.Busy)
+			x.answers(x.request(k, store.NewOwner()), store.Busy)
 		}
 		x.complete(k, a, long, store.Completed)
 	},
@@ -93,31 +93,31 @@ func invalidClaims() map[string]func(*store.Claim) {
 		"no application": func(r *store.Claim) { r.Key.Application = "" },
 		"no topic":       func(r *store.Claim) { r.Key.Topic = "" },
 		"no id":          func(r *store.Claim) { r.Key.ID = "" },
-		"a zero token":   func(r *store.Claim) { r.Token = store.Token{} },
+		"a zero token":   func(r *store.Claim) { r.Owner = store.Owner{} },
 	}
 	for _, d := range invalidDurations {
 		claims[fmt.Sprintf("lease %v", d)] = func(r *store.Claim) { r.Lease = d }
-		claims[fmt.Sprintf("horizon %v", d)] = func(r *store.Claim) { r.Horizon = d }
+		claims[fmt.Sprintf("horizon %v", d)] = func(r *store.Claim) { r.AttemptRetention = d }
 	}
 	return claims
 }
 
 // refusesInvalid wants ErrInvalid from every call that takes a key and a token.
-func (x *trial) refusesInvalid(what string, k store.Key, t store.Token) {
+func (x *trial) refusesInvalid(what string, k store.Key, t store.Owner) {
 	_, err := x.one.Complete(x.ctx, k, t, long)
 	x.wantError("complete with "+what, err, store.ErrInvalid)
 	x.wantError("release with "+what, x.one.Release(x.ctx, k, t, true), store.ErrInvalid)
-	x.wantError("park with "+what, x.one.Park(x.ctx, k, t, long), store.ErrInvalid)
-	_, err = x.one.Fence(x.ctx, k, t)
+	x.wantError("park with "+what, x.one.DeadLetter(x.ctx, k, t, long), store.ErrInvalid)
+	_, err = x.one.FencingToken(x.ctx, k, t)
 	x.wantError("fence with "+what, err, store.ErrInvalid)
 	x.renew(k, t, store.ErrInvalid)
 }
 
 // everyCallFails wants an error of a class that permits a repeat, and no
 // verdict, from every call.
-func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Token) {
+func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
 	one := store.One(s)
-	v, err := one.Claim(ctx, x.request(k, store.NewToken()))
+	v, err := one.Claim(ctx, x.request(k, store.NewOwner()))
 	x.fails("claim", err)
 	c, err := one.Complete(ctx, k, t, long)
 	x.fails("complete", err)
@@ -125,14 +125,14 @@ func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, 
 		x.failf("got %v and %v beside an error, want no verdict", v.State, c)
 	}
 	x.fails("release", one.Release(ctx, k, t, true))
-	x.fails("park", one.Park(ctx, k, t, long))
+	x.fails("park", one.DeadLetter(ctx, k, t, long))
 	x.fails("renew", one.Renew(ctx, k, t))
-	_, err = one.Fence(ctx, k, t)
+	_, err = one.FencingToken(ctx, k, t)
 	x.fails("fence", err)
 	x.everyBatchFails(ctx, s, k, t)
 	x.everyLookFails(ctx, s, k)
 	if p, ok := s.(store.Pulser); ok {
-		beats, err := p.Pulse(ctx, store.Pulse{Application: k.Application, Node: t, Number: 1})
+		beats, err := p.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
 		x.fails("pulse", err)
 		if len(beats) > 0 {
 			x.failf("pulse: got %v beside an error, want no beat", beats)
@@ -160,23 +160,23 @@ func (x *trial) everyLookFails(ctx context.Context, s store.Store, k store.Key) 
 }
 
 // everyBatchFails is everyCallFails for several keys at once.
-func (x *trial) everyBatchFails(ctx context.Context, s store.Store, k store.Key, t store.Token) {
-	claims := []store.Claim{x.request(k, store.NewToken()), x.request(k, t)}
+func (x *trial) everyBatchFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
+	claims := []store.Claim{x.request(k, store.NewOwner()), x.request(k, t)}
 	s.Claim(ctx, claims)
 	for _, c := range claims {
 		x.fails("claim in a batch", c.Err)
-		if c.Verdict.State != 0 {
-			x.failf("claim in a batch: got %v beside an error, want no verdict", c.Verdict.State)
+		if c.Result.State != 0 {
+			x.failf("claim in a batch: got %v beside an error, want no verdict", c.Result.State)
 		}
 	}
 	settlements := []store.Settlement{
-		{Key: k, Token: t, End: store.Complete, Keep: long}, {Key: k, Token: t, End: store.Release},
+		{Key: k, Owner: t, End: store.Complete, Retention: long}, {Key: k, Owner: t, End: store.Release},
 	}
 	s.Settle(ctx, settlements)
 	for _, t := range settlements {
 		x.fails("settlement in a batch", t.Err)
-		if t.Completion != 0 {
-			x.failf("settlement in a batch: got %v beside an error, want no completion", t.Completion)
+		if t.Result != 0 {
+			x.failf("settlement in a batch: got %v beside an error, want no completion", t.Result)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (x *trial) fails(step string, err error) {
 	switch {
 	case err == nil:
 		x.failf("%s: got no error, want one", step)
-	case store.ClassOf(err) == store.Permanent:
+	case store.ErrorClassOf(err) == store.NotRetryable:
 		x.failf("%s: got %v, which is permanent; want a class that permits a repeat", step, err)
 	}
 }

@@ -26,13 +26,13 @@ type Op string
 
 // The calls that can be disturbed.
 const (
-	Claim    Op = "claim"
-	Complete Op = "complete"
-	Release  Op = "release"
-	Park     Op = "park"
-	Settle   Op = "settle" // a Settle whose elements have different ends
-	Renew    Op = "renew"
-	Fence    Op = "fence"
+	Claim        Op = "claim"
+	Complete     Op = "complete"
+	Release      Op = "release"
+	DeadLetter   Op = "park"
+	Settle       Op = "settle" // a Settle whose elements have different ends
+	Renew        Op = "renew"
+	FencingToken Op = "fence"
 )
 
 // The causes inside the errors of a flaky store.
@@ -104,7 +104,7 @@ func (f *Faults) call(ctx context.Context, op Op, do func()) error {
 		return flakyError(op, store.NotApplied, ErrCutBefore)
 	case CutAfter:
 		do()
-		return flakyError(op, store.Unknown, ErrCutAfter)
+		return flakyError(op, store.MaybeApplied, ErrCutAfter)
 	case Slow:
 		late := time.NewTimer(delay)
 		defer late.Stop()
@@ -118,6 +118,6 @@ func (f *Faults) call(ctx context.Context, op Op, do func()) error {
 	return nil
 }
 
-func flakyError(op Op, c store.Class, err error) error {
+func flakyError(op Op, c store.ErrorClass, err error) error {
 	return &store.Error{Driver: "flaky", Op: string(op), Class: c, Err: err}
 }

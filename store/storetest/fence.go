@@ -10,7 +10,7 @@ var fenceCases = []Case{{
 	Name: "fences of one owner rise, also when it claims again",
 	Why:  "a database that has seen a number refuses every lower one, even from the current owner",
 	run: func(x *trial) {
-		k, a := x.key("owner"), store.NewToken()
+		k, a := x.key("owner"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		var last int64
 		for range 10 {
@@ -23,7 +23,7 @@ var fenceCases = []Case{{
 	Name: "fences rise over a release and over a take-over",
 	Why:  "a database would accept the writes of an earlier owner",
 	run: func(x *trial) {
-		k, a, b, c := x.key("owners"), store.NewToken(), store.NewToken(), store.NewToken()
+		k, a, b, c := x.key("owners"), store.NewOwner(), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(k, a))
 		last := x.higher(k, a, 0)
 		last = x.higher(k, a, last)
@@ -37,9 +37,9 @@ var fenceCases = []Case{{
 	Name: "fences rise although the record was forgotten",
 	Why:  "a database would refuse the writes of the only owner",
 	run: func(x *trial) {
-		k, a, b := x.key("forgotten"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("forgotten"), store.NewOwner(), store.NewOwner()
 		r := x.request(k, a)
-		r.Horizon = x.h.Unit
+		r.AttemptRetention = x.h.Unit
 		x.claimed(r)
 		last := x.higher(k, a, 0)
 		x.release(k, a, true, nil)
@@ -52,7 +52,7 @@ var fenceCases = []Case{{
 	Sentence: 5,
 	Why:      "an earlier owner would get a higher number than the current one",
 	run: func(x *trial) {
-		k, a, b := x.key("owner only"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("owner only"), store.NewOwner(), store.NewOwner()
 		x.noFence(k, a)
 		x.claimed(x.request(k, a))
 		x.noFence(k, b)
@@ -67,7 +67,7 @@ var fenceCases = []Case{{
 	Name: "drawing a fence does not move the lease",
 	Why:  "a callback that hangs but asks for numbers would never lose its claim",
 	run: func(x *trial) {
-		k, a := x.key("lease"), store.NewToken()
+		k, a := x.key("lease"), store.NewOwner()
 		from := time.Now()
 		x.claimed(x.request(k, a))
 		to := time.Now()
@@ -78,7 +78,7 @@ var fenceCases = []Case{{
 }}
 
 // higher draws a fence and wants it above last.
-func (x *trial) higher(k store.Key, t store.Token, last int64) int64 {
+func (x *trial) higher(k store.Key, t store.Owner, last int64) int64 {
 	n := x.fence(k, t)
 	if n <= last {
 		x.failf("fence: got %d after %d, want a higher one", n, last)
@@ -86,10 +86,10 @@ func (x *trial) higher(k store.Key, t store.Token, last int64) int64 {
 	return n
 }
 
-func (x *trial) noFence(k store.Key, t store.Token) {
+func (x *trial) noFence(k store.Key, t store.Owner) {
 	if x.err != nil {
 		return
 	}
-	_, err := x.one.Fence(x.ctx, k, t)
+	_, err := x.one.FencingToken(x.ctx, k, t)
 	x.wantError("fence", err, store.ErrNotOwner)
 }

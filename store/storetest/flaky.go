@@ -22,7 +22,7 @@ func (y *flaky) Unwrap() store.Store { return y.Store }
 func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {
 	if fault := y.f.call(ctx, Claim, func() { y.Store.Claim(ctx, claims) }); fault != nil {
 		for i := range claims {
-			claims[i].Verdict, claims[i].Err = store.Verdict{}, fault
+			claims[i].Result, claims[i].Err = store.ClaimResult{}, fault
 		}
 	}
 }
@@ -30,7 +30,7 @@ func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {
 func (y *flaky) Settle(ctx context.Context, settlements []store.Settlement) {
 	if fault := y.f.call(ctx, settling(settlements), func() { y.Store.Settle(ctx, settlements) }); fault != nil {
 		for i := range settlements {
-			settlements[i].Completion, settlements[i].Err = 0, fault
+			settlements[i].Result, settlements[i].Err = 0, fault
 		}
 	}
 }
@@ -56,8 +56,8 @@ func (y *flaky) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-func (y *flaky) Fence(ctx context.Context, k store.Key, t store.Token) (n int64, err error) {
-	if fault := y.f.call(ctx, Fence, func() { n, err = y.Store.Fence(ctx, k, t) }); fault != nil {
+func (y *flaky) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
+	if fault := y.f.call(ctx, FencingToken, func() { n, err = y.Store.FencingToken(ctx, k, t) }); fault != nil {
 		return 0, fault
 	}
 	return n, err

@@ -14,7 +14,7 @@ import (
 
 func request() store.Claim {
 	k := store.Key{Application: "billing", Topic: "orders", ID: "1"}
-	return store.Claim{Key: k, Token: store.NewToken(), Lease: time.Hour, Horizon: time.Hour}
+	return store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour}
 }
 
 func wantMention(t *testing.T, text string, words ...string) {
@@ -32,7 +32,7 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults.Next(storetest.Claim, storetest.CutBefore)
 	first, second := request(), request()
 	v, err := s.Claim(t.Context(), first)
-	if v.State != 0 || !errors.Is(err, storetest.ErrCutBefore) || store.ClassOf(err) != store.NotApplied {
+	if v.State != 0 || !errors.Is(err, storetest.ErrCutBefore) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v; want no state and a cut of class not applied", v, err)
 	}
 	if v, err := s.Claim(t.Context(), second); v.State != store.Claimed {
@@ -50,7 +50,7 @@ func TestALostReplyIsApplied(t *testing.T) {
 	lost := func(op storetest.Op, call func() error) {
 		t.Helper()
 		faults.Next(op, storetest.CutAfter)
-		if err := call(); !errors.Is(err, storetest.ErrCutAfter) || store.ClassOf(err) != store.Unknown {
+		if err := call(); !errors.Is(err, storetest.ErrCutAfter) || store.ErrorClassOf(err) != store.MaybeApplied {
 			t.Errorf("%s: got %v, want a lost reply of class unknown", op, err)
 		}
 	}
@@ -58,18 +58,18 @@ func TestALostReplyIsApplied(t *testing.T) {
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.Busy {
 		t.Errorf("after a lost claim: got %v, want busy", v.State)
 	}
-	lost(storetest.Renew, func() error { return s.Renew(t.Context(), r.Key, r.Token) })
-	lost(storetest.Fence, func() error { _, err := s.Fence(t.Context(), r.Key, r.Token); return err })
-	lost(storetest.Release, func() error { return s.Release(t.Context(), r.Key, r.Token, false) })
+	lost(storetest.Renew, func() error { return s.Renew(t.Context(), r.Key, r.Owner) })
+	lost(storetest.FencingToken, func() error { _, err := s.FencingToken(t.Context(), r.Key, r.Owner); return err })
+	lost(storetest.Release, func() error { return s.Release(t.Context(), r.Key, r.Owner, false) })
 	again := request()
 	if v, _ := s.Claim(t.Context(), again); v.State != store.Claimed {
 		t.Errorf("after a lost release: got %v, want claimed", v.State)
 	}
-	lost(storetest.Park, func() error { return s.Park(t.Context(), r.Key, again.Token, time.Hour) })
-	if v, _ := s.Claim(t.Context(), request()); v.State != store.Parked {
+	lost(storetest.DeadLetter, func() error { return s.DeadLetter(t.Context(), r.Key, again.Owner, time.Hour) })
+	if v, _ := s.Claim(t.Context(), request()); v.State != store.DeadLettered {
 		t.Errorf("after a lost park: got %v, want parked", v.State)
 	}
-	lost(storetest.Complete, func() error { _, err := s.Complete(t.Context(), r.Key, r.Token, time.Hour); return err })
+	lost(storetest.Complete, func() error { _, err := s.Complete(t.Context(), r.Key, r.Owner, time.Hour); return err })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.Done {
 		t.Errorf("after a lost complete: got %v, want done", v.State)
 	}
@@ -86,18 +86,18 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	for _, want := range []error{storetest.ErrCutBefore, storetest.ErrCutAfter} {
 		s.Claim(t.Context(), claims)
 		for _, got := range claims {
-			if !errors.Is(got.Err, want) || got.Verdict.State != 0 {
-				t.Errorf("claim: got %v, %v, want no state and %v", got.Verdict.State, got.Err, want)
+			if !errors.Is(got.Err, want) || got.Result.State != 0 {
+				t.Errorf("claim: got %v, %v, want no state and %v", got.Result.State, got.Err, want)
 			}
 		}
 	}
 	settlements := []store.Settlement{
-		{Key: a.Key, Token: a.Token, End: store.Complete, Keep: time.Hour}, {Key: b.Key, Token: b.Token, End: store.Release},
+		{Key: a.Key, Owner: a.Owner, End: store.Complete, Retention: time.Hour}, {Key: b.Key, Owner: b.Owner, End: store.Release},
 	}
 	s.Settle(t.Context(), settlements)
 	for _, got := range settlements {
-		if !errors.Is(got.Err, storetest.ErrCutAfter) || got.Completion != 0 {
-			t.Errorf("settlement: got %v, %v, want a lost reply", got.Completion, got.Err)
+		if !errors.Is(got.Err, storetest.ErrCutAfter) || got.Result != 0 {
+			t.Errorf("settlement: got %v, %v, want a lost reply", got.Result, got.Err)
 		}
 	}
 	for k, want := range map[store.Key]store.State{a.Key: store.Done, b.Key: store.Claimed} {

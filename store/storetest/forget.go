@@ -13,7 +13,7 @@ var forgetCases = []Case{{
 	run: func(x *trial) {
 		k := x.consumed(x.key("consumed")).Key
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "a parked key that was forgotten can run again",
@@ -22,7 +22,7 @@ var forgetCases = []Case{{
 	run: func(x *trial) {
 		k := x.poison(x.key("parked")).Key
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "forgetting a lapsed or released key begins its attempts anew",
@@ -33,8 +33,8 @@ var forgetCases = []Case{{
 		x.wait(2 * x.h.Unit)
 		for _, s := range []sight{lapsed, released} {
 			x.forget(s.Key, nil)
-			x.release(s.Key, s.Token, true, store.ErrNotOwner)
-			x.attempt(x.request(s.Key, store.NewToken()), 1)
+			x.release(s.Key, s.Owner, true, store.ErrNotOwner)
+			x.attempt(x.request(s.Key, store.NewOwner()), 1)
 		}
 	},
 }, {
@@ -43,10 +43,10 @@ var forgetCases = []Case{{
 	needs: forgetter | corrupt,
 	run: func(x *trial) {
 		k := x.key("corrupt")
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		x.plant("Corrupt", x.h.Corrupt, k)
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "a claim in flight is not forgotten and loses nothing",
@@ -57,8 +57,8 @@ var forgetCases = []Case{{
 		x.wait(x.h.Unit)
 		x.forget(want.Key, store.ErrInFlight)
 		x.left(want.Key, want.LeaseLeft, want.from, want.to)
-		x.attempt(x.request(want.Key, want.Token), want.Attempt)
-		x.complete(want.Key, want.Token, long, store.Completed)
+		x.attempt(x.request(want.Key, want.Owner), want.Attempt)
+		x.complete(want.Key, want.Owner, long, store.Completed)
 	},
 }, {
 	Name:  "there is nothing to forget where there is no record, or only an expired one",
@@ -80,7 +80,7 @@ var forgetCases = []Case{{
 	needs:    forgetter,
 	run: func(x *trial) {
 		for i := range raceKeys {
-			x.claimed(x.lapsing(x.numbered(i), store.NewToken()))
+			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
 		}
 		x.wait(2 * x.h.Unit)
 		for i := range raceKeys {
@@ -111,7 +111,7 @@ var forgetCases = []Case{{
 		x.forget(k, nil)
 		for _, other := range others {
 			if other != x.key("*") {
-				x.answers(x.request(other, store.NewToken()), store.Done)
+				x.answers(x.request(other, store.NewOwner()), store.Done)
 			}
 		}
 	},
@@ -149,5 +149,5 @@ func (x *trial) raceBesideForget(k store.Key) {
 	if err != nil {
 		x.wantError("forget beside claims", err, store.ErrInFlight)
 	}
-	x.answers(x.request(k, store.NewToken()), store.Busy)
+	x.answers(x.request(k, store.NewOwner()), store.Busy)
 }

@@ -46,7 +46,7 @@ var getCases = []Case{{
 	needs: getter | corrupt,
 	run: func(x *trial) {
 		k := x.key("corrupt")
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		x.plant("Corrupt", x.h.Corrupt, k)
 		x.shows(x.made(store.Record{Key: k, Status: store.StatusCorrupt}, func() {}))
 	},
@@ -56,8 +56,8 @@ var getCases = []Case{{
 	needs: getter,
 	run: func(x *trial) {
 		want := x.consuming(x.key("fence"))
-		x.fence(want.Key, want.Token)
-		want.Fence = x.fence(want.Key, want.Token)
+		x.fence(want.Key, want.Owner)
+		want.FencingToken = x.fence(want.Key, want.Owner)
 		x.shows(want)
 	},
 }, {
@@ -72,7 +72,7 @@ var getCases = []Case{{
 			x.showsNothing(k)
 		}
 		for _, k := range append(keys, x.key("absent")) {
-			x.attempt(x.request(k, store.NewToken()), 1)
+			x.attempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
@@ -146,16 +146,16 @@ func (x *trial) showsNothing(k store.Key) {
 
 // judges wants the answer of a claim to be that of the record which was made.
 func (x *trial) judges(want sight) {
-	r := x.request(want.Key, store.NewToken())
+	r := x.request(want.Key, store.NewOwner())
 	switch want.Status {
-	case store.StatusConsuming:
+	case store.StatusRunning:
 		x.left(want.Key, want.LeaseLeft, want.from, want.to)
-	case store.StatusLapsed:
+	case store.StatusRetrying:
 		x.attempt(r, want.Attempt+1)
 	case store.StatusDone:
 		x.answers(r, store.Done)
-	case store.StatusParked:
-		x.answers(r, store.Parked)
+	case store.StatusDead:
+		x.answers(r, store.DeadLettered)
 	case store.StatusCorrupt:
 		x.answers(r, store.Corrupt)
 	}
@@ -164,13 +164,13 @@ func (x *trial) judges(want sight) {
 // expired makes a record of each kind that counts as absent when it returns,
 // the longest expired first.
 func (x *trial) expired() []store.Key {
-	done, a := x.key("was done"), store.NewToken()
+	done, a := x.key("was done"), store.NewOwner()
 	x.claimed(x.request(done, a))
 	x.complete(done, a, x.h.Unit, store.Completed)
 	parked := x.key("was parked")
-	x.parked(parked, store.NewToken(), x.h.Unit)
+	x.parked(parked, store.NewOwner(), x.h.Unit)
 	released, lapsed := x.request(x.key("was released"), a), x.lapsing(x.key("was lapsed"), a)
-	released.Horizon, lapsed.Horizon = x.h.Unit, x.h.Unit
+	released.AttemptRetention, lapsed.AttemptRetention = x.h.Unit, x.h.Unit
 	x.claimed(released)
 	x.release(released.Key, a, true, nil)
 	x.claimed(lapsed)

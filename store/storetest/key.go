@@ -90,15 +90,15 @@ var keyCases = []Case{{
 	run: func(x *trial) {
 		mine, other := x.key("shared"), x.key("shared")
 		other.Application = x.app + "2"
-		a, b := store.NewToken(), store.NewToken()
+		a, b := store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(mine, a))
 		x.claimed(x.request(other, b))
 		x.release(other, a, true, store.ErrNotOwner)
 		x.complete(mine, a, long, store.Completed)
-		x.answers(x.request(other, store.NewToken()), store.Busy)
+		x.answers(x.request(other, store.NewOwner()), store.Busy)
 		x.release(other, b, true, nil)
-		x.claimed(x.request(other, store.NewToken()))
-		x.answers(x.request(mine, store.NewToken()), store.Done)
+		x.claimed(x.request(other, store.NewOwner()))
+		x.answers(x.request(mine, store.NewOwner()), store.Done)
 	},
 }}
 
@@ -115,9 +115,9 @@ func (x *trial) distinct(keys ...store.Key) {
 	if x.err != nil {
 		return
 	}
-	tokens := make([]store.Token, len(keys))
+	tokens := make([]store.Owner, len(keys))
 	for i, k := range keys {
-		tokens[i] = store.NewToken()
+		tokens[i] = store.NewOwner()
 		if x.claimed(x.request(k, tokens[i])); x.err != nil {
 			x.failedAt(k)
 			return
@@ -130,7 +130,7 @@ func (x *trial) distinct(keys ...store.Key) {
 	}
 	want := [2]store.State{store.Done, store.Busy}
 	for i, k := range keys {
-		if x.answers(x.request(k, store.NewToken()), want[i%2]); x.err != nil {
+		if x.answers(x.request(k, store.NewOwner()), want[i%2]); x.err != nil {
 			x.failedAt(k)
 			return
 		}

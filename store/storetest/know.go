@@ -13,7 +13,7 @@ var knowCases = []Case{{
 	needs: knower,
 	run: func(x *trial) {
 		running := x.key("running")
-		x.claimed(x.request(running, store.NewToken()))
+		x.claimed(x.request(running, store.NewOwner()))
 		all := []sight{
 			x.consumed(x.key("done")), {Record: store.Record{Key: running}}, x.poison(x.key("parked")),
 			{Record: store.Record{Key: x.key("absent")}}, x.consumed(x.key("done, too")),
@@ -50,8 +50,8 @@ var knowCases = []Case{{
 	run: func(x *trial) {
 		k := x.consumed(x.key("done")).Key
 		x.plant("Persist", x.h.Persist, k)
-		if q := x.question(store.Question{Key: k})[0]; x.err == nil && (q.Err != nil || q.Left <= 0 || q.Left > 3*long) {
-			x.failf("know: got %v, %v, want up to %v", q.Left, q.Err, 3*long)
+		if q := x.question(store.DoneQuery{Key: k})[0]; x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long) {
+			x.failf("know: got %v, %v, want up to %v", q.ExpiresIn, q.Err, 3*long)
 		}
 	},
 }, {
@@ -84,10 +84,10 @@ var knowCases = []Case{{
 	run: func(x *trial) {
 		done := x.consumed(x.key("done")).Key
 		for what, k := range invalidKeys(done) {
-			got := x.question(store.Question{Key: done}, store.Question{Key: k, Left: long}, store.Question{Key: done})
+			got := x.question(store.DoneQuery{Key: done}, store.DoneQuery{Key: k, ExpiresIn: long}, store.DoneQuery{Key: done})
 			x.wantError("know with "+what, got[1].Err, store.ErrInvalid)
-			if x.err == nil && (got[0].Left <= 0 || got[1].Left != 0 || got[2].Left <= 0) {
-				x.failf("know with %s between two done keys: got %v, %v, %v", what, got[0].Left, got[1].Left, got[2].Left)
+			if x.err == nil && (got[0].ExpiresIn <= 0 || got[1].ExpiresIn != 0 || got[2].ExpiresIn <= 0) {
+				x.failf("know with %s between two done keys: got %v, %v, %v", what, got[0].ExpiresIn, got[1].ExpiresIn, got[2].ExpiresIn)
 			}
 		}
 	},
@@ -97,26 +97,26 @@ var knowCases = []Case{{
 	Why:      "a store that is down would look like one that knows nothing",
 	needs:    knower,
 	run: func(x *trial) {
-		questions := []store.Question{{Key: x.consumed(x.key("done")).Key}}
+		questions := []store.DoneQuery{{Key: x.consumed(x.key("done")).Key}}
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
-		x.store.(store.Knower).Know(ctx, questions)
-		if q := questions[0]; x.err == nil && (q.Err == nil || q.Left != 0) {
-			x.failf("know with a context that has ended: got %v, %v, want an error alone", q.Left, q.Err)
+		x.store.(store.Knower).LookUp(ctx, questions)
+		if q := questions[0]; x.err == nil && (q.Err == nil || q.ExpiresIn != 0) {
+			x.failf("know with a context that has ended: got %v, %v, want an error alone", q.ExpiresIn, q.Err)
 		}
 	},
 }}
 
-func (x *trial) question(questions ...store.Question) []store.Question {
+func (x *trial) question(questions ...store.DoneQuery) []store.DoneQuery {
 	if x.err == nil {
-		x.store.(store.Knower).Know(x.ctx, questions)
+		x.store.(store.Knower).LookUp(x.ctx, questions)
 	}
 	return questions
 }
 
 // knows asks about all records at once, and wants those that are done to be known.
 func (x *trial) knows(all []sight) {
-	questions := make([]store.Question, len(all))
+	questions := make([]store.DoneQuery, len(all))
 	for i, want := range all {
 		questions[i].Key = want.Key
 	}
@@ -127,15 +127,15 @@ func (x *trial) knows(all []sight) {
 		case x.err != nil || x.failed("know", q.Err):
 			return
 		case want.Status == store.StatusDone:
-			x.near("know", q.Left, want.ExpiresIn, want, sent)
-		case q.Left != 0:
-			x.failf("know: got %v for a key that is %v, want 0", q.Left, want.Status)
+			x.near("know", q.ExpiresIn, want.ExpiresIn, want, sent)
+		case q.ExpiresIn != 0:
+			x.failf("know: got %v for a key that is %v, want 0", q.ExpiresIn, want.Status)
 		}
 	}
 }
 
 func (x *trial) knowsNot(k store.Key) {
-	if q := x.question(store.Question{Key: k})[0]; x.err == nil && (q.Err != nil || q.Left != 0) {
-		x.failf("know: got %v, %v for key %.100q, want 0", q.Left, q.Err, k)
+	if q := x.question(store.DoneQuery{Key: k})[0]; x.err == nil && (q.Err != nil || q.ExpiresIn != 0) {
+		x.failf("know: got %v, %v for key %.100q, want 0", q.ExpiresIn, q.Err, k)
 	}
 }

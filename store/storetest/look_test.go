@@ -23,16 +23,16 @@ func (s *reference) Get(ctx context.Context, k store.Key) (r store.Record, err e
 	return r, err
 }
 
-func (s *reference) Know(ctx context.Context, questions []store.Question) {
-	s.knowAll(questions, func(q *store.Question) {
-		q.Left = 0
+func (s *reference) LookUp(ctx context.Context, questions []store.DoneQuery) {
+	s.knowAll(questions, func(q *store.DoneQuery) {
+		q.ExpiresIn = 0
 		if q.Err = s.check(ctx, q.Validate()); q.Err != nil {
 			return
 		}
 		rec := s.peek(q.Key)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		q.Left = s.know(rec)
+		q.ExpiresIn = s.know(rec)
 	})
 }
 
@@ -78,20 +78,20 @@ func show(rec *record) store.Record {
 		return store.Record{}
 	}
 	r := store.Record{
-		Token: rec.token, Attempt: rec.attempt, Runs: rec.runs, Fence: rec.fence, ExpiresIn: time.Until(rec.expires),
+		Owner: rec.token, Attempt: rec.attempt, Runs: rec.runs, FencingToken: rec.fence, ExpiresIn: time.Until(rec.expires),
 	}
 	r.Key, r.Hashed = rec.key.Unbounded()
 	switch rec.state {
 	case inFlight, givenBack:
-		r.Status = store.StatusLapsed
+		r.Status = store.StatusRetrying
 		if rec.state == inFlight && !rec.lapsed() {
-			r.Status = store.StatusConsuming
+			r.Status = store.StatusRunning
 		}
-		r.Lease, r.Horizon, r.LeaseLeft = rec.lease, rec.horizon, time.Until(rec.until)
+		r.Lease, r.AttemptRetention, r.LeaseLeft = rec.lease, rec.horizon, time.Until(rec.until)
 	case done:
 		r.Status = store.StatusDone
 	case parked:
-		r.Status = store.StatusParked
+		r.Status = store.StatusDead
 	default:
 		r.Status = store.StatusCorrupt
 	}

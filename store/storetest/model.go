@@ -23,7 +23,7 @@ type (
 		refused    bool // ErrNotOwner
 		state      store.State
 		attempt    int
-		completion store.Completion
+		completion store.CompleteResult
 	}
 )
 
@@ -93,7 +93,7 @@ func (m modelState) complete(token int, owned bool) (modelState, func(answer) bo
 		switch got.completion {
 		case store.Completed:
 			return owned || mine
-		case store.AlreadyDone:
+		case store.CompletedByOther:
 			return others
 		case store.Late:
 			return before.state == "released" || before.state == "in flight" && !owned

@@ -14,7 +14,7 @@ var noteCases = []Case{{
 	needs: noter,
 	run: func(x *trial) {
 		a, b, odd := x.app+"a", x.app+"A", x.app+"a\x00\xff'{}"+strings.Repeat("x", 2000)
-		longest := strings.Repeat("\x00|\n\xff'", store.MaxNote/5)
+		longest := strings.Repeat("\x00|\n\xff'", store.MaxMetadata/5)
 		x.post(a, "one", "old", long)
 		x.post(a, "two", "", long)
 		x.post(b, "one", "other", long)
@@ -42,16 +42,16 @@ var noteCases = []Case{{
 
 func (x *trial) post(board, name, text string, keep time.Duration) {
 	if x.err == nil {
-		x.failed("post", x.store.(store.Noter).Post(x.ctx, []store.Note{{Board: board, Name: name, Text: text, Keep: keep}}))
+		x.failed("post", x.store.(store.Noter).PutMetadata(x.ctx, []store.Metadata{{Group: board, Name: name, Text: text, Retention: keep}}))
 	}
 }
 
 // reads wants these texts on the boards, by board and name.
-func (x *trial) reads(want map[string]string, boards ...string) []store.Note {
-	notes, err := x.store.(store.Noter).Notes(x.ctx, boards)
+func (x *trial) reads(want map[string]string, boards ...string) []store.Metadata {
+	notes, err := x.store.(store.Noter).GetMetadata(x.ctx, boards)
 	got := map[string]string{}
 	for _, n := range notes {
-		got[n.Board+n.Name] += n.Text
+		got[n.Group+n.Name] += n.Text
 	}
 	if !x.failed("notes", err) && !maps.Equal(got, want) {
 		x.failf("notes: got %.60q, want %.60q", got, want)

@@ -11,7 +11,7 @@ var pulseCases = []Case{{
 	Why:   "records that a failover lost would go unnoticed, or every start would look like a loss",
 	needs: pulser,
 	run: func(x *trial) {
-		node := store.NewToken()
+		node := store.NewOwner()
 		x.pulse(x.app, node, 7, 0)
 		x.pulse(x.app, node, 8, 7)
 		x.pulse(x.app, node, 12, 8)
@@ -22,7 +22,7 @@ var pulseCases = []Case{{
 	Why:   "the pulses of one node would hide that those of another were lost",
 	needs: pulser,
 	run: func(x *trial) {
-		a, b := store.NewToken(), store.NewToken()
+		a, b := store.NewOwner(), store.NewOwner()
 		x.pulse(x.app, a, 100, 0)
 		x.pulse(x.app, b, 1, 0)
 		x.pulse(x.app+":", a, 50, 0)
@@ -31,14 +31,14 @@ var pulseCases = []Case{{
 		x.pulse(x.app+":", a, 51, 50)
 	},
 }, {
-	Name:  "a pulse is remembered for PulseKeep",
+	Name:  "a pulse is remembered for HeartbeatRetention",
 	Why:   "a node that was cut off for a while would report a loss that never happened",
 	needs: pulser,
 	run: func(x *trial) {
-		node := store.NewToken()
+		node := store.NewOwner()
 		x.pulse(x.app, node, 1, 0)
 		if x.h.FakeTime {
-			x.wait(store.PulseKeep - x.h.Unit)
+			x.wait(store.HeartbeatRetention - x.h.Unit)
 		}
 		x.pulse(x.app, node, 2, 1)
 	},
@@ -47,7 +47,7 @@ var pulseCases = []Case{{
 	Why:   "every pulse would look like a failover, or an eviction",
 	needs: pulser,
 	run: func(x *trial) {
-		node := store.NewToken()
+		node := store.NewOwner()
 		first := x.pulse(x.app, node, 1, 0)
 		for number := range int64(3) {
 			for part, b := range x.pulse(x.app, node, number+2, number+1) {
@@ -63,7 +63,7 @@ var pulseCases = []Case{{
 	Why:   "if the server's clock is set forward, records end early, and nobody would notice",
 	needs: pulser,
 	run: func(x *trial) {
-		node, from := store.NewToken(), time.Now()
+		node, from := store.NewOwner(), time.Now()
 		first := x.pulse(x.app, node, 1, 0)
 		answered := time.Now()
 		x.wait(2 * x.h.Unit)
@@ -80,17 +80,17 @@ var pulseCases = []Case{{
 	Why:   "a consumer that starts after a loss would run what the others have finished",
 	needs: pulser,
 	run: func(x *trial) {
-		a := store.Pulse{Application: x.app, Node: store.NewToken(), Number: 1}
+		a := store.Heartbeat{Application: x.app, Node: store.NewOwner(), Number: 1}
 		other, stranger := a, a
-		other.Node = store.NewToken()
+		other.Node = store.NewOwner()
 		stranger.Application += ":"
 		x.doubted(a, time.Time{}, time.Time{})
 		from := time.Now()
-		a.Number, a.Doubt = 2, true
+		a.Number, a.LossSuspected = 2, true
 		x.ask(a)
 		to := time.Now()
 		x.wait(2 * x.h.Unit)
-		a.Number, a.Doubt = 3, false
+		a.Number, a.LossSuspected = 3, false
 		x.doubted(a, from, to)
 		x.doubted(other, from, to)
 		x.doubted(stranger, time.Time{}, time.Time{})
@@ -100,13 +100,13 @@ var pulseCases = []Case{{
 	Why:   "after the second loss, records would be trusted too early",
 	needs: pulser,
 	run: func(x *trial) {
-		p := store.Pulse{Application: x.app, Node: store.NewToken(), Number: 1, Doubt: true}
+		p := store.Heartbeat{Application: x.app, Node: store.NewOwner(), Number: 1, LossSuspected: true}
 		x.ask(p)
 		x.wait(3 * x.h.Unit)
 		from := time.Now()
 		p.Number = 2
 		x.ask(p)
-		p.Number, p.Doubt = 3, false
+		p.Number, p.LossSuspected = 3, false
 		x.doubted(p, from, time.Now())
 	},
 }, {
@@ -115,13 +115,13 @@ var pulseCases = []Case{{
 	Why:      "nodes without a token would share one number, and hide each other's losses",
 	needs:    pulser,
 	run: func(x *trial) {
-		node := store.NewToken()
-		for what, p := range map[string]store.Pulse{
+		node := store.NewOwner()
+		for what, p := range map[string]store.Heartbeat{
 			"no application": {Node: node, Number: 1},
 			"a zero node":    {Application: x.app, Number: 1},
 			"number 0":       {Application: x.app, Node: node},
 		} {
-			_, err := x.store.(store.Pulser).Pulse(x.ctx, p)
+			_, err := x.store.(store.Pulser).Heartbeat(x.ctx, p)
 			x.wantError("pulse with "+what, err, store.ErrInvalid)
 		}
 	},
@@ -129,8 +129,8 @@ var pulseCases = []Case{{
 
 // pulse wants every part to have remembered the number before, and returns the
 // beats by part.
-func (x *trial) pulse(application string, node store.Token, number, before int64) map[string]store.Beat {
-	beats := x.ask(store.Pulse{Application: application, Node: node, Number: number})
+func (x *trial) pulse(application string, node store.Owner, number, before int64) map[string]store.HeartbeatReply {
+	beats := x.ask(store.Heartbeat{Application: application, Node: node, Number: number})
 	for part, b := range beats {
 		if b.Before != before {
 			x.failf("pulse %d: part %q remembered %d, want %d", number, part, b.Before, before)
@@ -141,28 +141,28 @@ func (x *trial) pulse(application string, node store.Token, number, before int64
 
 // doubted sends a pulse and wants every part to tell of a doubt that began
 // between from and to, or of none if they are zero.
-func (x *trial) doubted(p store.Pulse, from, to time.Time) {
+func (x *trial) doubted(p store.Heartbeat, from, to time.Time) {
 	sent, least, most := time.Now(), time.Duration(-1), time.Duration(-1)
 	beats := x.ask(p)
 	if !from.IsZero() {
 		least, most = max(0, sent.Sub(to)-x.slack()), time.Since(from)+x.slack()
 	}
 	for part, b := range beats {
-		if b.Doubt < least || b.Doubt > most {
-			x.failf("pulse: part %q tells of a doubt %v ago, want %v to %v", part, b.Doubt, least, most)
+		if b.SinceLossSuspected < least || b.SinceLossSuspected > most {
+			x.failf("pulse: part %q tells of a doubt %v ago, want %v to %v", part, b.SinceLossSuspected, least, most)
 		}
 	}
 }
 
-func (x *trial) ask(p store.Pulse) map[string]store.Beat {
+func (x *trial) ask(p store.Heartbeat) map[string]store.HeartbeatReply {
 	if x.err != nil {
 		return nil
 	}
-	beats, err := x.store.(store.Pulser).Pulse(x.ctx, p)
+	beats, err := x.store.(store.Pulser).Heartbeat(x.ctx, p)
 	if x.failed("pulse", err) {
 		return nil
 	}
-	byPart := map[string]store.Beat{}
+	byPart := map[string]store.HeartbeatReply{}
 	for _, b := range beats {
 		byPart[b.Part] = b
 	}

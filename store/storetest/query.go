@@ -13,7 +13,7 @@ var queryCases = []Case{{
 	needs: scanner,
 	run: func(x *trial) {
 		all := x.gallery()
-		for status := store.StatusConsuming; status <= store.StatusCorrupt; status++ {
+		for status := store.StatusRunning; status <= store.StatusCorrupt; status++ {
 			var want []sight
 			for _, s := range all {
 				if s.Status == status {
@@ -33,7 +33,7 @@ var queryCases = []Case{{
 		x.consumed(x.key("consumed"))
 		x.poison(x.key("parked"))
 		x.wait(3 * x.h.Unit)
-		q := store.Query{Application: x.app, Status: store.StatusLapsed, Overdue: x.h.Unit, Limit: 2}
+		q := store.Query{Application: x.app, Status: store.StatusRetrying, Overdue: x.h.Unit, Limit: 2}
 		x.finds(q, all...)
 		q.Overdue = long / 2
 		x.finds(q)
@@ -50,7 +50,7 @@ var queryCases = []Case{{
 			"a negative limit":              {Limit: -1},
 			"a limit beyond MaxScan":        {Limit: store.MaxScan + 1},
 			"an unknown status":             {Limit: 1, Status: store.StatusCorrupt + 1},
-			"a negative overdue":            {Limit: 1, Status: store.StatusLapsed, Overdue: -1},
+			"a negative overdue":            {Limit: 1, Status: store.StatusRetrying, Overdue: -1},
 			"overdue for every status":      {Limit: 1, Overdue: x.h.Unit},
 			"overdue for what is completed": {Limit: 1, Status: store.StatusDone, Overdue: x.h.Unit},
 		} {

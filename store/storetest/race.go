@@ -26,7 +26,7 @@ var raceCases = []Case{{
 	Why:      "if a take-over reads first and writes later, every waiting duplicate runs after a crash",
 	run: func(x *trial) {
 		for i := range raceKeys {
-			x.claimed(x.lapsing(x.numbered(i), store.NewToken()))
+			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
 		}
 		x.wait(2 * x.h.Unit)
 		for i := range raceKeys {
@@ -39,7 +39,7 @@ var raceCases = []Case{{
 	Why:      "duplicates may be waiting when a failed callback releases its key",
 	run: func(x *trial) {
 		for i := range raceKeys {
-			k, a := x.numbered(i), store.NewToken()
+			k, a := x.numbered(i), store.NewOwner()
 			x.claimed(x.request(k, a))
 			x.release(k, a, true, nil)
 			x.race(k)
@@ -56,7 +56,7 @@ func (x *trial) race(k store.Key) {
 		return
 	}
 	var (
-		verdicts [contenders]store.Verdict
+		verdicts [contenders]store.ClaimResult
 		errs     [contenders]error
 		start    = make(chan struct{})
 		ended    sync.WaitGroup
@@ -64,7 +64,7 @@ func (x *trial) race(k store.Key) {
 	for i := range contenders {
 		ended.Go(func() {
 			<-start
-			verdicts[i], errs[i] = x.one.Claim(x.ctx, x.request(k, store.NewToken()))
+			verdicts[i], errs[i] = x.one.Claim(x.ctx, x.request(k, store.NewOwner()))
 		})
 	}
 	close(start)

@@ -12,12 +12,12 @@ var recordCases = []Case{{
 	Why:      "while new settings are rolled out, two consumers would run one key at the same time",
 	run: func(x *trial) {
 		k, from := x.key("live"), time.Now()
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		to := time.Now()
 		for _, other := range []time.Duration{store.MinDuration, x.h.Unit, 5 * long} {
-			v := x.answers(store.Claim{Key: k, Token: store.NewToken(), Lease: other, Horizon: other}, store.Busy)
-			if least := long - time.Since(from) - x.slack(); v.Left < least || v.Left > long+x.slack() {
-				x.failf("claim with lease %v: got %v left, want the stored lease's %v to %v", other, v.Left, least, long)
+			v := x.answers(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, store.Busy)
+			if least := long - time.Since(from) - x.slack(); v.LeaseLeft < least || v.LeaseLeft > long+x.slack() {
+				x.failf("claim with lease %v: got %v left, want the stored lease's %v to %v", other, v.LeaseLeft, least, long)
 			}
 		}
 		x.left(k, long, from, to)
@@ -29,9 +29,9 @@ var recordCases = []Case{{
 	run: func(x *trial) {
 		for _, other := range []time.Duration{store.MinDuration, 5 * long} {
 			k := x.key(other.String())
-			x.claimed(x.lapsing(k, store.NewToken()))
+			x.claimed(x.lapsing(k, store.NewOwner()))
 			x.wait(2 * x.h.Unit)
-			x.attempt(store.Claim{Key: k, Token: store.NewToken(), Lease: other, Horizon: other}, 2)
+			x.attempt(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, 2)
 		}
 	},
 }, {
@@ -39,23 +39,23 @@ var recordCases = []Case{{
 	Sentence: 7,
 	Why:      "a key that failed long ago would be parked at its first failure today, and the record never removed",
 	run: func(x *trial) {
-		k, r := x.key("lapsed"), x.lapsing(x.key("lapsed"), store.NewToken())
-		r.Horizon = x.h.Unit
+		k, r := x.key("lapsed"), x.lapsing(x.key("lapsed"), store.NewOwner())
+		r.AttemptRetention = x.h.Unit
 		x.claimed(r)
 		x.wait(3 * x.h.Unit)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:     "the memory of a released claim ends with its horizon",
 	Sentence: 7,
 	Why:      "a key that failed long ago would be parked at its first failure today, and the record never removed",
 	run: func(x *trial) {
-		k, a := x.key("released"), store.NewToken()
+		k, a := x.key("released"), store.NewOwner()
 		r := x.request(k, a)
-		r.Horizon = x.h.Unit
+		r.AttemptRetention = x.h.Unit
 		x.claimed(r)
 		x.release(k, a, true, nil)
 		x.wait(2 * x.h.Unit)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }}

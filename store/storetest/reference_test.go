@@ -16,25 +16,25 @@ import (
 type reference struct {
 	name      func(store.Key) string
 	check     func(ctx context.Context, invalid error) error
-	claim     func(*record, store.Claim) (store.Verdict, error)
-	complete  func(*record, store.Token, time.Duration) (store.Completion, error)
-	release   func(*record, store.Token, bool) error
-	park      func(*record, store.Token, time.Duration) error
-	renew     func(*record, store.Token) error
-	fence     func(*record, store.Token) (int64, error)
+	claim     func(*record, store.Claim) (store.ClaimResult, error)
+	complete  func(*record, store.Owner, time.Duration) (store.CompleteResult, error)
+	release   func(*record, store.Owner, bool) error
+	park      func(*record, store.Owner, time.Duration) error
+	renew     func(*record, store.Owner) error
+	fence     func(*record, store.Owner) (int64, error)
 	claimAll  func([]store.Claim, func(*store.Claim))
 	settleAll func([]store.Settlement, func(*store.Settlement))
 	renewAll  func([]store.Renewal, func(*store.Renewal))
-	knowAll   func([]store.Question, func(*store.Question))
-	pulse     func(*reference, store.Pulse) store.Beat
+	knowAll   func([]store.DoneQuery, func(*store.DoneQuery))
+	pulse     func(*reference, store.Heartbeat) store.HeartbeatReply
 	show      func(*record) store.Record
 	know      func(*record) time.Duration
 	digests   func(*reference, store.DigestQuery) ([]store.Digest, string, error)
 	forget    func(*record) error
-	transact  func(*reference, *record, store.TxRequest, booking) (store.Verdict, error)
+	transact  func(*reference, *record, store.TxRequest, booking) (store.ClaimResult, error)
 	scan      func(*reference, store.Query) (store.Page, error)
 	sweep     func(*reference, int) int
-	post      func([]posted, store.Note) []posted
+	post      func([]posted, store.Metadata) []posted
 	notes     []posted
 
 	mu      sync.Mutex // guards what follows
@@ -51,7 +51,7 @@ func newReference() *reference {
 		name: store.Key.String, check: check, claim: claim, complete: complete, release: release,
 		park: park, renew: renew, fence: fence,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
-		knowAll: each[store.Question], know: know, digests: digests,
+		knowAll: each[store.DoneQuery], know: know, digests: digests,
 		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
 		records: make(map[string]*record), pulses: make(map[string]int64), doubts: make(map[string]time.Time),
 	}
@@ -86,9 +86,9 @@ func (s *reference) yield() {
 
 func (s *reference) Claim(ctx context.Context, claims []store.Claim) {
 	s.claimAll(claims, func(c *store.Claim) {
-		c.Verdict = store.Verdict{}
+		c.Result = store.ClaimResult{}
 		c.Err = s.on(ctx, c.Key, c.Validate(), func(rec *record) (err error) {
-			c.Verdict, err = s.claim(rec, *c)
+			c.Result, err = s.claim(rec, *c)
 			return err
 		})
 	})
@@ -96,15 +96,15 @@ func (s *reference) Claim(ctx context.Context, claims []store.Claim) {
 
 func (s *reference) Settle(ctx context.Context, settlements []store.Settlement) {
 	s.settleAll(settlements, func(t *store.Settlement) {
-		t.Completion = 0
+		t.Result = 0
 		t.Err = s.on(ctx, t.Key, t.Validate(), func(rec *record) (err error) {
 			switch t.End {
 			case store.Complete:
-				t.Completion, err = s.complete(rec, t.Token, t.Keep)
+				t.Result, err = s.complete(rec, t.Owner, t.Retention)
 			case store.Release:
-				err = s.release(rec, t.Token, t.Ran)
-			case store.Park:
-				err = s.park(rec, t.Token, t.Keep)
+				err = s.release(rec, t.Owner, t.Ran)
+			case store.DeadLetter:
+				err = s.park(rec, t.Owner, t.Retention)
 			}
 			return err
 		})
@@ -113,11 +113,11 @@ func (s *reference) Settle(ctx context.Context, settlements []store.Settlement) 
 
 func (s *reference) Renew(ctx context.Context, renewals []store.Renewal) {
 	s.renewAll(renewals, func(n *store.Renewal) {
-		n.Err = s.on(ctx, n.Key, n.Validate(), func(rec *record) error { return s.renew(rec, n.Token) })
+		n.Err = s.on(ctx, n.Key, n.Validate(), func(rec *record) error { return s.renew(rec, n.Owner) })
 	})
 }
 
-func (s *reference) Fence(ctx context.Context, k store.Key, t store.Token) (n int64, err error) {
+func (s *reference) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
 	err = s.on(ctx, k, store.ValidateOwned(k, t), func(rec *record) (err error) {
 		n, err = s.fence(rec, t)
 		return err
@@ -177,11 +177,11 @@ func check(ctx context.Context, invalid error) error {
 		<-ctx.Done()
 	}
 	if err := ctx.Err(); err != nil {
-		return &store.Error{Driver: "reference", Op: "call", Class: store.Unknown, Err: err}
+		return &store.Error{Driver: "reference", Op: "call", Class: store.MaybeApplied, Err: err}
 	}
 	return nil
 }
 
 var errForeign = &store.Error{
-	Driver: "reference", Op: "complete", Class: store.Permanent, Err: errors.New("a value of a foreign type"),
+	Driver: "reference", Op: "complete", Class: store.NotRetryable, Err: errors.New("a value of a foreign type"),
 }

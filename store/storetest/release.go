@@ -6,32 +6,32 @@ var releaseCases = []Case{{
 	Name: "a released key is granted at once as the next attempt",
 	Why:  "a failed callback would wait for its own lease, and failures would not be counted",
 	run: func(x *trial) {
-		k, a := x.key("released"), store.NewToken()
+		k, a := x.key("released"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.release(k, a, true, nil)
-		x.attempt(x.request(k, store.NewToken()), 2)
+		x.attempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
 	Name: "a release that did not run gives the attempt back",
 	Why:  "deferring a message without running it would bring it closer to being parked",
 	run: func(x *trial) {
-		k, a := x.key("not run"), store.NewToken()
+		k, a := x.key("not run"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.release(k, a, false, nil)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:     "a repeated release is accepted and subtracts nothing",
 	Sentence: 2,
 	Why:      "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
 	run: func(x *trial) {
-		k, a, b := x.key("twice"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.release(k, a, true, nil)
 		x.claimed(x.request(k, b))
 		x.release(k, b, false, nil)
 		x.release(k, b, false, nil)
-		x.attempt(x.request(k, store.NewToken()), 2)
+		x.attempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
 	Name:     "a release by a token that never claimed changes nothing",
@@ -39,24 +39,24 @@ var releaseCases = []Case{{
 	Why:      "a refused duplicate that releases its token would let a third one run beside the first",
 	run: func(x *trial) {
 		k := x.key("stranger")
-		x.claimed(x.request(k, store.NewToken()))
-		x.release(k, store.NewToken(), true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewToken()), store.Busy)
+		x.claimed(x.request(k, store.NewOwner()))
+		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
 	Name:     "a release by an earlier owner changes nothing",
 	Sentence: 5,
 	Why:      "the original deleted the next owner's claim this way: three callbacks for one key",
 	run: func(x *trial) {
-		k, a, b := x.key("earlier owner"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("earlier owner"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
 		x.takeOver(x.request(k, b))
 		x.release(k, a, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewToken()), store.Busy)
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
 		x.release(k, b, true, nil)
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		x.release(k, b, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewToken()), store.Busy)
+		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
 	Name:     "a release without a record is refused and leaves the key free",
@@ -64,18 +64,18 @@ var releaseCases = []Case{{
 	Why:      "the owner must learn that its record is gone, and the call must not create a new one",
 	run: func(x *trial) {
 		k := x.key("absent")
-		x.release(k, store.NewToken(), true, store.ErrNotOwner)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:     "a lapsed claim that nobody took over can be released",
 	Sentence: 5,
 	Why:      "a message that waited too long for its start would lose an attempt that it never used",
 	run: func(x *trial) {
-		k, a := x.key("overdue"), store.NewToken()
+		k, a := x.key("overdue"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
 		x.wait(2 * x.h.Unit)
 		x.release(k, a, false, nil)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }}

@@ -11,7 +11,7 @@ var renewCases = []Case{{
 	Sentence: 7,
 	Why:      "a duplicate would run beside a callback that takes longer than one lease",
 	run: func(x *trial) {
-		k, a := x.key("renew"), store.NewToken()
+		k, a := x.key("renew"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.wait(x.h.Unit)
 		from := time.Now()
@@ -23,13 +23,13 @@ var renewCases = []Case{{
 	Sentence: 5,
 	Why:      "one lost claim among many would cancel another message's callback",
 	run: func(x *trial) {
-		a, b, c := store.NewToken(), store.NewToken(), store.NewToken()
+		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(x.key("1"), a))
 		x.claimed(x.request(x.key("2"), b))
 		x.release(x.key("2"), b, true, nil)
 		x.claimed(x.request(x.key("3"), c))
 		x.renewAll([]store.Renewal{
-			{Key: x.key("1"), Token: a}, {Key: x.key("2"), Token: b}, {Key: x.key("3"), Token: c}, {Key: x.key("4"), Token: c},
+			{Key: x.key("1"), Owner: a}, {Key: x.key("2"), Owner: b}, {Key: x.key("3"), Owner: c}, {Key: x.key("4"), Owner: c},
 		}, nil, store.ErrNotOwner, nil, store.ErrNotOwner)
 		x.renewAll(nil)
 	},
@@ -38,12 +38,12 @@ var renewCases = []Case{{
 	Sentence: 5,
 	Why:      "a pause of the process would cancel callbacks although nobody else wants their keys",
 	run: func(x *trial) {
-		k, a := x.key("overdue"), store.NewToken()
+		k, a := x.key("overdue"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
 		x.wait(2 * x.h.Unit)
 		from := time.Now()
 		x.renew(k, a, nil)
-		x.takeOver(x.request(k, store.NewToken()))
+		x.takeOver(x.request(k, store.NewOwner()))
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
@@ -51,10 +51,10 @@ var renewCases = []Case{{
 	Sentence: 5,
 	Why:      "the first callback would go on beside the second without being told",
 	run: func(x *trial) {
-		k, a := x.key("taken over"), store.NewToken()
+		k, a := x.key("taken over"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
 		from := time.Now()
-		x.takeOver(x.request(k, store.NewToken()))
+		x.takeOver(x.request(k, store.NewOwner()))
 		to := time.Now()
 		x.wait(x.h.Unit)
 		x.renew(k, a, store.ErrNotOwner)
@@ -65,22 +65,22 @@ var renewCases = []Case{{
 	Sentence: 5,
 	Why:      "a renewal that was under way would hold a key that its owner has given back",
 	run: func(x *trial) {
-		k, a := x.key("released"), store.NewToken()
+		k, a := x.key("released"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.release(k, a, true, nil)
 		x.renew(k, a, store.ErrNotOwner)
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 	},
 }, {
 	Name:     "a completed claim is not renewed",
 	Sentence: 6,
 	Why:      "a renewal that was under way would turn done back into in flight",
 	run: func(x *trial) {
-		k, a := x.key("completed"), store.NewToken()
+		k, a := x.key("completed"), store.NewOwner()
 		x.claimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
 		x.renew(k, a, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewToken()), store.Done)
+		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name:     "a renewal without a record is refused and leaves the key free",
@@ -88,7 +88,7 @@ var renewCases = []Case{{
 	Why:      "an owner must learn that its record was lost",
 	run: func(x *trial) {
 		k := x.key("absent")
-		x.renew(k, store.NewToken(), store.ErrNotOwner)
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.renew(k, store.NewOwner(), store.ErrNotOwner)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }}

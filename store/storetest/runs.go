@@ -6,22 +6,22 @@ var runCases = []Case{{
 	Name: "a run is on record when its claim is released after it",
 	Why:  "a message that always fails would run for ever",
 	run: func(x *trial) {
-		k, a, b := x.key("released"), store.NewToken(), store.NewToken()
+		k, a, b := x.key("released"), store.NewOwner(), store.NewOwner()
 		x.granted(x.request(k, a), 1, 0)
 		x.release(k, a, true, nil)
 		x.release(k, a, true, nil)
 		x.granted(x.request(k, b), 2, 1)
 		x.release(k, b, false, nil)
-		x.granted(x.request(k, store.NewToken()), 2, 1)
+		x.granted(x.request(k, store.NewOwner()), 2, 1)
 	},
 }, {
 	Name: "a claim that ended without a word counts as an attempt and as no run",
 	Why:  "messages that share a batch with one that kills the process would be parked without having run",
 	run: func(x *trial) {
 		k := x.key("silent")
-		x.claimed(x.lapsing(k, store.NewToken()))
+		x.claimed(x.lapsing(k, store.NewOwner()))
 		x.wait(2 * x.h.Unit)
-		x.granted(x.request(k, store.NewToken()), 2, 0)
+		x.granted(x.request(k, store.NewOwner()), 2, 0)
 	},
 }}
 

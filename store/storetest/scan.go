@@ -47,7 +47,7 @@ var scanCases = []Case{{
 			}
 		}, all)
 		for i := range raceKeys {
-			k, a := x.key(fmt.Sprintf("going %02d", i)), store.NewToken()
+			k, a := x.key(fmt.Sprintf("going %02d", i)), store.NewOwner()
 			x.claimed(x.request(k, a))
 			x.complete(k, a, x.h.Unit, store.Completed)
 		}

@@ -23,53 +23,53 @@ func (x *trial) made(r store.Record, step func()) sight {
 
 // consuming makes a record whose second attempt is running.
 func (x *trial) consuming(k store.Key) sight {
-	a, b := store.NewToken(), store.NewToken()
+	a, b := store.NewOwner(), store.NewOwner()
 	x.claimed(x.request(k, a))
 	x.release(k, a, true, nil)
-	r := store.Claim{Key: k, Token: b, Lease: long, Horizon: 2 * long}
+	r := store.Claim{Key: k, Owner: b, Lease: long, AttemptRetention: 2 * long}
 	return x.made(store.Record{
-		Key: k, Status: store.StatusConsuming, Token: b, Attempt: 2, Runs: 1, Lease: long, Horizon: 2 * long,
+		Key: k, Status: store.StatusRunning, Owner: b, Attempt: 2, Runs: 1, Lease: long, AttemptRetention: 2 * long,
 		LeaseLeft: long, ExpiresIn: 3 * long,
 	}, func() { x.claimed(r) })
 }
 
 // lapsed makes a record whose lease has ended when the case has waited for it.
 func (x *trial) lapsed(k store.Key) sight {
-	a := store.NewToken()
+	a := store.NewOwner()
 	return x.made(store.Record{
-		Key: k, Status: store.StatusLapsed, Token: a, Attempt: 1, Lease: x.h.Unit, Horizon: long,
+		Key: k, Status: store.StatusRetrying, Owner: a, Attempt: 1, Lease: x.h.Unit, AttemptRetention: long,
 		LeaseLeft: x.h.Unit, ExpiresIn: x.h.Unit + long,
 	}, func() { x.claimed(x.lapsing(k, a)) })
 }
 
 // released makes a record that its owner released.
 func (x *trial) released(k store.Key, ran bool) sight {
-	a, attempts := store.NewToken(), 0
+	a, attempts := store.NewOwner(), 0
 	if ran {
 		attempts = 1 // and as many runs
 	}
-	r := store.Claim{Key: k, Token: a, Lease: long, Horizon: 2 * long}
+	r := store.Claim{Key: k, Owner: a, Lease: long, AttemptRetention: 2 * long}
 	x.claimed(r)
 	return x.made(store.Record{
-		Key: k, Status: store.StatusLapsed, Token: a, Attempt: attempts, Runs: attempts, Lease: long, Horizon: 2 * long,
+		Key: k, Status: store.StatusRetrying, Owner: a, Attempt: attempts, Runs: attempts, Lease: long, AttemptRetention: 2 * long,
 		ExpiresIn: 2 * long,
 	}, func() { x.release(k, a, ran, nil) })
 }
 
 // consumed makes a record that is done.
 func (x *trial) consumed(k store.Key) sight {
-	a := store.NewToken()
+	a := store.NewOwner()
 	x.claimed(x.request(k, a))
 	return x.made(store.Record{
-		Key: k, Status: store.StatusDone, Token: a, Attempt: 1, Keep: 3 * long, ExpiresIn: 3 * long,
+		Key: k, Status: store.StatusDone, Owner: a, Attempt: 1, Retention: 3 * long, ExpiresIn: 3 * long,
 	}, func() { x.complete(k, a, 3*long, store.Completed) })
 }
 
 // poison makes a record that its owner parked.
 func (x *trial) poison(k store.Key) sight {
-	a := store.NewToken()
+	a := store.NewOwner()
 	return x.made(store.Record{
-		Key: k, Status: store.StatusParked, Token: a, Attempt: 1, Keep: long, ExpiresIn: long,
+		Key: k, Status: store.StatusDead, Owner: a, Attempt: 1, Retention: long, ExpiresIn: long,
 	}, func() { x.parked(k, a, long) })
 }
 
@@ -82,7 +82,7 @@ func (x *trial) gallery() []sight {
 	}
 	if x.h.Corrupt != nil {
 		k := x.key("corrupt")
-		x.claimed(x.request(k, store.NewToken()))
+		x.claimed(x.request(k, store.NewOwner()))
 		all = append(all, x.made(store.Record{Key: k, Status: store.StatusCorrupt}, func() {
 			x.plant("Corrupt", x.h.Corrupt, k)
 		}))
@@ -101,19 +101,19 @@ func (x *trial) like(step string, got store.Record, want sight, sent time.Time) 
 	if want.Status == store.StatusCorrupt {
 		return
 	}
-	claim := want.Status == store.StatusConsuming || want.Status == store.StatusLapsed
+	claim := want.Status == store.StatusRunning || want.Status == store.StatusRetrying
 	for _, field := range []struct {
 		name      string
 		got, want any
 		optional  bool
 	}{
-		{"Token", got.Token, want.Token, !claim},
+		{"Owner", got.Owner, want.Owner, !claim},
 		{"Attempt", got.Attempt, want.Attempt, !claim},
 		{"Runs", got.Runs, want.Runs, !claim},
-		{"Lease", got.Lease, want.Lease, want.Status == store.StatusLapsed},
-		{"Horizon", got.Horizon, want.Horizon, false},
-		{"Keep", got.Keep, want.Keep, true},
-		{"Fence", got.Fence, want.Fence, !claim},
+		{"Lease", got.Lease, want.Lease, want.Status == store.StatusRetrying},
+		{"AttemptRetention", got.AttemptRetention, want.AttemptRetention, false},
+		{"Retention", got.Retention, want.Retention, true},
+		{"FencingToken", got.FencingToken, want.FencingToken, !claim},
 	} {
 		if field.got != field.want && !(field.optional && reflect.ValueOf(field.got).IsZero()) {
 			x.failf("%s: got %s %v of key %.100q, %v; want %v",

@@ -10,7 +10,7 @@ import (
 type record struct {
 	key            store.Key // bounded
 	state          string    // "", inFlight, released, done, parked or something foreign
-	token          store.Token
+	token          store.Owner
 	attempt, runs  int
 	lease, horizon time.Duration
 	keep           time.Duration
@@ -28,7 +28,7 @@ const (
 	list      = "list"
 )
 
-func (rec *record) owned(t store.Token) bool { return rec.state == inFlight && rec.token == t }
+func (rec *record) owned(t store.Owner) bool { return rec.state == inFlight && rec.token == t }
 
 func (rec *record) lapsed() bool { return rec.state == inFlight && !time.Now().Before(rec.until) }
 
@@ -48,7 +48,7 @@ func (rec *record) arm() {
 	rec.expires = time.Now().Add(term)
 }
 
-func claim(rec *record, r store.Claim) (store.Verdict, error) {
+func claim(rec *record, r store.Claim) (store.ClaimResult, error) {
 	rearmed := rec.state != "" && rec.expires.IsZero()
 	if rearmed {
 		rec.arm()
@@ -57,28 +57,28 @@ func claim(rec *record, r store.Claim) (store.Verdict, error) {
 	case rec.state == "":
 		return grant(rec, r, 1), nil
 	case rec.state == garbage, rec.state == list:
-		return store.Verdict{State: store.Corrupt}, nil
+		return store.ClaimResult{State: store.Corrupt}, nil
 	case rec.state == done:
-		return store.Verdict{State: store.Done, Rearmed: rearmed}, nil
-	case rec.state == parked && rec.token.KeepsOut(r.Token):
-		return store.Verdict{State: store.Parked, Rearmed: rearmed}, nil
+		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed}, nil
+	case rec.state == parked && rec.token.Blocks(r.Owner):
+		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: rearmed}, nil
 	case rec.state == parked:
 		rec.runs = 0
-	case rec.state == givenBack && rec.token == r.Token:
-		return store.Verdict{}, store.ErrNotOwner
-	case rec.owned(r.Token):
+	case rec.state == givenBack && rec.token == r.Owner:
+		return store.ClaimResult{}, store.ErrNotOwner
+	case rec.owned(r.Owner):
 		return grant(rec, r, rec.attempt), nil
 	case rec.state == inFlight && (!rec.lapsed() || r.NoTakeOver):
-		return store.Verdict{State: store.Busy, Left: max(0, time.Until(rec.until)), Rearmed: rearmed}, nil
+		return store.ClaimResult{State: store.Busy, LeaseLeft: max(0, time.Until(rec.until)), ExpiryRestored: rearmed}, nil
 	}
 	return grant(rec, r, rec.attempt+1), nil
 }
 
-func grant(rec *record, r store.Claim, attempt int) store.Verdict {
-	rec.state, rec.token, rec.attempt = inFlight, r.Token, attempt
-	rec.lease, rec.horizon = r.Lease, r.Horizon
+func grant(rec *record, r store.Claim, attempt int) store.ClaimResult {
+	rec.state, rec.token, rec.attempt = inFlight, r.Owner, attempt
+	rec.lease, rec.horizon = r.Lease, r.AttemptRetention
 	rec.arm()
-	return store.Verdict{State: store.Claimed, Attempt: attempt, Runs: rec.runs}
+	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: rec.runs}
 }
 
 func (rec *record) become(state string, keep time.Duration) {
@@ -86,7 +86,7 @@ func (rec *record) become(state string, keep time.Duration) {
 	rec.arm()
 }
 
-func complete(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+func complete(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 	found := store.Late
 	switch {
 	case rec.state == list:
@@ -98,7 +98,7 @@ func complete(rec *record, t store.Token, keep time.Duration) (store.Completion,
 	case rec.owned(t), rec.state == done && rec.token == t:
 		found = store.Completed
 	case rec.state == done:
-		found = store.AlreadyDone
+		found = store.CompletedByOther
 	}
 	if rec.state == done {
 		keep = max(keep, rec.keep)
@@ -108,7 +108,7 @@ func complete(rec *record, t store.Token, keep time.Duration) (store.Completion,
 	return found, nil
 }
 
-func release(rec *record, t store.Token, ran bool) error {
+func release(rec *record, t store.Owner, ran bool) error {
 	switch {
 	case rec.state == givenBack && rec.token == t:
 		return nil
@@ -123,7 +123,7 @@ func release(rec *record, t store.Token, ran bool) error {
 	return nil
 }
 
-func park(rec *record, t store.Token, keep time.Duration) error {
+func park(rec *record, t store.Owner, keep time.Duration) error {
 	switch {
 	case rec.state == parked && rec.token == t:
 		return nil
@@ -134,7 +134,7 @@ func park(rec *record, t store.Token, keep time.Duration) error {
 	return nil
 }
 
-func renew(rec *record, t store.Token) error {
+func renew(rec *record, t store.Owner) error {
 	if !rec.owned(t) {
 		return store.ErrNotOwner
 	}
@@ -149,7 +149,7 @@ func each[T any](batch []T, do func(*T)) {
 	}
 }
 
-func fence(rec *record, t store.Token) (int64, error) {
+func fence(rec *record, t store.Owner) (int64, error) {
 	if !rec.owned(t) {
 		return 0, store.ErrNotOwner
 	}

@@ -21,7 +21,7 @@ var sweepCases = []Case{{
 		keys := x.expired()
 		x.sweepUntil(func() bool { return !slices.ContainsFunc(keys, x.isThere) })
 		for _, k := range keys {
-			x.attempt(x.request(k, store.NewToken()), 1)
+			x.attempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
@@ -54,13 +54,13 @@ var sweepCases = []Case{{
 	Why:   "if the newest records are removed first, the oldest ones stay for ever",
 	needs: sweeper | hasExpiry,
 	run: func(x *trial) {
-		keys, a := []store.Key{x.key("b"), x.key("c"), x.key("a")}, store.NewToken()
+		keys, a := []store.Key{x.key("b"), x.key("c"), x.key("a")}, store.NewOwner()
 		for _, k := range slices.Backward(keys) {
 			x.claimed(x.request(k, a))
 		}
 		// In this order they expire, whatever the pace.
 		x.complete(keys[0], a, x.h.Unit, store.Completed)
-		x.claimed(store.Claim{Key: keys[1], Token: a, Lease: x.h.Unit, Horizon: 2 * x.h.Unit})
+		x.claimed(store.Claim{Key: keys[1], Owner: a, Lease: x.h.Unit, AttemptRetention: 2 * x.h.Unit})
 		x.complete(keys[2], a, 5*x.h.Unit, store.Completed)
 		x.wait(6 * x.h.Unit)
 		x.sweepUntil(func() bool { return x.oldestLeft(keys) == len(keys) })
@@ -145,7 +145,7 @@ func (x *trial) oldestLeft(keys []store.Key) int {
 // raceBesideSweeps claims expired keys while sweeps find them expired.
 func (x *trial) raceBesideSweeps() {
 	for i := range raceKeys {
-		a := store.NewToken()
+		a := store.NewOwner()
 		x.claimed(x.request(x.numbered(i), a))
 		x.complete(x.numbered(i), a, x.h.Unit, store.Completed)
 	}
@@ -162,7 +162,7 @@ func (x *trial) raceBesideSweeps() {
 	close(stop)
 	sweeps.Wait()
 	for i := range raceKeys {
-		x.answers(x.request(x.numbered(i), store.NewToken()), store.Busy)
+		x.answers(x.request(x.numbered(i), store.NewOwner()), store.Busy)
 	}
 }
 

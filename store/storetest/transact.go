@@ -20,7 +20,7 @@ var transactCases = []Case{{
 		k := x.key("order")
 		x.transacts(k, store.Claimed)
 		x.transacts(k, store.Done)
-		x.answers(x.request(k, store.NewToken()), store.Done)
+		x.answers(x.request(k, store.NewOwner()), store.Done)
 		done := x.consumed(x.key("by a claim")).Key
 		x.transacts(done, store.Done)
 	},
@@ -34,7 +34,7 @@ var transactCases = []Case{{
 		if x.err == nil && err != failure {
 			x.failf("transact: got error %v, want that of the function", err)
 		}
-		x.attempt(x.request(k, store.NewToken()), 1)
+		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "a transaction keeps clear of a key that is claimed or parked",
@@ -42,11 +42,11 @@ var transactCases = []Case{{
 	needs: transactor,
 	run: func(x *trial) {
 		held, parked := x.key("held"), x.poison(x.key("parked")).Key
-		x.claimed(x.request(held, store.NewToken()))
-		if v := x.transacts(held, store.Busy); v.Left <= 0 || v.Left > long {
-			x.failf("transact: got %v left of the claim, want up to %v", v.Left, long)
+		x.claimed(x.request(held, store.NewOwner()))
+		if v := x.transacts(held, store.Busy); v.LeaseLeft <= 0 || v.LeaseLeft > long {
+			x.failf("transact: got %v left of the claim, want up to %v", v.LeaseLeft, long)
 		}
-		x.transacts(parked, store.Parked)
+		x.transacts(parked, store.DeadLettered)
 	},
 }, {
 	Name:  "a transaction takes over a key that was released or has lapsed, as the next attempt",
@@ -72,7 +72,7 @@ var transactCases = []Case{{
 		for range contenders {
 			all.Go(func() {
 				for {
-					r := store.TxRequest{Key: k, Token: store.NewToken(), Keep: long}
+					r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long}
 					v, err := x.store.(store.Transactor).Transact(x.ctx, r, func(context.Context, *sql.Tx, int) error { return nil })
 					if err == nil && v.State == store.Claimed {
 						committed.Add(1)
@@ -111,15 +111,15 @@ var transactCases = []Case{{
 	},
 }}
 
-func (x *trial) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.Verdict, err error) {
+func (x *trial) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
 	if x.err == nil {
-		v, err = x.store.(store.Transactor).Transact(x.ctx, store.TxRequest{Key: k, Token: store.NewToken(), Keep: long}, do)
+		v, err = x.store.(store.Transactor).Transact(x.ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long}, do)
 	}
 	return v, err
 }
 
 // transacts wants the given state, and the function to run if that is Claimed.
-func (x *trial) transacts(k store.Key, want store.State) store.Verdict {
+func (x *trial) transacts(k store.Key, want store.State) store.ClaimResult {
 	runs := 0
 	v, err := x.transact(k, func(context.Context, *sql.Tx, int) error {
 		runs++

@@ -33,7 +33,7 @@ func newTrial(t testing.TB, h Harness, s store.Store) (*trial, context.CancelFun
 		patience = long
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	return &trial{t: t, h: h, store: s, one: store.One(s), ctx: ctx, app: "storetest-" + store.NewToken().String()}, cancel
+	return &trial{t: t, h: h, store: s, one: store.One(s), ctx: ctx, app: "storetest-" + store.NewOwner().String()}, cancel
 }
 
 func (x *trial) failf(format string, args ...any) {
@@ -58,13 +58,13 @@ func (x *trial) key(id string) store.Key {
 }
 
 // request is a claim that neither lapses nor is forgotten during the case.
-func (x *trial) request(k store.Key, t store.Token) store.Claim {
-	return store.Claim{Key: k, Token: t, Lease: long, Horizon: long}
+func (x *trial) request(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: long, AttemptRetention: long}
 }
 
 // lapsing is a claim whose lease ends after one unit and which is remembered.
-func (x *trial) lapsing(k store.Key, t store.Token) store.Claim {
-	return store.Claim{Key: k, Token: t, Lease: x.h.Unit, Horizon: long}
+func (x *trial) lapsing(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: x.h.Unit, AttemptRetention: long}
 }
 
 // slack is what rounding and the ticks of a server's clock may add or take.
@@ -77,9 +77,9 @@ func (x *trial) wait(d time.Duration) {
 	}
 }
 
-func (x *trial) claim(r store.Claim) store.Verdict {
+func (x *trial) claim(r store.Claim) store.ClaimResult {
 	if x.err != nil {
-		return store.Verdict{}
+		return store.ClaimResult{}
 	}
 	v, err := x.one.Claim(x.ctx, r)
 	x.failed("claim", err)
@@ -97,7 +97,7 @@ func (x *trial) attempt(r store.Claim, want int) {
 }
 
 // answers claims and wants the given state.
-func (x *trial) answers(r store.Claim, want store.State) store.Verdict {
+func (x *trial) answers(r store.Claim, want store.State) store.ClaimResult {
 	v := x.claim(r)
 	if v.State != want {
 		x.failf("claim: got %v, want %v", v.State, want)
@@ -119,7 +119,7 @@ func (x *trial) refused(r store.Claim) {
 
 // next repeats the claim while it is answered with the given state, and returns
 // the first other answer.
-func (x *trial) next(r store.Claim, while store.State) store.Verdict {
+func (x *trial) next(r store.Claim, while store.State) store.ClaimResult {
 	limit := time.Now().Add(20*x.h.Unit + 10*time.Second)
 	for {
 		v := x.claim(r)
@@ -145,7 +145,7 @@ func (x *trial) claimedAfter(while store.State, r store.Claim) {
 // takeOver waits for the lease of another owner to end and claims the key.
 func (x *trial) takeOver(r store.Claim) { x.claimedAfter(store.Busy, r) }
 
-func (x *trial) complete(k store.Key, t store.Token, keep time.Duration, want store.Completion) {
+func (x *trial) complete(k store.Key, t store.Owner, keep time.Duration, want store.CompleteResult) {
 	if x.err != nil {
 		return
 	}
@@ -157,7 +157,7 @@ func (x *trial) complete(k store.Key, t store.Token, keep time.Duration, want st
 
 // completeLate completes when the first completion may just have ended: what it
 // finds depends on the speed of the machine.
-func (x *trial) completeLate(k store.Key, t store.Token, keep time.Duration) {
+func (x *trial) completeLate(k store.Key, t store.Owner, keep time.Duration) {
 	if x.err == nil {
 		_, err := x.one.Complete(x.ctx, k, t, keep)
 		x.failed("second complete", err)
@@ -165,20 +165,20 @@ func (x *trial) completeLate(k store.Key, t store.Token, keep time.Duration) {
 }
 
 // release wants the error want, or none when want is nil.
-func (x *trial) release(k store.Key, t store.Token, ran bool, want error) {
+func (x *trial) release(k store.Key, t store.Owner, ran bool, want error) {
 	if x.err == nil {
 		x.wantError("release", x.one.Release(x.ctx, k, t, ran), want)
 	}
 }
 
-func (x *trial) park(k store.Key, t store.Token, keep time.Duration, want error) {
+func (x *trial) park(k store.Key, t store.Owner, keep time.Duration, want error) {
 	if x.err == nil {
-		x.wantError("park", x.one.Park(x.ctx, k, t, keep), want)
+		x.wantError("park", x.one.DeadLetter(x.ctx, k, t, keep), want)
 	}
 }
 
-func (x *trial) renew(k store.Key, t store.Token, want error) {
-	x.renewAll([]store.Renewal{{Key: k, Token: t}}, want)
+func (x *trial) renew(k store.Key, t store.Owner, want error) {
+	x.renewAll([]store.Renewal{{Key: k, Owner: t}}, want)
 }
 
 // renewAll renews the claims in one call and wants one error or nil for each.
@@ -193,11 +193,11 @@ func (x *trial) renewAll(renewals []store.Renewal, want ...error) {
 }
 
 // fence draws a number for the owner.
-func (x *trial) fence(k store.Key, t store.Token) int64 {
+func (x *trial) fence(k store.Key, t store.Owner) int64 {
 	if x.err != nil {
 		return 0
 	}
-	n, err := x.one.Fence(x.ctx, k, t)
+	n, err := x.one.FencingToken(x.ctx, k, t)
 	x.failed("fence", err)
 	return n
 }

@@ -13,9 +13,9 @@ var wrongAnswers = []wrong{{
 	change: func(s *reference) {
 		s.claimAll = func(claims []store.Claim, claim claimOne) {
 			each(claims, func(c *store.Claim) {
-				before := c.Verdict
+				before := c.Result
 				if claim(c); c.Err != nil {
-					c.Verdict = before
+					c.Result = before
 				}
 			})
 		}
@@ -28,9 +28,9 @@ var wrongAnswers = []wrong{{
 	change: func(s *reference) {
 		s.settleAll = func(settlements []store.Settlement, settle settleOne) {
 			each(settlements, func(t *store.Settlement) {
-				before := t.Completion
+				before := t.Result
 				if settle(t); t.Err != nil {
-					t.Completion = before
+					t.Result = before
 				}
 			})
 		}
@@ -63,7 +63,7 @@ var wrongAnswers = []wrong{{
 			time.AfterFunc(gap, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				claims[0].Verdict = store.Verdict{State: store.Claimed}
+				claims[0].Result = store.ClaimResult{State: store.Claimed}
 			})
 		}
 	},

@@ -44,7 +44,7 @@ var wrongBatches = []wrong{{
 		each(claims, claim)
 		for i, j := 0, len(claims)-1; i < j; i, j = i+1, j-1 {
 			a, b := &claims[i], &claims[j]
-			a.Verdict, a.Err, b.Verdict, b.Err = b.Verdict, b.Err, a.Verdict, a.Err
+			a.Result, a.Err, b.Result, b.Err = b.Result, b.Err, a.Result, a.Err
 		}
 	}),
 	caught: []string{
@@ -57,7 +57,7 @@ var wrongBatches = []wrong{{
 	change: claimingMany(func(_ *reference, claims []store.Claim, claim claimOne) {
 		for _, c := range claims {
 			if err := c.Validate(); err != nil {
-				each(claims, func(c *store.Claim) { c.Verdict, c.Err = store.Verdict{}, err })
+				each(claims, func(c *store.Claim) { c.Result, c.Err = store.ClaimResult{}, err })
 				return
 			}
 		}
@@ -72,7 +72,7 @@ var wrongBatches = []wrong{{
 		first := make(map[store.Key]*store.Claim)
 		each(claims, func(c *store.Claim) {
 			if before, again := first[c.Key]; again {
-				c.Verdict, c.Err = before.Verdict, before.Err
+				c.Result, c.Err = before.Result, before.Err
 				return
 			}
 			claim(c)
@@ -94,8 +94,8 @@ var wrongBatches = []wrong{{
 		s.yield()
 		s.mu.Unlock()
 		each(claims, func(c *store.Claim) {
-			if claim(c); free[c.Key] && c.Verdict.State == store.Busy {
-				c.Verdict = store.Verdict{State: store.Claimed, Attempt: 1}
+			if claim(c); free[c.Key] && c.Result.State == store.Busy {
+				c.Result = store.ClaimResult{State: store.Claimed, Attempt: 1}
 			}
 		})
 	}),
@@ -109,7 +109,7 @@ var wrongBatches = []wrong{{
 		each(settlements, settle)
 		for i, j := 0, len(settlements)-1; i < j; i, j = i+1, j-1 {
 			a, b := &settlements[i], &settlements[j]
-			a.Completion, a.Err, b.Completion, b.Err = b.Completion, b.Err, a.Completion, a.Err
+			a.Result, a.Err, b.Result, b.Err = b.Result, b.Err, a.Result, a.Err
 		}
 	}),
 	caught: []string{
@@ -120,7 +120,7 @@ var wrongBatches = []wrong{{
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		var failed error
 		each(settlements, func(t *store.Settlement) {
-			if t.Completion, t.Err = 0, failed; failed == nil {
+			if t.Result, t.Err = 0, failed; failed == nil {
 				settle(t)
 				failed = t.Err
 			}
@@ -135,7 +135,7 @@ var wrongBatches = []wrong{{
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		each(settlements, func(t *store.Settlement) {
 			if t.End == store.Release {
-				t.End, t.Keep = store.Complete, time.Hour
+				t.End, t.Retention = store.Complete, time.Hour
 			}
 			settle(t)
 		})
@@ -149,11 +149,11 @@ var wrongBatches = []wrong{{
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		var longest time.Duration
 		for _, t := range settlements {
-			longest = max(longest, t.Keep)
+			longest = max(longest, t.Retention)
 		}
 		each(settlements, func(t *store.Settlement) {
-			if t.Keep >= store.MinDuration {
-				t.Keep = longest
+			if t.Retention >= store.MinDuration {
+				t.Retention = longest
 			}
 			settle(t)
 		})

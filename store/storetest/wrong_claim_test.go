@@ -9,7 +9,7 @@ import (
 var wrongClaims = []wrong{{
 	mistake: "counts attempts from zero",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
 			v.Attempt = max(v.Attempt-1, 0)
 			return v, err
@@ -53,7 +53,7 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "grants live claims to anybody",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			rec.until = time.Now()
 			return claim(rec, r)
 		}
@@ -102,10 +102,10 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "tells the whole lease instead of what is left of it",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
 			if v.State == store.Busy {
-				v.Left = rec.lease
+				v.LeaseLeft = rec.lease
 			}
 			return v, err
 		}
@@ -123,7 +123,7 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "ends leases half way",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == inFlight && time.Until(rec.until) < rec.lease/2 {
 				rec.until = time.Now()
 			}
@@ -138,7 +138,7 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "ignores NoTakeOver",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			r.NoTakeOver = false
 			return claim(rec, r)
 		}
@@ -147,8 +147,8 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "never ends a lease",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.lapsed() && !rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.lapsed() && !rec.owned(r.Owner) {
 				return verdict(store.Busy)
 			}
 			return claim(rec, r)
@@ -176,7 +176,7 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "lets copies move the end of a lease",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
 			if v.State == store.Busy {
 				rec.arm()
@@ -198,8 +198,8 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "forgets the attempt when a lease ends",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.lapsed() && !rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.lapsed() && !rec.owned(r.Owner) {
 				*rec = record{fence: rec.fence}
 			}
 			return claim(rec, r)
@@ -218,8 +218,8 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "refuses its own token",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.owned(r.Owner) {
 				return verdict(store.Busy)
 			}
 			return claim(rec, r)
@@ -240,8 +240,8 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "counts a repeated claim as an attempt",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.owned(r.Owner) {
 				return grant(rec, r, rec.attempt+1), nil
 			}
 			return claim(rec, r)
@@ -256,9 +256,9 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "answers a repeated claim without arming the lease",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.owned(r.Token) && !rec.expires.IsZero() {
-				return store.Verdict{State: store.Claimed, Attempt: rec.attempt}, nil
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.owned(r.Owner) && !rec.expires.IsZero() {
+				return store.ClaimResult{State: store.Claimed, Attempt: rec.attempt}, nil
 			}
 			return claim(rec, r)
 		}
@@ -270,8 +270,8 @@ var wrongClaims = []wrong{{
 }, {
 	mistake: "grants a late copy of a released claim",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.state == givenBack && rec.token == r.Token {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.state == givenBack && rec.token == r.Owner {
 				return grant(rec, r, rec.attempt+1), nil
 			}
 			return claim(rec, r)
@@ -316,8 +316,8 @@ var wrongClaims = []wrong{{
 
 // readThenWrite claims in two steps when the first one reads such a record: the
 // second acts on what the first one saw.
-func (s *reference) readThenWrite(when func(record) bool) func(*record, store.Claim) (store.Verdict, error) {
-	return func(rec *record, r store.Claim) (store.Verdict, error) {
+func (s *reference) readThenWrite(when func(record) bool) func(*record, store.Claim) (store.ClaimResult, error) {
+	return func(rec *record, r store.Claim) (store.ClaimResult, error) {
 		if seen := *rec; when(seen) {
 			s.yield()
 			*rec = seen

@@ -9,8 +9,8 @@ import (
 var wrongCompletes = []wrong{{
 	mistake: "lets the owner of a done key claim it again",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.state == done && rec.token == r.Token {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.state == done && rec.token == r.Owner {
 				return grant(rec, r, rec.attempt), nil
 			}
 			return claim(rec, r)
@@ -22,7 +22,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "keeps done for ever",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			found, err := complete(rec, t, keep)
 			rec.expires = time.Time{}
 			return found, err
@@ -60,7 +60,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "lets copies move the end of done",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == done {
 				rec.arm()
 			}
@@ -73,7 +73,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "keeps done for the last keep it was given",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			rec.keep = 0
 			return complete(rec, t, keep)
 		}
@@ -84,7 +84,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "keeps done for the first keep it was given",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			before := *rec
 			found, err := complete(rec, t, keep)
 			if before.state == done && !before.expires.IsZero() {
@@ -99,9 +99,9 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not know its own completion again",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == done {
-				rec.token = store.Token{}
+				rec.token = store.Owner{}
 			}
 			return complete(rec, t, keep)
 		}
@@ -115,7 +115,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "takes every completion for its own",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == done {
 				rec.token = t
 			}
@@ -133,7 +133,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "lets only the owner complete",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if mine := rec.token == t && rec.state != givenBack; !mine && rec.state != garbage && rec.state != list {
 				return 0, store.ErrNotOwner
 			}
@@ -157,7 +157,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not complete a key that was released",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == givenBack {
 				return store.Late, nil
 			}
@@ -172,7 +172,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not complete a key without a record",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == "" {
 				return store.Recreated, nil
 			}
@@ -186,7 +186,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "leaves a parked key parked when it completes",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == parked {
 				return store.Late, nil
 			}
@@ -199,9 +199,9 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "takes a lapsed claim for nobody's when it completes",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.lapsed() {
-				rec.token = store.Token{}
+				rec.token = store.Owner{}
 			}
 			return complete(rec, t, keep)
 		}
@@ -212,7 +212,7 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "lets a stale owner's release delete what is done",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == done {
 				*rec = record{}
 				return store.ErrNotOwner

@@ -59,7 +59,7 @@ var wrongDigests = []wrong{{
 }, {
 	mistake: "has digests of records that expire soon",
 	change: digesting(func(s *reference, q store.DigestQuery) ([]store.Digest, string, error) {
-		q.Left = 0
+		q.MinExpiresIn = 0
 		return digests(s, q)
 	}),
 	caught: []string{leavesOut},

@@ -31,7 +31,7 @@ var wrongFailures = []wrong{{
 			if err == nil || errors.Is(err, store.ErrInvalid) {
 				return err
 			}
-			return &store.Error{Driver: "reference", Op: "call", Class: store.Permanent, Err: err}
+			return &store.Error{Driver: "reference", Op: "call", Class: store.NotRetryable, Err: err}
 		}
 	},
 	caught: []string{

@@ -9,7 +9,7 @@ import (
 var wrongFences = []wrong{{
 	mistake: "draws fences from the clock alone",
 	change: func(s *reference) {
-		s.fence = func(rec *record, t store.Token) (int64, error) {
+		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			rec.fence = 0
 			return fence(rec, t)
 		}
@@ -21,8 +21,8 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "forgets the fence when the owner claims again",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.owned(r.Owner) {
 				rec.fence = 0
 			}
 			return claim(rec, r)
@@ -34,8 +34,8 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "forgets the fence when the owner changes",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if !rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if !rec.owned(r.Owner) {
 				rec.fence = 0
 			}
 			return claim(rec, r)
@@ -47,7 +47,7 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "counts fences from one",
 	change: func(s *reference) {
-		s.fence = func(rec *record, t store.Token) (int64, error) {
+		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			last := rec.fence
 			if _, err := fence(rec, t); err != nil {
 				return 0, err
@@ -62,7 +62,7 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "draws fences for anybody",
 	change: func(s *reference) {
-		s.fence = func(rec *record, t store.Token) (int64, error) {
+		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			if rec.state == inFlight {
 				t = rec.token
 			}
@@ -75,7 +75,7 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "renews the lease when it draws a fence",
 	change: func(s *reference) {
-		s.fence = func(rec *record, t store.Token) (int64, error) {
+		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			if rec.owned(t) {
 				rec.arm()
 			}
@@ -88,7 +88,7 @@ var wrongFences = []wrong{{
 }, {
 	mistake: "gives a record that lost its expiry none when it draws a fence",
 	change: func(s *reference) {
-		s.fence = func(rec *record, t store.Token) (int64, error) {
+		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			lost := rec.expires.IsZero()
 			n, err := fence(rec, t)
 			if lost {

@@ -21,7 +21,7 @@ var wrongGets = []wrong{{
 	mistake: "shows an earlier owner's token",
 	change: showing(func(r *store.Record, _ *record) {
 		if r.Attempt > 1 {
-			r.Token = store.NewToken()
+			r.Owner = store.NewOwner()
 		}
 	}),
 	caught: []string{
@@ -47,8 +47,8 @@ var wrongGets = []wrong{{
 }, {
 	mistake: "shows the horizon as the lease",
 	change: showing(func(r *store.Record, _ *record) {
-		if r.Status == store.StatusConsuming {
-			r.Lease = r.Horizon
+		if r.Status == store.StatusRunning {
+			r.Lease = r.AttemptRetention
 		}
 	}),
 	caught: []string{
@@ -62,7 +62,7 @@ var wrongGets = []wrong{{
 	mistake: "shows a claim whose lease has ended as running",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.lapsed() {
-			r.Status = store.StatusConsuming
+			r.Status = store.StatusRunning
 		}
 	}),
 	caught: []string{
@@ -154,7 +154,7 @@ var wrongGets = []wrong{{
 	mistake: "shows as the owner of what was parked somebody else",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.state == parked {
-			r.Token = store.NewToken()
+			r.Owner = store.NewOwner()
 		}
 	}),
 	caught: []string{
@@ -178,7 +178,7 @@ var wrongGets = []wrong{{
 	},
 }, {
 	mistake: "shows no fence",
-	change:  showing(func(r *store.Record, _ *record) { r.Fence = 0 }),
+	change:  showing(func(r *store.Record, _ *record) { r.FencingToken = 0 }),
 	caught: []string{
 		"get shows the fence that was drawn last",
 	},
@@ -186,7 +186,7 @@ var wrongGets = []wrong{{
 	mistake: "shows what is absent as lapsed",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.state == "" && !rec.expired() {
-			r.Status = store.StatusLapsed
+			r.Status = store.StatusRetrying
 		}
 	}),
 	caught: []string{
@@ -228,7 +228,7 @@ var wrongGets = []wrong{{
 	change: func(s *reference) {
 		s.show = func(rec *record) store.Record {
 			r := show(rec)
-			if r.Status == store.StatusLapsed {
+			if r.Status == store.StatusRetrying {
 				rec.attempt = 0
 			}
 			return r

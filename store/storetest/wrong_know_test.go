@@ -59,11 +59,11 @@ var wrongKnows = []wrong{{
 }, {
 	mistake: "leaves an earlier answer beside an error",
 	change: func(s *reference) {
-		s.knowAll = func(questions []store.Question, answer func(*store.Question)) {
+		s.knowAll = func(questions []store.DoneQuery, answer func(*store.DoneQuery)) {
 			for i := range questions {
-				before := questions[i].Left
+				before := questions[i].ExpiresIn
 				if answer(&questions[i]); questions[i].Err != nil {
-					questions[i].Left = before
+					questions[i].ExpiresIn = before
 				}
 			}
 		}

@@ -41,31 +41,31 @@ func (o *original) setNX(k store.Key, v value) bool {
 }
 
 func (o *original) Claim(_ context.Context, claims []store.Claim) {
-	each(claims, func(c *store.Claim) { c.Verdict, c.Err = o.claim(c), nil })
+	each(claims, func(c *store.Claim) { c.Result, c.Err = o.claim(c), nil })
 }
 
-func (o *original) claim(c *store.Claim) store.Verdict {
+func (o *original) claim(c *store.Claim) store.ClaimResult {
 	if o.setNX(c.Key, value{"CONSUMING", time.Now().Add(c.Lease)}) {
-		return store.Verdict{State: store.Claimed, Attempt: 1}
+		return store.ClaimResult{State: store.Claimed, Attempt: 1}
 	}
 	time.Sleep(gap) // the second step is another trip to the server
 	switch v, _ := o.get(c.Key); v.word {
 	case "CONSUMING":
-		return store.Verdict{State: store.Busy, Left: time.Until(v.expires)}
+		return store.ClaimResult{State: store.Busy, LeaseLeft: time.Until(v.expires)}
 	case "CONSUMED":
-		return store.Verdict{State: store.Done}
+		return store.ClaimResult{State: store.Done}
 	}
-	return store.Verdict{State: store.Claimed, Attempt: 1}
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}
 }
 
 func (o *original) Settle(_ context.Context, settlements []store.Settlement) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	each(settlements, func(t *store.Settlement) {
-		t.Completion, t.Err = 0, nil
+		t.Result, t.Err = 0, nil
 		if t.End == store.Complete {
-			t.Completion = store.Completed
-			o.values[t.Key] = value{"CONSUMED", time.Now().Add(t.Keep)}
+			t.Result = store.Completed
+			o.values[t.Key] = value{"CONSUMED", time.Now().Add(t.Retention)}
 			return
 		}
 		delete(o.values, t.Key)
@@ -77,7 +77,9 @@ func (o *original) Renew(_ context.Context, renewals []store.Renewal) {
 	each(renewals, func(n *store.Renewal) { n.Err = nil })
 }
 
-func (o *original) Fence(context.Context, store.Key, store.Token) (int64, error) { return 0, nil }
+func (o *original) FencingToken(context.Context, store.Key, store.Owner) (int64, error) {
+	return 0, nil
+}
 
 var originalCaught = []string{
 	"a claim with NoTakeOver leaves a lapsed claim to its owner",

@@ -9,9 +9,9 @@ import (
 var wrongParks = []wrong{{
 	mistake: "lets copies move the end of parked",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
-			if v.State == store.Parked {
+			if v.State == store.DeadLettered {
 				rec.arm()
 			}
 			return v, err
@@ -23,8 +23,8 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "lets the owner of a parked key claim it",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.state == parked && rec.token == r.Token {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.state == parked && rec.token == r.Owner {
 				return grant(rec, r, rec.attempt), nil
 			}
 			return claim(rec, r)
@@ -37,7 +37,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "refuses a repeated park",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Token, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
 			if rec.state == parked {
 				return store.ErrNotOwner
 			}
@@ -50,7 +50,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "parks for ever when the owner parks",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Token, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
 			return park(rec, t, store.MaxDuration)
 		}
 	},
@@ -69,7 +69,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "parks for anybody",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Token, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
 			if rec.state == inFlight {
 				t = rec.token
 			}
@@ -82,7 +82,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "parks what is done",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Token, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
 			if rec.state == done {
 				rec.become(parked, keep)
 				return store.ErrNotOwner
@@ -96,7 +96,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "releases parked keys to their owner",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == parked && rec.token == t {
 				rec.state = inFlight
 			}
@@ -109,9 +109,9 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "parks a key for every message",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == parked {
-				return verdict(store.Parked)
+				return verdict(store.DeadLettered)
 			}
 			return claim(rec, r)
 		}
@@ -123,7 +123,7 @@ var wrongParks = []wrong{{
 }, {
 	mistake: "holds the runs of a parked message against the next",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			before := rec.runs
 			v, err := claim(rec, r)
 			if v.State == store.Claimed {

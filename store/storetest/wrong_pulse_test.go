@@ -7,18 +7,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func (s *reference) Pulse(ctx context.Context, p store.Pulse) ([]store.Beat, error) {
+func (s *reference) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := s.check(ctx, p.Validate()); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return []store.Beat{s.pulse(s, p)}, nil
+	return []store.HeartbeatReply{s.pulse(s, p)}, nil
 }
 
-func pulse(s *reference, p store.Pulse) store.Beat {
+func pulse(s *reference, p store.Heartbeat) store.HeartbeatReply {
 	b := s.swap(p.Application+" "+p.Node.String(), p.Number)
-	b.Doubt = s.doubt(p.Application, p.Doubt)
+	b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 	return b
 }
 
@@ -33,16 +33,16 @@ func (s *reference) doubt(name string, now bool) time.Duration {
 	return -1
 }
 
-func (s *reference) swap(name string, number int64) store.Beat {
-	b := store.Beat{Before: s.pulses[name], Run: "reference", Time: time.Now(), Doubt: -1}
+func (s *reference) swap(name string, number int64) store.HeartbeatReply {
+	b := store.HeartbeatReply{Before: s.pulses[name], Run: "reference", Time: time.Now(), SinceLossSuspected: -1}
 	s.pulses[name] = number
 	return b
 }
 
 // beating changes what a right pulse answers.
-func beating(change func(*store.Beat, store.Pulse)) func(*reference) {
+func beating(change func(*store.HeartbeatReply, store.Heartbeat)) func(*reference) {
 	return func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := pulse(s, p)
 			change(&b, p)
 			return b
@@ -52,18 +52,18 @@ func beating(change func(*store.Beat, store.Pulse)) func(*reference) {
 
 var wrongPulses = []wrong{{
 	mistake: "answers a pulse with its own number",
-	change:  beating(func(b *store.Beat, p store.Pulse) { b.Before = p.Number }),
+	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Before = p.Number }),
 	caught: []string{
 		"a pulse answers the number of the one before",
 		"every node of every application counts its pulses alone",
-		"a pulse is remembered for PulseKeep",
+		"a pulse is remembered for HeartbeatRetention",
 		"the same server answers pulses with the same run and counts what it evicts",
 		"a pulse tells the time of the store",
 	},
 }, {
 	mistake: "counts the pulses instead of remembering their numbers",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			p.Number = s.pulses[p.Application+" "+p.Node.String()] + 1
 			return pulse(s, p)
 		}
@@ -75,9 +75,9 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "has the nodes of an application count together",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := s.swap(p.Application, p.Number)
-			b.Doubt = s.doubt(p.Application, p.Doubt)
+			b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 			return b
 		}
 	},
@@ -87,9 +87,9 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "has the applications of a node count together",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := s.swap(p.Node.String(), p.Number)
-			b.Doubt = s.doubt(p.Application, p.Doubt)
+			b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 			return b
 		}
 	},
@@ -100,7 +100,7 @@ var wrongPulses = []wrong{{
 	mistake: "forgets a pulse after a minute",
 	change: func(s *reference) {
 		var last time.Time
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			if time.Since(last) > time.Minute {
 				clear(s.pulses)
 			}
@@ -109,32 +109,32 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"a pulse is remembered for PulseKeep",
+		"a pulse is remembered for HeartbeatRetention",
 	},
 }, {
 	mistake: "names its run anew with each pulse",
-	change:  beating(func(b *store.Beat, _ store.Pulse) { b.Run = store.NewToken().String() }),
+	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.Run = store.NewOwner().String() }),
 	caught: []string{
 		"the same server answers pulses with the same run and counts what it evicts",
 	},
 }, {
 	mistake: "tells how much was evicted since the pulse before",
-	change:  beating(func(b *store.Beat, p store.Pulse) { b.Evicted = 10 - p.Number }),
+	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Evicted = 10 - p.Number }),
 	caught: []string{
 		"the same server answers pulses with the same run and counts what it evicts",
 	},
 }, {
 	mistake: "tells the time in units of its own",
-	change:  beating(func(b *store.Beat, _ store.Pulse) { b.Time = time.Unix(0, time.Now().UnixMilli()) }),
+	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.Time = time.Unix(0, time.Now().UnixMilli()) }),
 	caught: []string{
 		"a pulse tells the time of the store",
 	},
 }, {
 	mistake: "tells of a doubt only who had it",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := pulse(s, p)
-			b.Doubt = s.doubt(p.Application+" "+p.Node.String(), p.Doubt)
+			b.SinceLossSuspected = s.doubt(p.Application+" "+p.Node.String(), p.LossSuspected)
 			return b
 		}
 	},
@@ -144,9 +144,9 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "tells of a doubt whoever asks",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := pulse(s, p)
-			b.Doubt = s.doubt("", p.Doubt)
+			b.SinceLossSuspected = s.doubt("", p.LossSuspected)
 			return b
 		}
 	},
@@ -155,16 +155,16 @@ var wrongPulses = []wrong{{
 	},
 }, {
 	mistake: "doubts anew with each pulse",
-	change:  beating(func(b *store.Beat, _ store.Pulse) { b.Doubt = min(b.Doubt, 0) }),
+	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.SinceLossSuspected = min(b.SinceLossSuspected, 0) }),
 	caught: []string{
 		"every node of an application is told since when its records are in doubt",
 	},
 }, {
 	mistake: "remembers the first doubt only",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Pulse) store.Beat {
+		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			_, known := s.doubts[p.Application]
-			p.Doubt = p.Doubt && !known
+			p.LossSuspected = p.LossSuspected && !known
 			return pulse(s, p)
 		}
 	},

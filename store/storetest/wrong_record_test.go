@@ -9,7 +9,7 @@ import (
 var wrongRecords = []wrong{{
 	mistake: "judges a claim by the asker's lease",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == inFlight && !rec.expires.IsZero() {
 				rec.until = rec.until.Add(r.Lease - rec.lease)
 				rec.lease = r.Lease
@@ -40,9 +40,9 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "judges a claim by the asker's horizon",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == inFlight && !rec.expires.IsZero() {
-				rec.until = rec.expires.Add(-r.Horizon)
+				rec.until = rec.expires.Add(-r.AttemptRetention)
 			}
 			return claim(rec, r)
 		}
@@ -58,7 +58,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "remembers lapsed claims for ever",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
 			if v.State == store.Claimed {
 				rec.expires = rec.expires.Add(store.MaxDuration)
@@ -85,7 +85,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "remembers released claims for their lease, too",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			err := release(rec, t, ran)
 			if err == nil {
 				rec.expires = rec.expires.Add(rec.lease)
@@ -109,11 +109,11 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "takes no notice of a lost expiry",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			lost := rec.expires.IsZero() && rec.state != ""
 			v, err := claim(rec, r)
 			if lost && v.State != store.Claimed {
-				rec.expires, v.Rearmed = time.Time{}, false
+				rec.expires, v.ExpiryRestored = time.Time{}, false
 			}
 			return v, err
 		}
@@ -125,7 +125,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "takes a claim that lost its expiry over at once",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.expires.IsZero() && rec.state == inFlight {
 				return grant(rec, r, rec.attempt+1), nil
 			}
@@ -138,7 +138,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "lets done that lost its expiry run again",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.expires.IsZero() && rec.state == done {
 				return grant(rec, r, 1), nil
 			}
@@ -151,9 +151,9 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "does not say that it mended an expiry",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
-			v.Rearmed = false
+			v.ExpiryRestored = false
 			return v, err
 		}
 	},
@@ -164,7 +164,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "runs what it does not understand",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == garbage {
 				return grant(rec, r, 1), nil
 			}
@@ -180,7 +180,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "lets a release delete what it does not understand",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == garbage {
 				*rec = record{}
 				return store.ErrNotOwner
@@ -194,7 +194,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "does not complete what it does not understand",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == garbage {
 				return 0, errForeign
 			}
@@ -207,7 +207,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "takes a foreign type for an outage",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == list {
 				return 0, &store.Error{Driver: "reference", Op: "complete", Class: store.NotApplied, Err: errForeign.Err}
 			}
@@ -220,7 +220,7 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "overwrites a foreign type",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Token, keep time.Duration) (store.Completion, error) {
+		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
 			if rec.state == list {
 				*rec = record{}
 			}

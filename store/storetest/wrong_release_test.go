@@ -5,7 +5,7 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 var wrongReleases = []wrong{{
 	mistake: "lets released keys wait for the end of the lease",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.owned(t) {
 				return nil
 			}
@@ -61,7 +61,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "counts a release that did not run as an attempt",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error { return release(rec, t, true) }
+		s.release = func(rec *record, t store.Owner, ran bool) error { return release(rec, t, true) }
 	},
 	caught: []string{
 		"a release that did not run gives the attempt back",
@@ -80,7 +80,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "does not count the attempt of a failed run",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error { return release(rec, t, false) }
+		s.release = func(rec *record, t store.Owner, ran bool) error { return release(rec, t, false) }
 	},
 	caught: []string{
 		"claiming again with the same token answers the same attempt",
@@ -106,7 +106,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "gives an attempt back for every repeat of a release",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == givenBack && rec.token == t && !ran {
 				rec.attempt--
 			}
@@ -121,7 +121,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "refuses a repeated release",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == givenBack {
 				return store.ErrNotOwner
 			}
@@ -137,7 +137,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "releases whoever owns the key",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == inFlight {
 				t = rec.token
 			}
@@ -155,7 +155,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "accepts the release of a stranger without doing it",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			_ = release(rec, t, ran) // the mistake
 			return nil
 		}
@@ -177,7 +177,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "makes a record when it releases without one",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == "" {
 				rec.token, rec.attempt, rec.horizon = t, 1, 1<<60
 				rec.become(givenBack, 0)
@@ -193,7 +193,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "takes a lapsed claim for nobody's when it releases",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.lapsed() {
 				return store.ErrNotOwner
 			}
@@ -207,7 +207,7 @@ var wrongReleases = []wrong{{
 }, {
 	mistake: "checks the owner, then releases",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			seen := *rec
 			s.yield()
 			err := release(&seen, t, ran)

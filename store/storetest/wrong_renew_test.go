@@ -5,7 +5,7 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 var wrongRenewals = []wrong{{
 	mistake: "renews nothing",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.expires.IsZero() {
 				return renew(rec, t)
 			}
@@ -38,7 +38,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "does not renew a lapsed claim",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.lapsed() {
 				return store.ErrNotOwner
 			}
@@ -51,7 +51,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "renews whoever owns the key",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == inFlight {
 				t = rec.token
 			}
@@ -66,7 +66,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "renews for the owner and for whoever else asks, but says no",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == inFlight {
 				rec.arm()
 			}
@@ -79,7 +79,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "renews what was released",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == givenBack && rec.token == t {
 				rec.state = inFlight
 			}
@@ -95,7 +95,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "renews what is done",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == done && rec.token == t {
 				rec.state = inFlight
 			}
@@ -110,7 +110,7 @@ var wrongRenewals = []wrong{{
 }, {
 	mistake: "makes a record when it renews without one",
 	change: func(s *reference) {
-		s.renew = func(rec *record, t store.Token) error {
+		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == "" {
 				rec.state, rec.token, rec.attempt, rec.lease, rec.horizon = inFlight, t, 1, 1<<50, 1<<50
 			}

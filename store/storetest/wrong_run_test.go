@@ -5,7 +5,7 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 var wrongRuns = []wrong{{
 	mistake: "puts no run on record when a claim is released",
 	change: func(s *reference) {
-		s.release = func(rec *record, t store.Token, ran bool) error {
+		s.release = func(rec *record, t store.Owner, ran bool) error {
 			before := rec.runs
 			err := release(rec, t, ran)
 			rec.runs = before
@@ -27,8 +27,8 @@ var wrongRuns = []wrong{{
 }, {
 	mistake: "takes a claim that ended without a word for a run",
 	change: func(s *reference) {
-		s.claim = func(rec *record, r store.Claim) (store.Verdict, error) {
-			if rec.lapsed() && !rec.owned(r.Token) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.lapsed() && !rec.owned(r.Owner) {
 				rec.runs++
 			}
 			return claim(rec, r)

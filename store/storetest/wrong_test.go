@@ -84,4 +84,6 @@ func TestEveryCaseCatchesAWrongStore(t *testing.T) {
 	}
 }
 
-func verdict(state store.State) (store.Verdict, error) { return store.Verdict{State: state}, nil }
+func verdict(state store.State) (store.ClaimResult, error) {
+	return store.ClaimResult{State: state}, nil
+}

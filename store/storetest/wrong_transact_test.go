@@ -12,7 +12,7 @@ import (
 type booking func(attempt int) error
 
 func (s *reference) Transact(ctx context.Context, r store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (v store.Verdict, err error) {
+	do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
 	err = s.on(ctx, r.Key, r.Validate(), func(rec *record) (err error) {
 		v, err = s.transact(s, rec, r, func(attempt int) error { return do(ctx, nil, attempt) })
 		return err
@@ -21,9 +21,9 @@ func (s *reference) Transact(ctx context.Context, r store.TxRequest,
 }
 
 // transact keeps the mutex, as a database locks the row.
-func transact(_ *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+func transact(_ *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 	before := *rec
-	v, err := claim(rec, store.Claim{Key: r.Key, Token: r.Token, Lease: r.Keep, Horizon: r.Keep})
+	v, err := claim(rec, store.Claim{Key: r.Key, Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention})
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
@@ -31,18 +31,18 @@ func transact(_ *reference, rec *record, r store.TxRequest, do booking) (store.V
 		*rec = before
 		return v, err
 	}
-	_, err = complete(rec, r.Token, r.Keep)
+	_, err = complete(rec, r.Owner, r.Retention)
 	return v, err
 }
 
 // transacting is the change that transacts in another way.
-func transacting(otherwise func(*reference, *record, store.TxRequest, booking) (store.Verdict, error)) func(*reference) {
+func transacting(otherwise func(*reference, *record, store.TxRequest, booking) (store.ClaimResult, error)) func(*reference) {
 	return func(s *reference) { s.transact = otherwise }
 }
 
 var wrongTransacts = []wrong{{
 	mistake: "commits the user's data without the record",
-	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 		before := *rec
 		v, err := transact(s, rec, r, do)
 		if v.State == store.Claimed {
@@ -57,7 +57,7 @@ var wrongTransacts = []wrong{{
 	},
 }, {
 	mistake: "wraps the error of the user's function",
-	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 		return transact(s, rec, r, func(attempt int) error {
 			if err := do(attempt); err != nil {
 				return fmt.Errorf("transact: %w", err)
@@ -68,7 +68,7 @@ var wrongTransacts = []wrong{{
 	caught: []string{"a transaction whose function fails leaves no record and returns its error unchanged"},
 }, {
 	mistake: "transacts beside a claim",
-	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 		if rec.state == inFlight {
 			*rec = record{key: rec.key}
 		}
@@ -80,7 +80,7 @@ var wrongTransacts = []wrong{{
 	},
 }, {
 	mistake: "does not count the attempts before a transaction",
-	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 		if rec.state == givenBack {
 			*rec = record{key: rec.key}
 		}
@@ -89,7 +89,7 @@ var wrongTransacts = []wrong{{
 	caught: []string{"a transaction takes over a key that was released or has lapsed, as the next attempt"},
 }, {
 	mistake: "looks whether a transaction may run before it locks the key",
-	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 		free := rec.state == ""
 		s.yield()
 		if free {
@@ -102,7 +102,7 @@ var wrongTransacts = []wrong{{
 	mistake: "remembers transactions that were forgotten",
 	change: func(s *reference) {
 		known := map[string]bool{}
-		s.transact = func(s *reference, rec *record, r store.TxRequest, do booking) (store.Verdict, error) {
+		s.transact = func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 			if known[r.Key.String()] {
 				return verdict(store.Done)
 			}

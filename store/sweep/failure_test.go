@@ -45,7 +45,7 @@ func TestAnErrorIsLoggedOnceUntilItChanges(t *testing.T) {
 	o := sweep.Options{Every: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	bubble(t, b, o, func(t *testing.T, _ *sweep.Loop) {
 		time.Sleep(time.Minute)
-		b.fail(&store.Error{Driver: "mysqlstore", Op: "sweep", Class: store.Permanent, Err: errors.New("access denied")})
+		b.fail(&store.Error{Driver: "mysqlstore", Op: "sweep", Class: store.NotRetryable, Err: errors.New("access denied")})
 		time.Sleep(time.Minute)
 		b.fail(errors.New("first"))
 		time.Sleep(time.Minute)

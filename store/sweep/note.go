@@ -51,8 +51,8 @@ func (l *Loop) tell(ctx context.Context, was, now Stats) {
 		l.options.Logger.LogAttrs(ctx, slog.LevelInfo, "sweep: expired records are removed again",
 			slog.Int("failures", was.Failures))
 	case now.Err != nil && (was.Err == nil || was.Err.Error() != now.Err.Error()):
-		level, class := slog.LevelWarn, store.ClassOf(now.Err)
-		if class == store.Permanent {
+		level, class := slog.LevelWarn, store.ErrorClassOf(now.Err)
+		if class == store.NotRetryable {
 			level = slog.LevelError
 		}
 		l.options.Logger.LogAttrs(ctx, level, "sweep: expired records are not removed and take up disk space",

@@ -8,8 +8,8 @@ tests:
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="ran"}', values: 0+900x30 0+900x30}
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="skipped"}', values: 0+90x30 0+90x30}
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="failed"}', values: 0+9x30 0+9x30}
-      - {series: 'dedup_duplicates_stopped_total{consumer_group="billing",topic="orders"}', values: 0+90x30 0+90x30}
-      - {series: 'dedup_held{consumer_group="billing"}', values: 0+0x9 40 0+0x50}
+      - {series: 'dedup_duplicates_prevented_total{consumer_group="billing",topic="orders"}', values: 0+90x30 0+90x30}
+      - {series: 'dedup_waiting_for_store{consumer_group="billing"}', values: 0+0x9 40 0+0x50}
       - {series: 'dedup_store_errors_total{consumer_group="billing",topic="orders"}', values: 0+0x9 3+0x20 0+0x30}
       - {series: 'dedup_longest_run_seconds{consumer_group="billing"}', values: 2+0x60}
       - {series: 'dedup_filter_fill_ratio{consumer_group="billing"}', values: 0.7+0.01x15 0.6+0x45}
@@ -32,7 +32,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'dedup_held{consumer_group="billing"}', values: 5+0x60}
+      - {series: 'dedup_waiting_for_store{consumer_group="billing"}', values: 5+0x60}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupStoreDown"}', value: 1}]}
 
@@ -101,7 +101,7 @@ tests:
     input_series:
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="ran"}', values: 0+40x60}
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="skipped"}', values: 0+60x60}
-      - {series: 'dedup_duplicates_stopped_total{consumer_group="billing",topic="orders"}', values: 0+60x60}
+      - {series: 'dedup_duplicates_prevented_total{consumer_group="billing",topic="orders"}', values: 0+60x60}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupDuplicateStorm"}', value: 1}]}
 

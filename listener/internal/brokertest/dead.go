@@ -21,7 +21,7 @@ func deadLetterScenarios() []scenario {
 
 func deadLettersAreShown(f *Fixture) {
 	var mended atomic.Bool
-	f.Options.Policy = dedup.Policy{Lease: 3 * time.Second, MaxConsume: 3 * time.Second}
+	f.Options.Policy = dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 3 * time.Second}
 	f.Handle = func(ctx context.Context, m Message, _ int) error {
 		switch id := m.Headers[IDHeader]; {
 		case mended.Load():
@@ -42,13 +42,13 @@ func deadLettersAreShown(f *Fixture) {
 		f.AwaitDeadLetter(id)
 	}
 	f.AwaitRuns(1+f.Options.Retries, ids...)
-	dead, _, err := f.admin().Select(f.Context(), admin.Selection{Status: admin.Parked})
+	dead, _, err := f.admin().Select(f.Context(), admin.Selection{Status: admin.Dead})
 	if f.Must(err); len(dead) != len(ids) {
 		f.Fatalf("got the parked keys %v, want %v", dead, ids)
 	}
 	for _, e := range dead {
-		if e.Record.ExpiresIn < dedup.DefaultKeep-time.Hour {
-			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, dedup.DefaultKeep)
+		if e.Record.ExpiresIn < dedup.DefaultRetention-time.Hour {
+			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, dedup.DefaultRetention)
 		}
 	}
 	mended.Store(true)

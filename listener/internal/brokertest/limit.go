@@ -22,8 +22,8 @@ func limitScenarios() []scenario {
 		{name: "shadow mode runs a duplicate and reports it", run: shadowRunsDuplicate},
 		{name: "Retries bounds the runs", run: retriesBoundRuns},
 		{name: "MaxAttempts bounds the runs", run: maxAttemptsBoundRuns},
-		{name: "MaxConsume bounds a run", run: maxConsumeBoundsRun},
-		{name: "Keep shorter than the retries is refused", run: shortKeepIsRefused},
+		{name: "MaxConsumeTime bounds a run", run: maxConsumeBoundsRun},
+		{name: "Retention shorter than the retries is refused", run: shortKeepIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
 		{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry},
@@ -74,7 +74,7 @@ func maxAttemptsBoundRuns(f *Fixture) {
 }
 
 func maxConsumeBoundsRun(f *Fixture) {
-	f.Options.Policy = dedup.Policy{Lease: time.Second, MaxConsume: 2 * time.Second}
+	f.Options.Policy = dedup.Policy{Lease: time.Second, MaxConsumeTime: 2 * time.Second}
 	f.Handle = func(ctx context.Context, _ Message, run int) error {
 		if run > 1 {
 			return nil
@@ -88,10 +88,10 @@ func maxConsumeBoundsRun(f *Fixture) {
 }
 
 func shortKeepIsRefused(f *Fixture) {
-	f.Options.Policy = dedup.Policy{Lease: 100 * time.Millisecond, MaxConsume: 200 * time.Millisecond, Keep: time.Second}
+	f.Options.Policy = dedup.Policy{Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond, Retention: time.Second}
 	f.Create(Orders, 1)
-	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "Keep") {
-		f.Errorf("got %v, want an error that names Keep", err)
+	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "Retention") {
+		f.Errorf("got %v, want an error that names Retention", err)
 	}
 }
 
@@ -223,11 +223,11 @@ type noKeySettings struct {
 	down atomic.Bool
 }
 
-func (s *noKeySettings) Notes(ctx context.Context, boards []string) ([]store.Note, error) {
+func (s *noKeySettings) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if s.down.Load() && strings.HasPrefix(boards[0], "key setting") {
 		return nil, errors.New("the store is down")
 	}
-	return s.Store.Notes(ctx, boards)
+	return s.Store.GetMetadata(ctx, boards)
 }
 
 func changedKeyInOutage(f *Fixture) {

@@ -32,7 +32,7 @@ func recordComesFirst(f *Fixture) {
 	f.Create(Orders, 1)
 	c := f.Consume()
 	ids := f.SendOrders("unrecorded", 1)
-	f.AwaitGauge(c, "journal", 1)
+	f.AwaitGauge(c, "pending_writes", 1)
 	var stopping sync.WaitGroup
 	stopping.Go(func() { _ = c.Stop() }) // the fixture checks the error
 	f.AwaitLog("unrecorded=true")
@@ -50,12 +50,12 @@ func recordComesFirst(f *Fixture) {
 // ownerRecordsAfterOutage plays another consumer that has finished the key. Its lease ends in an outage, and it
 // records its success only after the duplicate has reached the store.
 func ownerRecordsAfterOutage(f *Fixture) {
-	inner, owner := store.One(f.Store), store.NewToken()
+	inner, owner := store.One(f.Store), store.NewOwner()
 	records := &silent{Store: f.Store}
 	var claimed sync.Once
 	records.beforeClaim = func(ctx context.Context, c store.Claim) {
 		claimed.Do(func() {
-			c.Token, c.Lease = owner, time.Second
+			c.Owner, c.Lease = owner, time.Second
 			if _, err := inner.Claim(ctx, c); err != nil {
 				f.Error(err)
 			}

@@ -44,7 +44,7 @@ func (r Run) Send(ctx context.Context, numbers []string, message func(no string)
 func (r Run) Producer() (rocketmq.Producer, error) {
 	p, err := rocketmq.NewProducer(
 		producer.WithNameServer(primitive.NamesrvAddr{r.NameServer}),
-		producer.WithInstanceName(store.NewToken().String()),
+		producer.WithInstanceName(store.NewOwner().String()),
 	)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ type Run struct {
 // play fails, Main prints the error and ends the program with exit code 1.
 func Main(play func(context.Context, Run) error) {
 	r := Run{
-		Name: cmp.Or(os.Getenv(nameEnv), "sample-"+store.NewToken().String()[:12]),
+		Name: cmp.Or(os.Getenv(nameEnv), "sample-"+store.NewOwner().String()[:12]),
 		Part: os.Getenv(partEnv),
 	}
 	flag.StringVar(&r.NameServer, "namesrv", "127.0.0.1:9876", "`host:port` of the RocketMQ name server")

@@ -1,9 +1,9 @@
 // Package redisfilter keeps one filter of known keys in Redis for all consumers. Use this when a
-// fleet finishes more than some 300,000 new keys a second: each process with a filter.Keeper of its
+// fleet finishes more than some 300,000 new keys a second: each process with a filter.Manager of its
 // own would have to read them all from the database.
 //
 // Make a [Filter] with [New], call [Filter.Run], and pass it to layeredstore as Options.Filter. It
-// costs a request to Redis for each new key, where a Keeper costs none.
+// costs a request to Redis for each new key, where a Manager costs none.
 package redisfilter
 
 import (
@@ -114,7 +114,7 @@ func (f *Filter) Seen(k store.Key) bool {
 
 // Gauges tells metrics and tools how full the filter was at the latest look, about a minute ago.
 func (f *Filter) Gauges() []store.Gauge {
-	var s filter.KeeperStats
+	var s filter.ManagerStats
 	if v := f.view.Load(); v != nil && v.Now != nil {
 		s.Keys, s.Fill = uint64(v.Keys), v.Keys/float64(v.Now.Keys)
 	}

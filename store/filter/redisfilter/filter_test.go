@@ -85,7 +85,7 @@ func run(t *testing.T, f *redisfilter.Filter) {
 	})
 }
 
-func name() string { return "test-" + store.NewToken().String() }
+func name() string { return "test-" + store.NewOwner().String() }
 
 // ready waits until f calls new keys new, which it does once a filter is there.
 func ready(t *testing.T, f *redisfilter.Filter) {

@@ -88,9 +88,9 @@ func (f *Filter) publish(ctx context.Context, s state) error {
 // turn looks after the filter, unless another process does. One that loses its claim stops at the
 // next page.
 func (f *Filter) turn(ctx context.Context) error {
-	one, token := store.One(f.index), store.NewToken()
+	one, token := store.One(f.index), store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
-	v, err := one.Claim(ctx, store.Claim{Key: key, Token: token, Lease: lease, Horizon: lease})
+	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: token, Lease: lease, AttemptRetention: lease})
 	if err != nil || v.State != store.Claimed {
 		return err
 	}
@@ -165,7 +165,7 @@ func (f *Filter) grow(ctx context.Context, renew func() error) (*generation, err
 	if err != nil {
 		return nil, err
 	}
-	g := &generation{ID: store.NewToken().String(), Keys: max(f.keys, uint64(float64(records)*growth))}
+	g := &generation{ID: store.NewOwner().String(), Keys: max(f.keys, uint64(float64(records)*growth))}
 	bytes, err := filter.Plan(g.Keys, f.options.Rate)
 	if err != nil {
 		return nil, err

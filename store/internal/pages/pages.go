@@ -19,7 +19,7 @@ func Read(
 ) error {
 	for {
 		began := time.Now()
-		page, next, err := one(ctx, index, store.DigestQuery{After: *after, Left: left, Limit: store.MaxScan})
+		page, next, err := one(ctx, index, store.DigestQuery{After: *after, MinExpiresIn: left, Limit: store.MaxScan})
 		if err != nil {
 			return err
 		}

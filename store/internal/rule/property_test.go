@@ -12,7 +12,7 @@ import (
 type walk struct {
 	row    rule.Record
 	now    int64
-	tokens []store.Token
+	tokens []store.Owner
 	random *rand.Rand
 	drawn  int64 // the highest number
 }
@@ -22,7 +22,7 @@ func TestEveryStepLeavesARecordThatATableMayHold(t *testing.T) {
 	for seed := range uint64(300) {
 		w := &walk{now: now, random: rand.New(rand.NewPCG(seed, 0))}
 		for _, message := range []uint64{0, 0, 1, 2} {
-			w.tokens = append(w.tokens, store.NewToken().For(message))
+			w.tokens = append(w.tokens, store.NewOwner().For(message))
 		}
 		for range 60 {
 			step := w.step()
@@ -39,12 +39,12 @@ func (w *walk) step() string {
 	token := w.tokens[w.random.IntN(len(w.tokens))]
 	switch n := w.random.IntN(8); n {
 	case 0, 1, 2:
-		c := store.Claim{Token: token, Lease: ms(w.duration()), Horizon: ms(w.duration())}
+		c := store.Claim{Owner: token, Lease: ms(w.duration()), AttemptRetention: ms(w.duration())}
 		w.row.Claim(&c, w.now)
 		return "claim"
 	case 3, 4, 5:
 		s := store.Settlement{
-			Token: token, End: store.Complete + store.End(n-3), Keep: ms(w.duration()), Ran: w.random.IntN(2) == 0,
+			Owner: token, End: store.Complete + store.End(n-3), Retention: ms(w.duration()), Ran: w.random.IntN(2) == 0,
 		}
 		w.row.Settle(&s, w.now)
 		return s.End.String()
@@ -66,8 +66,8 @@ func (w *walk) wellFormed() bool {
 		return true
 	}
 	life := map[string]int64{
-		rule.Consuming: r.Lease + r.Horizon, rule.Released: r.Horizon,
-		rule.Consumed: r.Keep, rule.Parked: r.Keep,
+		rule.Consuming: r.Lease + r.AttemptRetention, rule.Released: r.AttemptRetention,
+		rule.Consumed: r.Retention, rule.Parked: r.Retention,
 	}[r.Status]
-	return r.Expires <= w.now+life && life > 0 && r.Attempts >= 0 && r.Runs <= r.Attempts && r.Fence == w.drawn
+	return r.Expires <= w.now+life && life > 0 && r.Attempts >= 0 && r.Runs <= r.Attempts && r.FencingToken == w.drawn
 }

@@ -9,15 +9,15 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 // Each method for a call changes the record in place and tells whether it did. The caller
 // tells the time, and makes reading, deciding and writing one atomic step.
 type Record struct {
-	Status   string
-	Owner    store.Token // who claimed, released, completed or parked
-	Attempts int64       // claims that were not given back
-	Runs     int64       // claims that were released after a run
-	Lease    int64       // of the claim
-	Horizon  int64       // of the claim
-	Keep     int64       // of what is done or parked
-	Fence    int64       // the number drawn last, 0 if none; it outlives everything but the row
-	Expires  int64       // when the row counts as absent, whatever it says
+	Status           string
+	Owner            store.Owner // who claimed, released, completed or parked
+	Attempts         int64       // claims that were not given back
+	Runs             int64       // claims that were released after a run
+	Lease            int64       // of the claim
+	AttemptRetention int64       // of the claim
+	Retention        int64       // of what is done or parked
+	FencingToken     int64       // the number drawn last, 0 if none; it outlives everything but the row
+	Expires          int64       // when the row counts as absent, whatever it says
 }
 
 // Absent reports whether the row counts as no record.
@@ -38,18 +38,18 @@ func (r *Record) known() bool {
 func (r *Record) Valid() bool {
 	switch r.Status {
 	case Consuming:
-		return r.Lease > 0 && r.Horizon > 0
+		return r.Lease > 0 && r.AttemptRetention > 0
 	case Released:
-		return r.Horizon > 0
+		return r.AttemptRetention > 0
 	case Consumed, Parked:
-		return r.Keep > 0
+		return r.Retention > 0
 	}
 	return false
 }
 
 // owned tells whether t may release, renew or park: it claimed, and nobody has
 // taken over, although the lease may have ended.
-func (r *Record) owned(t store.Token, now int64) bool {
+func (r *Record) owned(t store.Owner, now int64) bool {
 	return !r.Absent(now) && r.Status == Consuming && r.Owner == t
 }
 
@@ -57,11 +57,11 @@ func (r *Record) owned(t store.Token, now int64) bool {
 func (r *Record) life() int64 {
 	switch r.Status {
 	case Consuming:
-		return r.Lease + r.Horizon
+		return r.Lease + r.AttemptRetention
 	case Released:
-		return r.Horizon
+		return r.AttemptRetention
 	}
-	return r.Keep
+	return r.Retention
 }
 
 // rearm gives the row an expiry that it can have if the one it has is too late:
@@ -76,11 +76,11 @@ func (r *Record) rearm(now int64) bool {
 }
 
 // become moves the row into a state and starts its life anew.
-func (r *Record) become(status string, t store.Token, now int64) {
+func (r *Record) become(status string, t store.Owner, now int64) {
 	r.Status, r.Owner = status, t
 	r.Expires = now + r.life()
 }
 
 // begin turns an absent or corrupt record into a new one. It keeps the fence, so that
 // the next number is still higher.
-func (r *Record) begin() { *r = Record{Fence: max(r.Fence, 0)} }
+func (r *Record) begin() { *r = Record{FencingToken: max(r.FencingToken, 0)} }

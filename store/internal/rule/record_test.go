@@ -18,12 +18,12 @@ const (
 	never   = int64(math.MaxInt64) // the expiry of a record that lost it
 )
 
-var owner, other = store.NewToken(), store.NewToken()
+var owner, other = store.NewOwner(), store.NewOwner()
 
-func ask(t store.Token) store.Claim {
+func ask(t store.Owner) store.Claim {
 	return store.Claim{
 		Key:   store.Key{Application: "a", Topic: "t", ID: "1"},
-		Token: t, Lease: ms(lease), Horizon: ms(horizon),
+		Owner: t, Lease: ms(lease), AttemptRetention: ms(horizon),
 	}
 }
 
@@ -31,53 +31,53 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func row(status string, expires int64) rule.Record {
 	return rule.Record{
-		Status: status, Owner: owner, Attempts: 2, Runs: 1, Lease: lease, Horizon: horizon, Keep: keep, Fence: 7, Expires: expires,
+		Status: status, Owner: owner, Attempts: 2, Runs: 1, Lease: lease, AttemptRetention: horizon, Retention: keep, FencingToken: 7, Expires: expires,
 	}
 }
 
 func TestAClaimJudgesWhatItMeets(t *testing.T) {
 	t.Parallel()
-	claimed := func(attempt, runs int) store.Verdict {
-		return store.Verdict{State: store.Claimed, Attempt: attempt, Runs: runs}
+	claimed := func(attempt, runs int) store.ClaimResult {
+		return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: runs}
 	}
-	sent := func(message uint64) store.Token { return store.NewToken().For(message) }
+	sent := func(message uint64) store.Owner { return store.NewOwner().For(message) }
 	poison := row(rule.Parked, now+1)
 	poison.Owner = sent(1)
 	for name, c := range map[string]struct {
 		row     rule.Record
-		by      store.Token
-		want    store.Verdict
+		by      store.Owner
+		want    store.ClaimResult
 		err     error
 		expires int64
 	}{
 		"nothing":                         {rule.Record{}, other, claimed(1, 0), nil, now + lease + horizon},
 		"an expired claim":                {row(rule.Consuming, now), owner, claimed(1, 0), nil, now + lease + horizon},
 		"an expired word of nobody's":     {row("?", now), owner, claimed(1, 0), nil, now + lease + horizon},
-		"a word of nobody's":              {row("?", never), owner, store.Verdict{State: store.Corrupt}, nil, never},
-		"done":                            {row(rule.Consumed, now+1), owner, store.Verdict{State: store.Done}, nil, now + 1},
-		"done for ever":                   {row(rule.Consumed, never), owner, store.Verdict{State: store.Done, Rearmed: true}, nil, now + keep},
-		"parked":                          {row(rule.Parked, now+1), owner, store.Verdict{State: store.Parked}, nil, now + 1},
-		"parked for ever":                 {row(rule.Parked, never), owner, store.Verdict{State: store.Parked, Rearmed: true}, nil, now + keep},
-		"a release of its own":            {row(rule.Released, now+1), owner, store.Verdict{}, store.ErrNotOwner, now + 1},
-		"parked for this message":         {poison, sent(1), store.Verdict{State: store.Parked}, nil, now + 1},
+		"a word of nobody's":              {row("?", never), owner, store.ClaimResult{State: store.Corrupt}, nil, never},
+		"done":                            {row(rule.Consumed, now+1), owner, store.ClaimResult{State: store.Done}, nil, now + 1},
+		"done for ever":                   {row(rule.Consumed, never), owner, store.ClaimResult{State: store.Done, ExpiryRestored: true}, nil, now + keep},
+		"parked":                          {row(rule.Parked, now+1), owner, store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
+		"parked for ever":                 {row(rule.Parked, never), owner, store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, nil, now + keep},
+		"a release of its own":            {row(rule.Released, now+1), owner, store.ClaimResult{}, store.ErrNotOwner, now + 1},
+		"parked for this message":         {poison, sent(1), store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
 		"parked for another message":      {poison, sent(2), claimed(3, 0), nil, now + lease + horizon},
 		"a release":                       {row(rule.Released, never), other, claimed(3, 1), nil, now + lease + horizon},
 		"its own claim":                   {row(rule.Consuming, now+1), owner, claimed(2, 1), nil, now + lease + horizon},
-		"a claim in its last millisecond": {row(rule.Consuming, now+horizon+1), other, store.Verdict{State: store.Busy, Left: ms(1)}, nil, now + horizon + 1},
+		"a claim in its last millisecond": {row(rule.Consuming, now+horizon+1), other, store.ClaimResult{State: store.Busy, LeaseLeft: ms(1)}, nil, now + horizon + 1},
 		"a claim that has just lapsed":    {row(rule.Consuming, now+horizon), other, claimed(3, 1), nil, now + lease + horizon},
-		"a claim for ever":                {row(rule.Consuming, never), other, store.Verdict{State: store.Busy, Left: ms(lease), Rearmed: true}, nil, now + lease + horizon},
+		"a claim for ever":                {row(rule.Consuming, never), other, store.ClaimResult{State: store.Busy, LeaseLeft: ms(lease), ExpiryRestored: true}, nil, now + lease + horizon},
 	} {
 		r, q := c.row, ask(c.by)
 		changed := r.Claim(&q, now)
-		if q.Verdict != c.want || !errors.Is(q.Err, c.err) || r.Expires != c.expires {
+		if q.Result != c.want || !errors.Is(q.Err, c.err) || r.Expires != c.expires {
 			t.Errorf("%s: got %+v, %v and expiry %d; want %+v, %v and %d",
-				name, q.Verdict, q.Err, r.Expires, c.want, c.err, c.expires)
+				name, q.Result, q.Err, r.Expires, c.want, c.err, c.expires)
 		}
 		if changed != (r != c.row) {
 			t.Errorf("%s: got changed %v for %+v after %+v", name, changed, r, c.row)
 		}
-		if r.Fence != c.row.Fence {
-			t.Errorf("%s: got number %d, want %d to stay", name, r.Fence, c.row.Fence)
+		if r.FencingToken != c.row.FencingToken {
+			t.Errorf("%s: got number %d, want %d to stay", name, r.FencingToken, c.row.FencingToken)
 		}
 	}
 }
@@ -86,10 +86,10 @@ func TestACompleteTellsWhatItFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		row     rule.Record
-		by      store.Token
+		by      store.Owner
 		keep    int64
-		want    store.Completion
-		owner   store.Token
+		want    store.CompleteResult
+		owner   store.Owner
 		expires int64
 	}{
 		"nothing":                  {rule.Record{}, other, 5, store.Recreated, other, now + 5},
@@ -100,21 +100,21 @@ func TestACompleteTellsWhatItFound(t *testing.T) {
 		"its own release":          {row(rule.Released, now+1), owner, 5, store.Late, owner, now + 5},
 		"parked":                   {row(rule.Parked, now+9), owner, 5, store.Late, owner, now + 5},
 		"its own complete":         {row(rule.Consumed, now+9), owner, 5, store.Completed, owner, now + 9},
-		"another's complete":       {row(rule.Consumed, now+9), other, 15, store.AlreadyDone, owner, now + 15},
-		"a complete for ever":      {row(rule.Consumed, never), other, 5, store.AlreadyDone, owner, now + keep},
-		"a longer one of for ever": {row(rule.Consumed, never), other, keep + 1, store.AlreadyDone, owner, now + keep + 1},
+		"another's complete":       {row(rule.Consumed, now+9), other, 15, store.CompletedByOther, owner, now + 15},
+		"a complete for ever":      {row(rule.Consumed, never), other, 5, store.CompletedByOther, owner, now + keep},
+		"a longer one of for ever": {row(rule.Consumed, never), other, keep + 1, store.CompletedByOther, owner, now + keep + 1},
 	} {
 		r := c.row
-		step := store.Settlement{Token: c.by, End: store.Complete, Keep: ms(c.keep)}
+		step := store.Settlement{Owner: c.by, End: store.Complete, Retention: ms(c.keep)}
 		r.Settle(&step, now)
-		got := step.Completion
+		got := step.Result
 		if got != c.want || step.Err != nil || r.Status != rule.Consumed || r.Owner != c.owner || r.Expires != c.expires {
 			t.Errorf("%s: got %v and %+v, want %v of %v until %d", name, got, r, c.want, c.owner, c.expires)
 		}
-		if r.Fence != c.row.Fence {
-			t.Errorf("%s: got number %d, want %d to stay", name, r.Fence, c.row.Fence)
+		if r.FencingToken != c.row.FencingToken {
+			t.Errorf("%s: got number %d, want %d to stay", name, r.FencingToken, c.row.FencingToken)
 		}
-		if r.Expires > now+r.Keep {
+		if r.Expires > now+r.Retention {
 			t.Errorf("%s: got %+v, whose expiry would pass for lost", name, r)
 		}
 	}
@@ -132,10 +132,10 @@ func TestARepeatedStepGivesALostExpiryBack(t *testing.T) {
 		want int64
 	}{
 		rule.Released: {func(r *rule.Record) (bool, error) {
-			return settle(r, store.Settlement{Token: owner, End: store.Release, Ran: true})
+			return settle(r, store.Settlement{Owner: owner, End: store.Release, Ran: true})
 		}, now + horizon},
 		rule.Parked: {func(r *rule.Record) (bool, error) {
-			return settle(r, store.Settlement{Token: owner, End: store.Park, Keep: ms(9)})
+			return settle(r, store.Settlement{Owner: owner, End: store.DeadLetter, Retention: ms(9)})
 		}, now + keep},
 		rule.Consuming: {func(r *rule.Record) (bool, error) { return r.Renew(owner, now) }, now + lease + horizon},
 	} {
@@ -157,17 +157,17 @@ func TestARecordShowsWhatAClaimWouldMeet(t *testing.T) {
 		want store.Record
 	}{
 		"a running claim": {row(rule.Consuming, now+horizon+1), store.Record{
-			Status: store.StatusConsuming, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(1), ExpiresIn: ms(horizon + 1)}},
+			Status: store.StatusRunning, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1), ExpiresIn: ms(horizon + 1)}},
 		"a claim for ever": {row(rule.Consuming, never), store.Record{
-			Status: store.StatusConsuming, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(lease), ExpiresIn: ms(lease + horizon)}},
+			Status: store.StatusRunning, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(lease), ExpiresIn: ms(lease + horizon)}},
 		"a lapsed claim": {row(rule.Consuming, now+1), store.Record{
-			Status: store.StatusLapsed, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
+			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
 		"a released claim": {row(rule.Released, now+1), store.Record{
-			Status: store.StatusLapsed, Lease: ms(lease), Horizon: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
-		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Keep: ms(keep), ExpiresIn: ms(1)}},
-		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusParked, Keep: ms(keep), ExpiresIn: ms(keep)}},
+			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
+		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(keep), ExpiresIn: ms(1)}},
+		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusDead, Retention: ms(keep), ExpiresIn: ms(keep)}},
 	} {
-		c.want.Token, c.want.Attempt, c.want.Runs, c.want.Fence = owner, 2, 1, 7
+		c.want.Owner, c.want.Attempt, c.want.Runs, c.want.FencingToken = owner, 2, 1, 7
 		if got := c.row.Shown(now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

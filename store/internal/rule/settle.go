@@ -8,22 +8,22 @@ import (
 
 // Settle answers s, which ends a claim.
 func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
-	s.Completion, s.Err = 0, nil
+	s.Result, s.Err = 0, nil
 	switch s.End {
 	case store.Complete:
-		s.Completion = r.complete(s.Token, s.Keep, now)
+		s.Result = r.complete(s.Owner, s.Retention, now)
 		return true
 	case store.Release:
-		changed, s.Err = r.release(s.Token, s.Ran, now)
-	case store.Park:
-		changed, s.Err = r.park(s.Token, s.Keep, now)
+		changed, s.Err = r.release(s.Owner, s.Ran, now)
+	case store.DeadLetter:
+		changed, s.Err = r.park(s.Owner, s.Retention, now)
 	}
 	return changed
 }
 
 // complete records that the effect happened, whatever the record says. The longer
 // keep stays, and so does who completed first.
-func (r *Record) complete(t store.Token, keep time.Duration, now int64) (found store.Completion) {
+func (r *Record) complete(t store.Owner, keep time.Duration, now int64) (found store.CompleteResult) {
 	ms := keep.Milliseconds()
 	switch {
 	case r.Absent(now):
@@ -34,17 +34,17 @@ func (r *Record) complete(t store.Token, keep time.Duration, now int64) (found s
 		found = store.Repaired
 	case r.Status == Consumed:
 		r.rearm(now)
-		r.Keep, r.Expires = max(r.Keep, ms), max(r.Expires, now+ms)
+		r.Retention, r.Expires = max(r.Retention, ms), max(r.Expires, now+ms)
 		if r.Owner == t {
 			return store.Completed
 		}
-		return store.AlreadyDone
+		return store.CompletedByOther
 	case r.owned(t, now):
 		found = store.Completed
 	default:
 		found = store.Late
 	}
-	r.Keep = ms
+	r.Retention = ms
 	r.become(Consumed, t, now)
 	return found
 }
@@ -52,7 +52,7 @@ func (r *Record) complete(t store.Token, keep time.Duration, now int64) (found s
 // release gives the claim back. If the callback ran, that is on record; if not, the
 // attempt is given back, too. The error is [store.ErrNotOwner] or nil, as for every step that acts
 // for the owner.
-func (r *Record) release(t store.Token, ran bool, now int64) (changed bool, err error) {
+func (r *Record) release(t store.Owner, ran bool, now int64) (changed bool, err error) {
 	if !r.owned(t, now) {
 		return r.repeated(t, Released, now)
 	}
@@ -66,17 +66,17 @@ func (r *Record) release(t store.Token, ran bool, now int64) (changed bool, err 
 }
 
 // park takes the key out of circulation.
-func (r *Record) park(t store.Token, keep time.Duration, now int64) (changed bool, err error) {
+func (r *Record) park(t store.Owner, keep time.Duration, now int64) (changed bool, err error) {
 	if !r.owned(t, now) {
 		return r.repeated(t, Parked, now)
 	}
-	r.Keep = keep.Milliseconds()
+	r.Retention = keep.Milliseconds()
 	r.become(Parked, t, now)
 	return true, nil
 }
 
 // repeated accepts a step that t itself has made before.
-func (r *Record) repeated(t store.Token, status string, now int64) (changed bool, err error) {
+func (r *Record) repeated(t store.Owner, status string, now int64) (changed bool, err error) {
 	if r.Absent(now) || r.Status != status || r.Owner != t {
 		return false, store.ErrNotOwner
 	}
@@ -84,7 +84,7 @@ func (r *Record) repeated(t store.Token, status string, now int64) (changed bool
 }
 
 // Renew starts the stored lease anew.
-func (r *Record) Renew(t store.Token, now int64) (changed bool, err error) {
+func (r *Record) Renew(t store.Owner, now int64) (changed bool, err error) {
 	if !r.owned(t, now) {
 		return false, store.ErrNotOwner
 	}
@@ -94,11 +94,11 @@ func (r *Record) Renew(t store.Token, now int64) (changed bool, err error) {
 
 // Draw draws the next number for the owner. It is above every earlier one of the
 // row and not below the time.
-func (r *Record) Draw(t store.Token, now int64) (fence int64, err error) {
+func (r *Record) Draw(t store.Owner, now int64) (fence int64, err error) {
 	if !r.owned(t, now) {
 		return 0, store.ErrNotOwner
 	}
 	r.rearm(now)
-	r.Fence = max(r.Fence+1, now)
-	return r.Fence, nil
+	r.FencingToken = max(r.FencingToken+1, now)
+	return r.FencingToken, nil
 }

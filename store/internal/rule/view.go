@@ -16,7 +16,7 @@ func (r *Record) Known(now int64) time.Duration {
 	if r.Status != Consumed || r.Absent(now) {
 		return 0
 	}
-	return time.Duration(min(r.Expires-now, r.Keep)) * time.Millisecond
+	return time.Duration(min(r.Expires-now, r.Retention)) * time.Millisecond
 }
 
 // Shown is the record for people and tools to read; the caller adds the key. An
@@ -28,15 +28,15 @@ func (r *Record) Shown(now int64) store.Record {
 	}
 	seen.rearm(now)
 	v := store.Record{
-		Status: seen.status(now), Token: seen.Owner, Attempt: int(seen.Attempts), Runs: int(seen.Runs),
-		Fence: seen.Fence, ExpiresIn: time.Duration(seen.Expires-now) * time.Millisecond,
+		Status: seen.status(now), Owner: seen.Owner, Attempt: int(seen.Attempts), Runs: int(seen.Runs),
+		FencingToken: seen.FencingToken, ExpiresIn: time.Duration(seen.Expires-now) * time.Millisecond,
 	}
 	if seen.Status == Consuming || seen.Status == Released {
 		v.Lease = time.Duration(seen.Lease) * time.Millisecond
-		v.Horizon = time.Duration(seen.Horizon) * time.Millisecond
+		v.AttemptRetention = time.Duration(seen.AttemptRetention) * time.Millisecond
 		v.LeaseLeft = time.Duration(seen.leaseEnds()-now) * time.Millisecond
 	} else {
-		v.Keep = time.Duration(seen.Keep) * time.Millisecond
+		v.Retention = time.Duration(seen.Retention) * time.Millisecond
 	}
 	return v
 }
@@ -46,9 +46,9 @@ func (r *Record) status(now int64) store.Status {
 	case r.Status == Consumed:
 		return store.StatusDone
 	case r.Status == Parked:
-		return store.StatusParked
+		return store.StatusDead
 	case r.InFlight(now):
-		return store.StatusConsuming
+		return store.StatusRunning
 	}
-	return store.StatusLapsed
+	return store.StatusRetrying
 }

@@ -101,7 +101,7 @@ type driver struct {
 
 func newDriver(t *testing.T, on deployment, trims bool) *driver {
 	d := &driver{
-		T: t, on: on, name: "t" + store.NewToken().String()[:12], masters: map[string]string{}, broker: "broker-a",
+		T: t, on: on, name: "t" + store.NewOwner().String()[:12], masters: map[string]string{}, broker: "broker-a",
 		nameServer: storetest.Server(t, on.nameServer), endpoint: storetest.Server(t, on.endpoint),
 	}
 	if trims {
@@ -270,7 +270,7 @@ func (d *driver) sendRaw(topic string, queue, sysFlag int, body []byte, properti
 	d.Helper()
 	m := primitive.NewMessage(topic, body)
 	m.WithProperties(maps.Clone(properties))
-	m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, store.NewToken().String()[:32])
+	m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, store.NewOwner().String()[:32])
 	answer := d.ask(d.masters[d.broker], sendMessage, fields{
 		"producerGroup": "tests", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1",
 		"queueId": strconv.Itoa(queue), "sysFlag": strconv.Itoa(sysFlag), "flag": "0", "properties": m.MarshallProperties(),

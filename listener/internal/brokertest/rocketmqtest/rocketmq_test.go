@@ -241,7 +241,7 @@ func busyOnLastTry(f *brokertest.Fixture, d *driver) {
 	f.Consume()
 	_, err := store.One(f.Store).Claim(f.Context(), store.Claim{
 		Key:   store.Key{Application: d.name, Topic: d.name, ID: "busy-0"},
-		Token: store.NewToken(), Lease: 12 * time.Second, Horizon: time.Hour,
+		Owner: store.NewOwner(), Lease: 12 * time.Second, AttemptRetention: time.Hour,
 	})
 	f.Must(err)
 	f.AwaitRuns(1, f.SendOrders("busy", 1)...)
