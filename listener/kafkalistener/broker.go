@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
-// Broker is what operators need of Kafka for one consumer group. It is safe for concurrent use.
+// Broker lets package admin inspect and replay the records of one Kafka consumer group. It is safe for concurrent
+// use.
 type Broker struct {
 	listener *Listener
 	client   *kgo.Client
@@ -21,7 +22,7 @@ type Broker struct {
 
 var _ admin.Broker = (*Broker)(nil)
 
-// Broker returns the Kafka of l for package admin. Pass a client that consumes nothing, and close it yourself.
+// Broker returns the listener's [admin.Broker]. Pass a client that consumes nothing, and close it yourself.
 func (l *Listener) Broker(client *kgo.Client) *Broker {
 	return &Broker{listener: l, client: client, admin: kadm.NewClient(client)}
 }
@@ -35,7 +36,7 @@ func (b *Broker) Search(ctx context.Context, s admin.Search, found func(admin.Me
 	for _, topic := range append([]string{o.DeadLetterTopic}, s.Topics()...) {
 		if err == nil && more && topics.Has(topic) {
 			err = b.read(ctx, topic, s, func(r *kgo.Record) bool {
-				more = b.offer(r, found)
+				more = b.reportMatch(r, found)
 				return more
 			})
 		}
@@ -46,9 +47,9 @@ func (b *Broker) Search(ctx context.Context, s admin.Search, found func(admin.Me
 	return nil
 }
 
-func (b *Broker) offer(r *kgo.Record, found func(admin.Message) bool) (more bool) {
+func (b *Broker) reportMatch(r *kgo.Record, found func(admin.Message) bool) (more bool) {
 	o := &b.listener.options
-	if r.Topic == o.DeadLetterTopic { // as a retry it keeps its first place, and with that its default key
+	if r.Topic == o.DeadLetterTopic { // restore the original position, from which the default key is made
 		r = original(r)
 	}
 	d, err := b.listener.keyed(r, 0)
@@ -59,7 +60,7 @@ func (b *Broker) offer(r *kgo.Record, found func(admin.Message) bool) (more bool
 }
 
 func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	retry := b.listener.options.RetryTopic
 	if err := b.createRetryTopic(ctx); err != nil {
@@ -71,7 +72,7 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 		return err
 	}
 	defer producer.Close()
-	return produce(ctx, producer, copyOf(r, retry, 0, 0, nil))
+	return produce(ctx, producer, forwardedRecord(r, retry, 0, 0, nil))
 }
 
 // createRetryTopic creates the retry topic if it is missing.
@@ -84,23 +85,24 @@ func (b *Broker) createRetryTopic(ctx context.Context) error {
 	return err
 }
 
-// read passes the latest committed records of a topic to visit, until that returns false.
+// read passes the latest committed records of a topic to visit, until visit returns false.
 func (b *Broker) read(ctx context.Context, topic string, s admin.Search, visit func(*kgo.Record) bool) error {
-	from, to, err := b.span(ctx, topic, s)
+	from, to, err := b.searchRange(ctx, topic, s)
 	if err != nil || len(to) == 0 {
 		return err
 	}
 	reader, err := kgo.NewClient(append(slices.Clip(b.client.Opts()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.KeepControlRecords(), // the last offset may be one
+		kgo.KeepControlRecords(), // the last offset may be a transaction marker
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}))...)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
 	for len(to) > 0 {
-		poll, cancel := context.WithTimeout(ctx, answerTime)
+		poll, cancel := context.WithTimeout(ctx, requestTimeout)
 		fetches := reader.PollFetches(poll)
-		if cancel(); fetches.Err() != nil {
+		cancel()
+		if fetches.Err() != nil {
 			return fmt.Errorf("read %s: %w", topic, fetches.Err())
 		}
 		for r := range fetches.RecordsAll() {
@@ -115,22 +117,23 @@ func (b *Broker) read(ctx context.Context, topic string, s admin.Search, visit f
 	return nil
 }
 
-// span tells where to begin and to end in each partition that has something to read.
-func (b *Broker) span(
+// searchRange returns the first offset and the end offset to search in each partition that is not empty.
+func (b *Broker) searchRange(
 	ctx context.Context, topic string, s admin.Search,
 ) (from map[int32]kgo.Offset, to map[int32]int64, _ error) {
 	starts, errStarts := b.admin.ListStartOffsets(ctx, topic)
 	ends, errEnds := b.admin.ListCommittedOffsets(ctx, topic)
 	var partition int32
 	var offset int64
-	parts, _ := fmt.Sscanf(s.MessageID, "%d@%d", &partition, &offset) // fewer than two: it names no place
+	parts, _ := fmt.Sscanf(s.MessageID, "%d@%d", &partition, &offset) // the ID is optional
 	from, to = map[int32]kgo.Offset{}, map[int32]int64{}
 	for p, end := range ends[topic] {
 		first, last := end.Offset-int64(s.Depth), end.Offset
 		if parts == 2 && p == partition && topic != b.listener.options.DeadLetterTopic {
 			first, last = offset, min(last, offset+1)
 		}
-		if first = max(first, starts[topic][p].Offset); first < last {
+		first = max(first, starts[topic][p].Offset)
+		if first < last {
 			from[p], to[p] = kgo.NewOffset().At(first), last
 		}
 	}

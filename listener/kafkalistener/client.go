@@ -72,14 +72,14 @@ func startsAtEnd(o []kgo.Opt) (bool, error) {
 	return start == kgo.NewOffset().AtEnd(), nil
 }
 
-// clientLog has the client write its warnings and errors to our log.
+// clientLog writes the Kafka client's warnings and errors to the listener's logger.
 type clientLog struct{ log *slog.Logger }
 
 func (c clientLog) Level() kgo.LogLevel { return kgo.LogLevelWarn }
 
 func (c clientLog) Log(level kgo.LogLevel, text string, pairs ...any) {
 	if strings.HasPrefix(text, "received an OffsetCommitResponse after our group session has ended") {
-		return // the client says this of every first commit, and status reports a session that has really ended
+		return // the client logs this false alarm at every first commit
 	}
 	to := slog.LevelWarn
 	if level == kgo.LogLevelError {

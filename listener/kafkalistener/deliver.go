@@ -85,7 +85,7 @@ func (l *Listener) keyed(r *kgo.Record, retries int) (dedup.Delivery, error) {
 	}
 	d := dedup.Delivery{
 		Key: store.Key{Application: l.options.Application, Topic: r.Topic}, Policy: to.policy,
-		Redelivered: retries > 0, Message: Record{r}.sending(), Properties: Record{r},
+		Redelivered: retries > 0, Message: Record{r}.messageNumber(), Properties: Record{r},
 	}
 	m := key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: Record{r}}
 	id, err := callKey(to.key, &m)
@@ -94,7 +94,7 @@ func (l *Listener) keyed(r *kgo.Record, retries int) (dedup.Delivery, error) {
 		return d, nil
 	}
 	if err == nil && to.missing == key.MissingDefault || to.policy.Mode == dedup.Shadow {
-		d.Fallback, d.Key.ID = true, Record{r}.place()
+		d.Fallback, d.Key.ID = true, Record{r}.position()
 		return d, nil
 	}
 	expression, _ := to.key.Expression()

@@ -9,8 +9,8 @@
 //	…
 //	err = l.Run(ctx, kgo.SeedBrokers("127.0.0.1:9092")) // until ctx ends
 //
-// Records with the same business key are duplicates, also in other partitions. A duplicate
-// of a finished record is skipped. A handler that fails, panics or crashes runs again.
+// Records with the same business key (idempotency key) are duplicates, also in other partitions.
+// A duplicate of a finished record is skipped. A handler that fails, panics or crashes runs again.
 //
 // Up to Options.Parallel handlers run at once. An offset is committed only when all records
 // before it are finished, so none is lost whatever ends first. After a crash or a rebalance

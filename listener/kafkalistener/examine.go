@@ -34,7 +34,7 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 	names := append(slices.Clip(sources), l.options.RetryTopic, l.options.DeadLetterTopic)
 	found, err := describe(ctx, b.admin, names...)
 	if err != nil {
-		return []admin.Finding{refused("topic", err)}
+		return []admin.Finding{requestFailed("topic", err)}
 	}
 	if found.Topics.Has(l.options.RetryTopic) {
 		sources = append(sources, l.options.RetryTopic)
@@ -45,8 +45,8 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 		b.offsets(ctx, found, sources))
 }
 
-// refused is the finding for a request that Kafka has refused or not answered.
-func refused(check string, err error) admin.Finding {
+// requestFailed returns the doctor's finding for a request that Kafka refused or did not answer.
+func requestFailed(check string, err error) admin.Finding {
 	return admin.Found(check, "Kafka refuses or does not answer: %v", err).
 		If(true, admin.Problem, noRecords, checkAccess)
 }
@@ -67,21 +67,22 @@ func examineSources(found kadm.TopicDetails, names []string) (all []admin.Findin
 	return all
 }
 
-// denies reports whether Kafka has listed the user's rights, and one is not among them.
+// denies reports whether Kafka listed the user's rights and the given right is missing from the list.
 func denies(rights []kadm.ACLOperation, right kadm.ACLOperation) bool {
 	return len(rights) > 0 && !slices.Contains(rights, right)
 }
 
-// headerRoom is more than the bytes that a retry or a dead letter adds to a record.
-const headerRoom = 1024
+// headerOverhead is an upper bound for the bytes that the retry and dead-letter headers add to a record.
+const headerOverhead = 1024
 
-// examineOwnTopics checks that the retry topic and the dead-letter topic take every record of the sources.
+// examineOwnTopics checks that the retry topic and the dead-letter topic exist, are writable, and accept the
+// largest record of the subscribed topics.
 func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []admin.Finding {
 	var all []admin.Finding
 	o, need := &b.listener.options, 0
 	for _, name := range sources {
 		if name != o.RetryTopic {
-			need = max(need, b.sizeLimit(ctx, name)+headerRoom)
+			need = max(need, b.sizeLimit(ctx, name)+headerOverhead)
 		}
 	}
 	for _, name := range o.ownTopics() {
@@ -104,11 +105,11 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 
 // sizeLimit returns max.message.bytes of a topic, or 0 if Kafka does not tell it.
 func (b *Broker) sizeLimit(ctx context.Context, topic string) (limit int) {
-	configs, _ := b.admin.DescribeTopicConfigs(ctx, topic) // a consumer does not need the right to do this
+	configs, _ := b.admin.DescribeTopicConfigs(ctx, topic) // the user may lack this optional right
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
 			if c.Key == "max.message.bytes" {
-				limit, _ = strconv.Atoi(c.MaybeValue()) // 0 if it is hidden
+				limit, _ = strconv.Atoi(c.MaybeValue()) // 0 if Kafka hides the value
 			}
 		}
 	}
@@ -118,8 +119,9 @@ func (b *Broker) sizeLimit(ctx context.Context, topic string) (limit int) {
 func (b *Broker) members(ctx context.Context) []admin.Finding {
 	name := b.listener.group
 	groups, err := b.admin.DescribeGroups(ctx, name)
-	if err = cmp.Or(err, groups.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return []admin.Finding{refused("group", err)}
+	err = cmp.Or(err, groups.Error())
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return []admin.Finding{requestFailed("group", err)}
 	}
 	group, subscriptions := groups[name], map[string][]string{}
 	for _, m := range group.Members {
@@ -155,12 +157,14 @@ func (b *Broker) offsets(ctx context.Context, cluster kadm.Metadata, topics []st
 	all := health.Findings(b.listener.group, slices.Collect(maps.Values(found)))
 	slices.SortFunc(all, func(a, b admin.Finding) int { return cmp.Compare(a.What, b.What) })
 	if err != nil {
-		return append(all, refused("offsets", err))
+		return append(all, requestFailed("offsets", err))
 	}
 	past := history{group: b.listener.group, store: b.listener.status.Reporter}
 	for _, topic := range topics {
 		read, _ := past.load(ctx, cluster.Cluster, topic) // the doctor reports a store that does not answer
-		committed := slices.ContainsFunc(slices.Collect(maps.Keys(found)), func(at place) bool { return at.topic == topic })
+		committed := slices.ContainsFunc(slices.Collect(maps.Keys(found)), func(at topicPartition) bool {
+			return at.topic == topic
+		})
 		if !committed && read == cluster.Topics[topic].ID.String() && topic != b.listener.options.RetryTopic {
 			all = append(all, health.MissingOffsets(b.listener.group, topic, "kafka-consumer-groups.sh --reset-offsets"))
 		}

@@ -15,11 +15,12 @@ import (
 
 var _ admin.GroupChecker = (*Broker)(nil)
 
-// subscribeTime is how long a member may take to notice a new retry topic and subscribe to it.
-const subscribeTime = 5 * checkInterval / 2
+// subscribeTimeout is how long a member may take to notice a new retry topic and subscribe to it.
+const subscribeTimeout = 5 * checkInterval / 2
 
 // CheckGroup returns an error if Kafka says that no member of the group would get a replayed record of topic.
-// If no member reads the retry topic yet, it creates that and gives them 25 seconds. A dry run does neither.
+// If no member reads the retry topic yet, it creates the topic and waits up to 25 seconds.
+// A dry run does neither.
 func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) error {
 	waiting, err := b.checkMembers(ctx, topic)
 	if !waiting {
@@ -31,7 +32,7 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 	if err := b.createRetryTopic(ctx); err != nil {
 		return err
 	}
-	for end := time.Now().Add(subscribeTime); waiting && time.Now().Before(end); {
+	for end := time.Now().Add(subscribeTimeout); waiting && time.Now().Before(end); {
 		select {
 		case <-time.After(longPause):
 		case <-ctx.Done():
@@ -42,14 +43,16 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 	return err
 }
 
-// checkMembers returns no error if Kafka does not tell. waiting says that a later answer may differ.
+// checkMembers returns an error if no group member reads both the topic and the retry topic. It returns nil if
+// Kafka does not answer. waiting is true if the answer may change soon, as during a rebalance.
 func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	name, retry := b.listener.group, b.listener.options.RetryTopic
 	groups, err := b.admin.DescribeGroups(ctx, name)
 	group := groups[name]
-	switch err = cmp.Or(err, groups.Error()); {
+	err = cmp.Or(err, groups.Error())
+	switch {
 	case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
 		return false, nil
 	case len(group.Members) == 0:
@@ -59,7 +62,8 @@ func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, 
 	}
 	for _, m := range group.Members {
 		if joined, ok := m.Join.AsConsumer(); ok && slices.Contains(joined.Topics, topic) {
-			if waiting = true; slices.Contains(joined.Topics, retry) {
+			waiting = true
+			if slices.Contains(joined.Topics, retry) {
 				return false, nil
 			}
 		}

@@ -20,31 +20,32 @@ const (
 type history struct {
 	group string
 	store *health.Reporter
-	saved sync.Map // the state of each topic as this process has saved it, by board
+	saved sync.Map // the state of each topic as this process last saved it, by metadata group
 }
 
-func (h *history) board(cluster, topic string) string {
+func (h *history) metadataGroup(cluster, topic string) string {
 	return fmt.Sprintf("kafka topic %q %q %q", cluster, h.group, topic)
 }
 
 func (h *history) load(ctx context.Context, cluster, topic string) (string, error) {
-	board := h.board(cluster, topic)
-	if state, ok := h.saved.Load(board); ok {
+	group := h.metadataGroup(cluster, topic)
+	if state, ok := h.saved.Load(group); ok {
 		return state.(string), nil
 	}
-	texts, err := h.store.LoadHistory(ctx, board)
+	texts, err := h.store.LoadHistory(ctx, group)
 	return texts["state"], err
 }
 
 func (h *history) save(ctx context.Context, cluster, topic, state string) {
-	board := h.board(cluster, topic)
-	before, _ := h.saved.Swap(board, state)
+	group := h.metadataGroup(cluster, topic)
+	before, _ := h.saved.Swap(group, state)
 	if before != state {
-		h.store.SaveHistory(ctx, board, map[string]string{"state": state})
+		h.store.SaveHistory(ctx, group, map[string]string{"state": state})
 	}
 }
 
-// saveMissing notes that a topic does not exist, so that it is read from its oldest record when it does.
+// saveMissing records that a topic does not exist, so that the topic is read from its oldest record once it is
+// created.
 func (h *history) saveMissing(ctx context.Context, cluster, topic string) {
 	before, _ := h.load(ctx, cluster, topic) // after an error only the report of a deleted topic is lost
 	if before == topicUnknown || before == topicAwaited {

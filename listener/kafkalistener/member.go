@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	answerTime    = 30 * time.Second // how long Kafka may take to answer a request of ours
-	checkInterval = 10 * time.Second // how often a member looks at its topics
+	requestTimeout = 30 * time.Second // how long Kafka may take to answer an admin or produce request
+	checkInterval  = 10 * time.Second // how often the consumer checks that its topics still exist
 )
 
-// errRecreated ends a session, because a client cannot use a topic again that was deleted.
+// errRecreated ends a session and starts a new client, because a franz-go client cannot use a deleted topic again.
 var errRecreated = errors.New("a topic was deleted or created again")
 
-// member keeps a [Listener] or a [Transform] in its consumer group. It decides where each partition is read
-// from, follows the life of the topics, and reports why no records come.
+// member is the consumer-group member behind a [Listener] or a [Transform]. It chooses the start offset of each
+// partition, notices topics that are created or deleted, and reports why no records arrive.
 type member struct {
 	group      string
 	topics     []string
-	retryTopic string   // optional: it is read too while it exists, and never from its end
-	ownTopics  []string // they are created when they are missing
+	retryTopic string   // optional; consumed whenever it exists, starting at its oldest record
+	ownTopics  []string // the retry and dead-letter topics, which are created if they are missing
 	log        *slog.Logger
 	status     *status
 	history    *history
@@ -38,14 +38,14 @@ type member struct {
 
 	// rewind is optional. It discards the fetched records of a partition whose log was truncated to the offset
 	// end. It returns the offset to continue at: end, or that of the first unfinished record if it is lower.
-	rewind func(at place, end int64) int64
+	rewind func(at topicPartition, end int64) int64
 
-	fromEnd  bool                                 // a first start skips old records
-	answered bool                                 // Kafka has answered once, so later errors do not end run
-	previous map[string]map[int32]kgo.EpochOffset // the offsets at the end of the previous session
+	fromEnd   bool                                 // a first start skips old records
+	connected bool                                 // Kafka has answered once, so later errors do not end run
+	previous  map[string]map[int32]kgo.EpochOffset // the offsets at the end of the previous session
 }
 
-// session is the life of one client.
+// session is a group member's state for the lifetime of one Kafka client.
 type session struct {
 	*member
 	client *kgo.Client
@@ -71,19 +71,19 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 	defer end(nil)
 	s := &session{member: m, end: end, ids: map[string]string{}}
 	s.client, err = m.connect(append(slices.Clip(o),
-		// The client must not move an offset by itself: begin and reset do that, and report it.
+		// The client must not move an offset by itself: initOffsets and reset do that, and report it.
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.AdjustFetchOffsetsFn(s.begin), kgo.OnPartitionsAssigned(s.assigned), kgo.WithHooks(m.status))...)
+		kgo.AdjustFetchOffsetsFn(s.initOffsets), kgo.OnPartitionsAssigned(s.assigned), kgo.WithHooks(m.status))...)
 	if err != nil {
 		return err
 	}
 	defer s.client.CloseAllowingRebalance()
 	s.admin = kadm.NewClient(s.client)
 	err = s.check(ctx)
-	if err != nil && !m.answered && ctx.Err() == nil {
+	if err != nil && !m.connected && ctx.Err() == nil {
 		return err
 	}
-	m.answered = true
+	m.connected = true
 	var watching sync.WaitGroup
 	watching.Go(func() { s.watch(ctx) })
 	end(m.consume(ctx, s))
@@ -96,7 +96,7 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 }
 
 // assigned reports to the status that the member has joined its group, if it was assigned no new partitions.
-// Otherwise begin reports this, once the new partitions have their offsets.
+// Otherwise initOffsets reports this, once the new partitions have their offsets.
 func (s *session) assigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 	if len(added) == 0 {
 		s.status.joined()
@@ -111,15 +111,16 @@ func (s *session) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			_ = s.check(ctx) // it has reported the error
+			_ = s.check(ctx) // check reports its error through the status
 			s.status.Flush(ctx)
 		}
 	}
 }
 
-// check creates the missing topics of the group, follows the others, and reports what it finds.
+// check creates missing retry and dead-letter topics, subscribes to topics that have appeared, and reports
+// problems with any topic.
 func (s *session) check(ctx context.Context) error {
-	call, cancel := context.WithTimeout(ctx, answerTime)
+	call, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	names := append(slices.Clip(s.topics), s.ownTopics...)
 	if s.retryTopic != "" && !slices.Contains(names, s.retryTopic) {
@@ -130,15 +131,15 @@ func (s *session) check(ctx context.Context) error {
 		findings := examineSources(found.Topics, s.topics)
 		err = s.createOwnTopics(call, found.Topics)
 		s.status.checked(findings, err)
-		s.follow(call, found)
+		s.syncTopics(call, found)
 	} else if ctx.Err() == nil {
 		s.status.checked(nil, err)
 	}
 	return err
 }
 
-// follow has the client read the topics that exist, and ends the session if one of them is gone.
-func (s *session) follow(ctx context.Context, found kadm.Metadata) {
+// syncTopics subscribes the client to the topics that exist, and ends the session if one was deleted or recreated.
+func (s *session) syncTopics(ctx context.Context, found kadm.Metadata) {
 	var added []string
 	for name, topic := range found.Topics {
 		if !slices.Contains(s.topics, name) && name != s.retryTopic {
@@ -169,10 +170,11 @@ func (s *session) id(topic string) string {
 	return s.ids[topic]
 }
 
-// verify checks that a topic is still the one that the client reads, and returns the ID of the cluster.
+// verify checks that a topic was not recreated since the client subscribed to it, and returns the cluster ID.
 func (s *session) verify(ctx context.Context, topic string) (cluster string, _ error) {
 	found, err := describe(ctx, s.admin, topic)
-	if err = cmp.Or(err, found.Topics.Error()); err != nil {
+	err = cmp.Or(err, found.Topics.Error())
+	if err != nil {
 		return "", err
 	}
 	if found.Topics[topic].ID.String() != s.id(topic) {

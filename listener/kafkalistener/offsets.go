@@ -19,10 +19,11 @@ import (
 
 type offsets = map[string]map[int32]kgo.Offset
 
-// begin gives an offset to each assigned partition that has none. After an error the client joins again.
-func (s *session) begin(ctx context.Context, assigned offsets) (offsets, error) {
+// initOffsets sets the start offset of each newly assigned partition that has no committed offset. After an error
+// the client joins the group again.
+func (s *session) initOffsets(ctx context.Context, assigned offsets) (offsets, error) {
 	for topic, partitions := range assigned {
-		err := s.beginTopic(ctx, topic, partitions)
+		err := s.initTopicOffsets(ctx, topic, partitions)
 		if err != nil {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
@@ -31,7 +32,7 @@ func (s *session) begin(ctx context.Context, assigned offsets) (offsets, error) 
 	return assigned, nil
 }
 
-func (s *session) beginTopic(ctx context.Context, topic string, assigned map[int32]kgo.Offset) error {
+func (s *session) initTopicOffsets(ctx context.Context, topic string, assigned map[int32]kgo.Offset) error {
 	cluster, err := s.verify(ctx, topic)
 	if err == nil && slices.Contains(slices.Collect(maps.Values(assigned)), kgo.NewOffset().AtStart()) {
 		err = s.commitFirstOffsets(ctx, cluster, topic, assigned)
@@ -50,7 +51,7 @@ func (s *session) beginTopic(ctx context.Context, topic string, assigned map[int
 func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string, assigned map[int32]kgo.Offset) error {
 	before, errHistory := s.history.load(ctx, cluster, topic)
 	oldest, errOldest := s.admin.ListStartOffsets(ctx, topic)
-	ends, errEnds := s.admin.ListCommittedOffsets(ctx, topic) // they lie before any open transaction
+	ends, errEnds := s.admin.ListCommittedOffsets(ctx, topic) // these end offsets stop before any open transaction
 	committed, errCommitted := fetchOffsets(ctx, s.admin, s.group)
 	if err := cmp.Or(errOldest, oldest.Error(), errEnds, ends.Error(), errCommitted); err != nil {
 		return err
@@ -77,11 +78,11 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 		if c, ok := committed[topic][p]; ok {
 			at = c.At
 		} else if noOffsets || own {
-			commits = append(commits, recordBefore(place{topic, p}, at))
+			commits = append(commits, recordBefore(topicPartition{topic, p}, at))
 			if recreated {
-				resets = append(resets, resetOf(place{topic, p}, s.previous[topic][p].Offset, at, report.Recreated))
+				resets = append(resets, newReset(topicPartition{topic, p}, s.previous[topic][p].Offset, at, report.Recreated))
 			} else if !noOffsets && at > 0 {
-				resets = append(resets, resetOf(place{topic, p}, 0, at, report.Trimmed))
+				resets = append(resets, newReset(topicPartition{topic, p}, 0, at, report.Trimmed))
 			}
 		}
 		if own {
@@ -103,16 +104,16 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 // handleErrors deals with the errors of a poll. Call it after the records of that poll were handed over.
 func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 	for _, f := range failed {
-		at, err := place{f.Topic, f.Partition}, f.Err
+		at, err := topicPartition{f.Topic, f.Partition}, f.Err
 		if errors.Is(err, kerr.OffsetOutOfRange) {
-			err = s.reset(ctx, at) // if it fails, the client reports the offset again
+			err = s.reset(ctx, at) // if the reset fails, the client reports the offset again
 		}
 		loss, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 		switch {
 		case truncated: // the client has found where the new leader's log differs, and reads on from there
-			s.status.Reset(ctx, resetOf(at, loss.ConsumedTo, loss.ResetTo, report.Truncated))
+			s.status.Reset(ctx, newReset(at, loss.ConsumedTo, loss.ResetTo, report.Truncated))
 		case err == nil, ctx.Err() != nil:
-		case errors.Is(err, kgo.ErrClientClosed): // by the context of kgo.WithContext
+		case errors.Is(err, kgo.ErrClientClosed): // the context of kgo.WithContext has ended
 			s.end(err)
 		case f.Topic == "", errors.Is(err, kerr.UnknownTopicID): // These errors are reported elsewhere.
 		default:
@@ -122,8 +123,8 @@ func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 }
 
 // reset moves an offset that is out of range to the nearest end of its partition, and reports that.
-func (s *session) reset(ctx context.Context, at place) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+func (s *session) reset(ctx context.Context, at topicPartition) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	all, errPositions := positions(ctx, s.admin, s.group, at.topic)
 	_, errTopic := s.verify(ctx, at.topic)
@@ -148,20 +149,20 @@ func (s *session) reset(ctx context.Context, at place) error {
 	return err
 }
 
-// positions returns where a group stands in the partitions of some topics. It leaves out partitions without
-// a committed offset, and those that the error is about.
+// positions returns a group's committed offset and the offset range of each partition of the topics. It omits
+// partitions without a committed offset, and partitions for which Kafka returned an error.
 func positions(
 	ctx context.Context, admin *kadm.Client, group string, topics ...string,
-) (map[place]health.Position, error) {
+) (map[topicPartition]health.Position, error) {
 	committed, errCommitted := fetchOffsets(ctx, admin, group)
 	starts, errStarts := admin.ListStartOffsets(ctx, topics...)
 	ends, errEnds := admin.ListEndOffsets(ctx, topics...)
-	all := map[place]health.Position{}
+	all := map[topicPartition]health.Position{}
 	committed.Each(func(c kadm.Offset) {
 		start, hasStart := starts.Lookup(c.Topic, c.Partition)
 		end, hasEnd := ends.Lookup(c.Topic, c.Partition)
 		if hasStart && hasEnd && start.Err == nil && end.Err == nil {
-			all[place{c.Topic, c.Partition}] = health.Position{
+			all[topicPartition{c.Topic, c.Partition}] = health.Position{
 				Topic: c.Topic, Queue: strconv.Itoa(int(c.Partition)),
 				Offset: c.At, Oldest: start.Offset, End: end.Offset,
 			}
@@ -182,10 +183,10 @@ func fetchOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.O
 }
 
 // recordBefore returns the record to commit so that the group goes on at offset.
-func recordBefore(at place, offset int64) *kgo.Record {
+func recordBefore(at topicPartition, offset int64) *kgo.Record {
 	return &kgo.Record{Topic: at.topic, Partition: at.partition, Offset: offset - 1, LeaderEpoch: -1}
 }
 
-func resetOf(at place, from, to int64, cause report.ResetCause) report.Reset {
+func newReset(at topicPartition, from, to int64, cause report.ResetCause) report.Reset {
 	return report.Reset{Topic: at.topic, Queue: strconv.Itoa(int(at.partition)), From: from, To: to, Cause: cause}
 }

@@ -6,41 +6,43 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// partition is one that the group has given to this consumer.
+// partition is the state of one Kafka partition that is assigned to this consumer.
 type partition struct {
-	place
-	client    *kgo.Client      // that has fetched its records
-	window    queue            // all items from the first unfinished one on
-	last      map[string]*item // the last item of each key that has unfinished ones
-	bytes     int              // of unfinished records
+	topicPartition
+	client    *kgo.Client      // the client that fetched the records
+	window    queue            // the oldest unfinished item and all later items, in offset order
+	last      map[string]*item // the newest unfinished item of each Kafka key
+	bytes     int              // the total size of the unfinished records
 	running   int
 	paused    bool
-	truncated bool          // its offsets must not be committed any more
-	idle      chan struct{} // made when the partition is given back: closed when nothing of it runs
+	truncated bool          // the broker's log was truncated, so the fetched offsets must not be committed
+	idle      chan struct{} // nil until the partition is revoked; closed once none of its records is running
 }
 
-// item is a record on its way to its end.
+// item is a fetched record with its scheduling state.
 type item struct {
-	record  *kgo.Record   // as the handler gets it; nil when it is finished
-	offset  int64         // its place in the partition
-	epoch   int32         // of the partition's leader
-	retries int           // so far; only its worker uses it
-	pause   time.Duration // before its first run
+	record  *kgo.Record   // the record for the handler; nil once the item is finished
+	offset  int64         // the offset at which the record was fetched
+	epoch   int32         // the leader epoch at which the record was fetched
+	retries int           // the number of retries so far
+	pause   time.Duration // the delay before the first run
 
-	interrupted bool // its latest run failed because of an outage or a stop; only its worker uses it
-	unrecorded  bool // it has succeeded, and is delivered again until that is recorded; only its worker uses it
+	// Only the worker that runs the item uses these two fields and retries.
+	interrupted bool // the latest run failed because the store was down or the consumer was stopping
+	unrecorded  bool // the handler succeeded, but the store has not recorded the success yet
 
 	partition *partition
 	size      int
 	key       string
-	ordered   bool        // it is in partition.last[key], or was
-	next      *item       // the one that waits for this one
-	timer     *time.Timer // while it waits for its next run
+	ordered   bool        // the item must run in order with the other items of its key
+	next      *item       // the item that starts when this one is finished
+	timer     *time.Timer // set while the item waits for a retry
 	finished  bool
 }
 
-// mark tells the client up to where p is finished.
-func (p *partition) mark() {
+// markFinished removes the finished items from the front of the window, and marks their offset for the next
+// commit.
+func (p *partition) markFinished() {
 	var last *item
 	for first := p.window.first(); first != nil && first.finished; first = p.window.first() {
 		last = p.window.pop()
@@ -52,8 +54,8 @@ func (p *partition) mark() {
 	}
 }
 
-// ended notes that an item of p is no longer running or being sent.
-func (p *partition) ended() {
+// itemStopped counts down the running items, and signals when a revoked partition has none left.
+func (p *partition) itemStopped() {
 	p.running--
 	if p.running == 0 && p.idle != nil {
 		close(p.idle)

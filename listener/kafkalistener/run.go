@@ -21,8 +21,8 @@ const commitTime = 10 * time.Second
 // run is one call of Run.
 type run struct {
 	*Listener
-	board   *board
-	sending sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
+	scheduler *scheduler
+	sending   sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
 }
 
 // Run consumes the subscribed topics until ctx ends. Pass the options of the client that say
@@ -49,7 +49,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	if err := l.status.CheckKeys(ctx, slices.Sorted(maps.Keys(l.handlers))...); err != nil {
 		return fmt.Errorf("kafkalistener: run: %w", err)
 	}
-	r := &run{Listener: l, board: newBoard(l.options)}
+	r := &run{Listener: l, scheduler: newScheduler(l.options)}
 	handling, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	go r.dispatch(handling)
@@ -58,7 +58,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 		group: l.group, topics: slices.Sorted(maps.Keys(l.handlers)), log: l.log, status: l.status,
 		retryTopic: l.options.RetryTopic, ownTopics: l.options.ownTopics(),
 		history: &history{group: l.group, store: l.status.Reporter},
-		connect: kgo.NewClient, rewind: r.board.rewind,
+		connect: kgo.NewClient, rewind: r.scheduler.rewind,
 		consume: func(session context.Context, s *session) error {
 			r.poll(session, s)
 			if ctx.Err() != nil {
@@ -80,11 +80,11 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 
 // poll hands what is fetched to the board until ctx ends.
 func (r *run) poll(ctx context.Context, s *session) {
-	for r.board.hunger(ctx); ctx.Err() == nil; r.board.hunger(ctx) {
+	for r.scheduler.waitForRoom(ctx); ctx.Err() == nil; r.scheduler.waitForRoom(ctx) {
 		fetches := s.client.PollRecords(ctx, pollRecords)
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			if len(p.Records) > 0 {
-				r.board.add(s.client, place{p.Topic, p.Partition}, r.items(p.Records))
+				r.scheduler.add(s.client, topicPartition{p.Topic, p.Partition}, r.items(p.Records))
 			}
 		})
 		s.handleErrors(ctx, fetches.Errors())
@@ -103,7 +103,7 @@ func (r *run) items(records []*kgo.Record) []item {
 		if raw.Attrs.IsControl() {
 			it.finished = true
 		} else if raw.Topic == r.options.RetryTopic {
-			it.record, it.retries, it.pause = retryOf(raw)
+			it.record, it.retries, it.pause = parseRetry(raw)
 		}
 	}
 	return items
@@ -120,7 +120,7 @@ func (r *run) dispatch(ctx context.Context) {
 			limit = 1
 		}
 	}
-	for items := r.board.take(limit); items != nil; items = r.board.take(limit) {
+	for items := r.scheduler.take(limit); items != nil; items = r.scheduler.take(limit) {
 		go func() {
 			if len(items) == 1 {
 				r.settle(items[0], r.deliver(ctx, items[0]))
@@ -134,14 +134,14 @@ func (r *run) dispatch(ctx context.Context) {
 // settle acts on the result of a delivery: it finishes the item, schedules another attempt, or sends the record
 // to the retry topic or the dead-letter topic. It does not block.
 func (r *run) settle(it *item, result dedup.Result) {
-	r.board.ran()
+	r.scheduler.releaseWorker()
 	switch fate, pause := r.options.judge(&result, it); fate {
 	case finished:
-		r.board.finish(it)
+		r.scheduler.finish(it)
 	case again:
-		r.board.later(it, pause)
+		r.scheduler.retryAfter(it, pause)
 	case moved:
-		go r.move(it, copyOf(it.record, r.options.RetryTopic, it.retries, pause, nil))
+		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
 	case dead:
 		go r.moveDead(it, result)
 	}
@@ -152,7 +152,7 @@ func (r *run) moveDead(it *item, result dedup.Result) {
 	if d, err := r.keyed(it.record, it.retries); err == nil {
 		r.guard.MarkDead(context.Background(), d, result)
 	}
-	r.move(it, copyOf(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
+	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
 
 // deliverEach delivers items together. One with the key of another has to wait for that.
@@ -166,8 +166,8 @@ func (r *run) deliverEach(ctx context.Context, items []*item) {
 			r.settle(it, r.deliver(ctx, it))
 			continue
 		case seen[d.Key]:
-			r.board.ran()
-			r.board.later(it, 0)
+			r.scheduler.releaseWorker()
+			r.scheduler.retryAfter(it, 0)
 			continue
 		}
 		seen[d.Key] = true
@@ -186,7 +186,7 @@ func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[st
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for _, idle := range r.board.drop(partitions) {
+	for _, idle := range r.scheduler.drop(partitions) {
 		select {
 		case <-idle:
 		case <-ctx.Done():
@@ -197,7 +197,7 @@ func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[st
 
 // lost forgets partitions that another consumer may have already.
 func (r *run) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	r.board.drop(partitions)
+	r.scheduler.drop(partitions)
 }
 
 func (r *run) commit(client *kgo.Client) {
@@ -211,7 +211,7 @@ func (r *run) commit(client *kgo.Client) {
 
 // drain ends what runs.
 func (r *run) drain(cancel context.CancelCauseFunc) error {
-	idle := r.board.close()
+	idle := r.scheduler.close()
 	r.guard.StopWaiting()
 	ctx, stop := context.WithTimeout(context.Background(), r.options.DrainTimeout)
 	defer stop()
@@ -221,7 +221,7 @@ func (r *run) drain(cancel context.CancelCauseFunc) error {
 		case <-ctx.Done():
 			defer cancel(dedup.ErrDraining)
 			return fmt.Errorf("kafkalistener: drain ran out of time: %d handlers are still running: %w",
-				r.board.left(), dedup.ErrDraining)
+				r.scheduler.runningCount(), dedup.ErrDraining)
 		}
 	}
 	return nil

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// move sends a retry or a dead letter until Kafka takes it, and then finishes the item. It gives up only
-// when this consumer no longer has the partition, so the handler does not run again because of a failed send.
-func (r *run) move(it *item, c *kgo.Record) {
+// forward sends a retry or a dead letter until Kafka accepts it, and then finishes the item. It gives up only when
+// the partition is revoked, so a failed send does not make the handler run again.
+func (r *run) forward(it *item, c *kgo.Record) {
 	p := it.partition
 	r.sending.RLock()
 	err := send(p.client, c)
@@ -30,23 +30,23 @@ func (r *run) move(it *item, c *kgo.Record) {
 	for released := false; err != nil && !released; {
 		time.Sleep(longPause)
 		r.sending.Lock() // Kafka refuses a whole batch that is too large, so a repeated send goes alone
-		released = r.board.released(p)
+		released = r.scheduler.released(p)
 		err = send(p.client, c)
 		r.sending.Unlock()
 	}
 	if err != nil {
-		r.board.later(it, 0)
+		r.scheduler.retryAfter(it, 0)
 		return
 	}
-	r.board.finish(it)
+	r.scheduler.finish(it)
 }
 
 func send(client *kgo.Client, r *kgo.Record) error {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	err := produce(ctx, client, r)
 	if errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition) {
-		client.PurgeTopicsFromProducing(r.Topic) // otherwise it refuses the topic when that is created again
+		client.PurgeTopicsFromProducing(r.Topic) // otherwise the client rejects the topic once it is recreated
 	}
 	return err
 }
@@ -80,7 +80,7 @@ func (s *session) createOwnTopics(ctx context.Context, found kadm.TopicDetails) 
 		if err != nil {
 			return err
 		}
-		if id != (kadm.TopicID{}) { // it can be read at once, without waiting for the next check
+		if id != (kadm.TopicID{}) { // the new topic can be read at once, without waiting for the next check
 			found[name] = kadm.TopicDetail{Topic: name, ID: id}
 		}
 	}

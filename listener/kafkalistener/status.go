@@ -17,10 +17,10 @@ type status struct {
 	*health.Reporter
 	ready chan struct{} // closed when the member is in its group without a problem for the first time
 
-	mu       sync.Mutex                  // guards what follows
-	topics   []admin.Finding             // from the latest check
+	mu       sync.Mutex                  // guards the fields below
+	topics   []admin.Finding             // the findings of the latest topic check
 	group    []admin.Finding             // why the member is not in its group
-	fetches  map[admin.Finding]time.Time // when each error of a fetch came last
+	fetches  map[admin.Finding]time.Time // when each fetch error last occurred
 	inGroup  bool
 	wasReady bool
 }
@@ -31,11 +31,11 @@ func newStatus(r *health.Reporter) *status {
 	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[admin.Finding]time.Time{}}
 }
 
-// checked takes the result of a look at the topics. The client repeats a failed fetch within seconds, so an
-// error that has not come again for two checks is over.
+// checked stores the result of a topic check. It also drops fetch errors that have not recurred for two checks,
+// because the client repeats a failed fetch within seconds.
 func (s *status) checked(findings []admin.Finding, err error) {
 	if err != nil {
-		findings = append(findings, refused("topic", err))
+		findings = append(findings, requestFailed("topic", err))
 	}
 	s.update(func() {
 		s.topics = findings

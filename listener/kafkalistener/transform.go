@@ -40,9 +40,9 @@ type Transform struct {
 }
 
 const (
-	transformRecords = 500         // at most in a transaction
+	transformRecords = 500         // the most records in one transaction
 	transformTime    = time.Second // after this time a transaction takes no more records, so that it cannot time out
-	transformPause   = time.Second // after a failure
+	transformPause   = time.Second // the delay after a failed transaction
 
 	// transformBytes is how much is sent at once. It keeps batches below Kafka's default limit of 1 MB.
 	transformBytes = 900_000
@@ -101,7 +101,7 @@ func (t Transform) transact(ctx context.Context, s *session, tx *kgo.GroupTransa
 		return err
 	}
 	failed := b.publish(ctx, first)
-	// A cancelled end would leave open what the next process has to wait for.
+	// Do not cancel the commit or abort: the next process would have to wait for the open transaction.
 	_, err := tx.End(context.WithoutCancel(ctx), kgo.TransactionEndTry(failed == nil))
 	if errors.Is(errors.Join(failed, err), kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return errRecreated
@@ -116,7 +116,7 @@ func (t Transform) transact(ctx context.Context, s *session, tx *kgo.GroupTransa
 	return err // if a rebalance has aborted the transaction, the records come again
 }
 
-// transformBatch is the work of one transaction.
+// transformBatch holds the state of one Kafka transaction.
 type transformBatch struct {
 	Transform
 	tx          *kgo.GroupTransactSession
@@ -135,7 +135,8 @@ func (b *transformBatch) poll(ctx context.Context) *kgo.Record {
 	return nil
 }
 
-// publish transforms r and the records that are waiting behind it. It returns the first error, also of Kafka.
+// publish transforms the given record and those already fetched after it, and produces the results. It returns the
+// first error from Make or from Kafka.
 func (b *transformBatch) publish(ctx context.Context, r *kgo.Record) error {
 	published := kgo.AbortingFirstErrPromise(b.tx.Client())
 	began, unsent := time.Now(), 0

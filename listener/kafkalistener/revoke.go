@@ -1,0 +1,78 @@
+package kafkalistener
+
+// drop discards the waiting records of revoked partitions. It returns one channel for each partition, which is
+// closed when no record of that partition is being processed any more.
+func (s *scheduler) drop(of map[string][]int32) (idle []<-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for topic, partitions := range of {
+		for _, n := range partitions {
+			if p := s.partitions[topicPartition{topic, n}]; p != nil {
+				idle = append(idle, s.release(p))
+			}
+		}
+	}
+	return idle
+}
+
+// rewind discards the fetched records of a partition whose log was truncated to the offset end. It returns the
+// offset at which to read the partition again.
+func (s *scheduler) rewind(at topicPartition, end int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.partitions[at]
+	if p == nil {
+		return end
+	}
+	p.truncated = true
+	s.release(p)
+	if first := p.window.first(); first != nil {
+		return min(first.offset, end)
+	}
+	return end
+}
+
+// released reports whether the partition was revoked or discarded.
+func (s *scheduler) released(p *partition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return p.idle != nil
+}
+
+func (s *scheduler) release(p *partition) <-chan struct{} {
+	delete(s.partitions, p.topicPartition)
+	p.idle = make(chan struct{})
+	if p.running == 0 {
+		close(p.idle)
+	}
+	if p.paused { // otherwise the partition would still be paused when it is assigned again
+		p.client.ResumeFetchPartitions(p.asMap())
+	}
+	for _, it := range p.window.items {
+		if it.timer != nil {
+			it.timer.Stop()
+			it.timer = nil
+		}
+	}
+	return p.idle
+}
+
+// close releases all partitions, and makes take return nil from now on. It returns one channel for each
+// partition, which is closed when no record of that partition is being processed any more.
+func (s *scheduler) close() (idle []<-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	s.wake.Broadcast()
+	for _, p := range s.partitions {
+		idle = append(idle, s.release(p))
+	}
+	return idle
+}
+
+// runningCount returns the number of items that occupy a worker.
+func (s *scheduler) runningCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.running
+}
