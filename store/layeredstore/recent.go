@@ -36,7 +36,7 @@ type recent struct {
 
 	asked, known, failures atomic.Uint64 // for Stats
 
-	background batcher.Activity
+	background batcher.Tasks
 	mu         sync.Mutex // guards what follows
 	news       []news
 	telling    bool // a goroutine takes the news

@@ -82,7 +82,7 @@ func (s *Store) run(ctx context.Context, calls []call) []call {
 func (s *Store) do(ctx context.Context, one []call) []call {
 	for try := 0; ; try++ {
 		one = s.once(ctx, one)
-		if !one[0].again() || try == s.options.Retries || !batcher.Pause(ctx, try, leastPause, mostPause) {
+		if !one[0].again() || try == s.options.Retries || !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return one
 		}
 	}
@@ -119,8 +119,8 @@ func (s *Store) doAll(ctx context.Context, calls []*call) {
 		}
 		s.exchange(ctx, calls)
 		leave()
-		calls = batcher.Pick(calls, (*call).again)
-		if len(calls) > 0 && (try == s.options.Retries || !batcher.Pause(ctx, try, leastPause, mostPause)) {
+		calls = batcher.Filter(calls, (*call).again)
+		if len(calls) > 0 && (try == s.options.Retries || !batcher.Backoff(ctx, try, leastPause, mostPause)) {
 			return
 		}
 	}

@@ -42,20 +42,20 @@ func (s *Store) gathered(ctx context.Context, calls []*call) {
 	defer conn.Close() // gives it back to the pool
 	slices.SortStableFunc(calls, s.order)
 	for _, ran := range []bool{false, true} {
-		s.chunks(ctx, conn, batcher.Pick(calls, func(c *call) bool { return c.op == opRelease && c.ran == ran }),
+		s.chunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRelease && c.ran == ran }),
 			func(calls []*call) string { return s.owned(s.texts.release[at(ran)], calls) })
 	}
-	s.chunks(ctx, conn, batcher.Pick(calls, func(c *call) bool { return c.op == opRenew }),
+	s.chunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRenew }),
 		func(calls []*call) string { return s.owned(s.texts.renew, calls) })
 	for _, c := range calls {
 		if c.op == opPark || c.op == opFence {
 			s.attempt(ctx, conn, []*call{c}, s.parkOrFence)
 		}
 	}
-	for _, c := range batcher.Pick(calls, (*call).brief) {
+	for _, c := range batcher.Filter(calls, (*call).brief) {
 		s.attempt(ctx, conn, []*call{c}, s.upsert)
 	}
-	s.chunks(ctx, conn, batcher.Pick(calls, func(c *call) bool {
+	s.chunks(ctx, conn, batcher.Filter(calls, func(c *call) bool {
 		return (c.op == opClaim || c.op == opComplete) && !c.brief()
 	}), s.upsert)
 }
@@ -138,7 +138,7 @@ func (s *Store) statement(ctx context.Context, conn *sql.Conn, calls []*call, te
 func (s *Store) locked(ctx context.Context, conn *sql.Conn, calls []*call, text string) error {
 	for try := 0; ; try++ {
 		err := s.inTransaction(ctx, conn, calls, text)
-		if !deadlock(err) || try == deadlocks || !batcher.Pause(ctx, try, leastPause, mostPause) {
+		if !deadlock(err) || try == deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func execute(ctx context.Context, conn *sql.Conn, text string) (sql.Result, erro
 func repeated(ctx context.Context, execute func() (sql.Result, error)) (sql.Result, error) {
 	for try := 0; ; try++ {
 		result, err := execute()
-		if !deadlock(err) || try == deadlocks || !batcher.Pause(ctx, try, leastPause, mostPause) {
+		if !deadlock(err) || try == deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return result, err
 		}
 	}

@@ -22,8 +22,8 @@ type Store struct {
 	options    Options
 	layout     *layout
 	texts      texts
-	line       *batcher.Line[[sha256.Size]byte, *call]
-	background batcher.Activity
+	line       *batcher.Batcher[[sha256.Size]byte, *call]
+	background batcher.Tasks
 	gate       gate
 	lone       [3]lone // by loneOf
 
@@ -73,9 +73,9 @@ const overdue = 50 * time.Millisecond
 // about as long for many rows as for one. Calls about one record are kept apart:
 // beside each other they would wait for its row, each on a connection.
 var travel = batcher.Limits{
-	MaxBusy: 2, Enough: 8,
-	Overdue: overdue, MaxLate: 8,
-	Grace: time.Second,
+	MaxInFlight: 2, FullSize: 8,
+	SlowAfter: overdue, MaxSlow: 8,
+	MinTimeout: time.Second,
 }
 
 // Wait returns when s has no statements in the background any more, whose callers have

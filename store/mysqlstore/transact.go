@@ -118,7 +118,7 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 		if unfit(err) {
 			x.store.refit(ctx)
 		}
-		if !deadlock(err) && !unfit(err) || try >= deadlocks || !batcher.Pause(ctx, try, leastPause, mostPause) {
+		if !deadlock(err) && !unfit(err) || try >= deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return v, err
 		}
 	}
@@ -240,7 +240,7 @@ func (x *transaction) commit(ctx context.Context) error {
 			return x.store.transactFailed(err, store.NotApplied)
 		}
 		x.store.reconnect(errRead)
-		if !batcher.Pause(ctx, try, leastPause, mostPause) {
+		if !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return x.store.transactFailed(err, store.MaybeApplied)
 		}
 	}

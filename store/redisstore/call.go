@@ -120,8 +120,8 @@ func (s *Store) repeat(ctx context.Context, calls []*call) {
 		} else if calls[0].err == nil {
 			s.succeeded.Store(time.Now().UnixMilli())
 		}
-		calls = batcher.Pick(calls, (*call).again)
-		if len(calls) > 0 && (try == s.limits.retries || !batcher.Pause(ctx, try, s.limits.minPause, s.limits.maxPause)) {
+		calls = batcher.Filter(calls, (*call).again)
+		if len(calls) > 0 && (try == s.limits.retries || !batcher.Backoff(ctx, try, s.limits.minPause, s.limits.maxPause)) {
 			return
 		}
 	}
@@ -198,13 +198,13 @@ func (c *call) cause() error {
 // its source, one that cannot read its flags is sent the script without them.
 func (s *Store) send(ctx context.Context, calls []*call) {
 	s.exchange(ctx, calls, "evalsha")
-	if open := batcher.Pick(calls, func(c *call) bool { return c.open }); len(open) > 0 {
+	if open := batcher.Filter(calls, func(c *call) bool { return c.open }); len(open) > 0 {
 		s.exchange(ctx, open, "evalsha")
 	}
-	if missing := batcher.Pick(calls, (*call).lacksScript); len(missing) > 0 {
+	if missing := batcher.Filter(calls, (*call).lacksScript); len(missing) > 0 {
 		s.exchange(ctx, missing, "eval")
 	}
-	if flagged := batcher.Pick(calls, (*call).flagged); len(flagged) > 0 {
+	if flagged := batcher.Filter(calls, (*call).flagged); len(flagged) > 0 {
 		s.noFlags.Store(true)
 		s.send(ctx, flagged)
 	}

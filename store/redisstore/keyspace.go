@@ -56,7 +56,7 @@ func (s *Store) step(ctx context.Context, p *place, beginning string) (run strin
 			return parseInfo(info.Val())["run_id"], names, next, nil
 		}
 		if _, again := classify(err); !again || try == s.limits.retries ||
-			!batcher.Pause(ctx, try, s.limits.minPause, s.limits.maxPause) {
+			!batcher.Backoff(ctx, try, s.limits.minPause, s.limits.maxPause) {
 			return "", nil, 0, failedScan(err)
 		}
 	}

@@ -16,13 +16,13 @@ import (
 // AutoPipeline of go-redis 9.23 is as fast for many callers and half as fast for
 // one, who waits for two goroutines. It is not used, because it is experimental,
 // cannot take back what has not been sent, and is shared with everybody else who uses the client.
-type lineTo = batcher.Line[string, redis.Cmder]
+type lineTo = batcher.Batcher[string, redis.Cmder]
 
 func (s *Store) newLine() *lineTo {
 	limits := batcher.Limits{
-		MaxBusy: 2, Enough: 16,
-		Overdue: 20 * time.Millisecond, MaxLate: 8, // another connection may be fine
-		Grace: s.limits.read,
+		MaxInFlight: 2, FullSize: 16,
+		SlowAfter: 20 * time.Millisecond, MaxSlow: 8, // another connection may be fine
+		MinTimeout: s.limits.read,
 	}
 	return batcher.New[string](limits, &s.background, nil, s.execute)
 }

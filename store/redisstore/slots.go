@@ -83,7 +83,7 @@ func (s *Store) readSlots(ctx context.Context, cluster masters, left []*slotRead
 			}
 		}
 		s.reload(ctx)
-		if try == s.limits.retries || !batcher.Pause(ctx, try+patience, s.limits.minPause, s.limits.maxPause) {
+		if try == s.limits.retries || !batcher.Backoff(ctx, try+patience, s.limits.minPause, s.limits.maxPause) {
 			return failedScan(left[0].err)
 		}
 	}

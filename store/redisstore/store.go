@@ -32,7 +32,7 @@ type Store struct {
 	rooms      sync.Pool // of empty *[]call
 	lines      lines
 	left       leftClaims
-	background batcher.Activity
+	background batcher.Tasks
 }
 
 var (

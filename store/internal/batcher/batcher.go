@@ -1,6 +1,6 @@
-// Package batcher collects the calls of concurrent callers and sends them to a server
-// together. Use this when you write a store whose round trips or commits cost much more
-// than the calls in them.
+// Package batcher collects the calls of concurrent callers and sends them to a server in
+// batches. It serves stores whose round trips or commits cost much more than the calls in them.
+// Start with [Batcher].
 package batcher
 
 import (
@@ -11,123 +11,117 @@ import (
 	"time"
 )
 
-// Limits are how many groups of calls may be under way. All are required.
+// Limits control when a Batcher sends a batch. All fields are required.
 type Limits struct {
-	MaxBusy int           // groups under way that are not overdue
-	Enough  int           // so many calls are sent at once, while fewer than MaxBusy groups are under way
-	Overdue time.Duration // a group that takes longer does not hold up others any more
-	MaxLate int           // groups under way that are overdue
-	Grace   time.Duration // how long a group may take after all its callers have given up
+	MaxInFlight int           // most batches in flight at once, not counting slow ones
+	FullSize    int           // a batch of this many calls does not wait for earlier batches to finish
+	SlowAfter   time.Duration // a batch in flight for longer counts as slow and no longer delays new batches
+	MaxSlow     int           // no new batch is sent while this many slow batches are in flight
+	MinTimeout  time.Duration // a shared batch gets at least this much time, whatever its callers' deadlines
 }
 
-// Line sends calls of type C, usually pointers; the zero value means no call. A single
-// call is sent at once, with its caller's context. Calls that arrive meanwhile are
-// collected, and sent together when the first one is back or when they are enough. Under
-// load the server thus works on one group while callers fill the next.
+// Batcher sends calls of type C, which is usually a pointer and must not be the zero value.
+// On an idle Batcher a call is sent at once, with its caller's context. Calls that arrive
+// meanwhile form the next batch, which is sent when it is full or no other batch is in flight.
 //
-// A caller waits no longer than its context. If its call has not been sent by then, it
-// never is; otherwise it stays in its group.
+// A caller stops waiting when its context ends. Its call is then dropped if it has not been
+// sent yet; otherwise the server may still execute it.
 //
-// Callers send the groups themselves, so that nobody has to be woken for it. One that does
-// so returns when the group is back: up to a quarter of Grace after its deadline, and even if
-// its context is cancelled before. Contexts that allow less time have it done in the background.
+// One of the callers sends each batch in its own goroutine, which saves a goroutine switch. That
+// caller returns only when the batch has finished: up to MinTimeout/4 after its deadline, even if
+// its context is cancelled earlier. If the caller's deadline is too near, a background goroutine sends.
 //
-// Calls about the same record, named by K, can also be sent one after the other: a call
-// then waits until the earlier one is back, even if that one's caller has given up. Use
-// this for servers whose statements wait for each other's locks. For others it only
-// makes duplicates slower.
-type Line[K, C comparable] struct {
+// Optionally a call waits until no batch in flight has a call with the same key of type K. This
+// helps servers whose statements would wait for each other's row locks.
+type Batcher[K, C comparable] struct {
 	limits     Limits
-	background *Activity
-	record     func(C) K // nil if calls about one record may be on their way together
+	background *Tasks
+	keyOf      func(C) K // nil if calls with the same key may be in flight together
 	send       func(context.Context, []C)
 
-	mu    sync.Mutex      // guards what follows
-	next  *group[C]       // of the calls that gather, nil if there are none
-	away  []*group[C]     // those on their way
-	late  int             // of them, the overdue ones
-	wire  map[K]*group[C] // those on their way, by record; unused if record is nil
-	timer *time.Timer
-	rings time.Time // when the timer does, zero if it does not
+	mu       sync.Mutex      // guards the fields below
+	next     *batch[C]       // the batch that collects new calls; nil if no call is waiting
+	inFlight []*batch[C]     // batches that were sent and have not finished
+	slow     int             // how many of the batches in flight are slow
+	byKey    map[K]*batch[C] // the batch in flight for each key; unused if keyOf is nil
+	timer    *time.Timer
+	timerAt  time.Time // when the timer fires; zero if the timer is not set
 }
 
-// New returns a Line that has send execute the calls of a group, which it may put
-// in another order. Each call holds its own result. Groups whose callers may have
-// gone are sent in the background. Calls for which record, if it is not nil,
-// returns the same are kept apart.
-func New[K, C comparable](limits Limits, background *Activity, record func(C) K,
-	send func(context.Context, []C)) *Line[K, C] {
-	return &Line[K, C]{
-		limits: limits, background: background, record: record, send: send, wire: map[K]*group[C]{},
+// New returns a Batcher that executes each batch by calling send. The send function stores each
+// result in its call and may reorder the calls. If keyOf is not nil, two batches with a common key are
+// never in flight together. Goroutines that the Batcher starts are tracked in background.
+func New[K, C comparable](limits Limits, background *Tasks, keyOf func(C) K,
+	send func(context.Context, []C)) *Batcher[K, C] {
+	return &Batcher[K, C]{
+		limits: limits, background: background, keyOf: keyOf, send: send, byKey: map[K]*batch[C]{},
 	}
 }
 
-var errBroken = errors.New("a call that was sent together with this one has panicked")
+var errPanicked = errors.New("another call in the same batch panicked")
 
-// Do executes c. It may wait for as long as patience for other calls to go with it. If ctx
-// ends first, it returns the error of ctx, and c must not be read. If behind is not nil then,
-// c may still be executed until behind is closed.
-func (l *Line[K, C]) Do(ctx context.Context, c C, patience time.Duration) (behind <-chan struct{}, err error) {
-	l.mu.Lock()
-	if err := l.pass(ctx, c); err != nil {
-		l.mu.Unlock()
-		return nil, err
+// Do executes c, after waiting up to linger for other calls to join the batch. If ctx ends first,
+// Do returns the error of ctx, and c must not be read. If pending is not nil then, the server may
+// still execute c until pending is closed.
+func (q *Batcher[K, C]) Do(ctx context.Context, c C, linger time.Duration) (pending <-chan struct{}, err error) {
+	q.mu.Lock()
+	if q.keyOf != nil {
+		if err := q.waitForKey(ctx, q.keyOf(c)); err != nil {
+			q.mu.Unlock()
+			return nil, err
+		}
 	}
-	if l.next == nil {
-		l.next = new(group[C])
+	if q.next == nil {
+		q.next = new(batch[C])
 	}
-	g, now := l.next, time.Now()
-	place := g.add(ctx, c, now.Add(patience))
-	if alone := len(g.calls) == 1; l.ready(now) && (alone || g.suits(ctx, l.limits.Grace)) {
-		l.depart(now)
-		l.mu.Unlock()
+	b, now := q.next, time.Now()
+	index := b.add(ctx, c, now.Add(linger))
+	if alone := len(b.calls) == 1; q.ready(now) && (alone || b.canSend(ctx, q.limits.MinTimeout)) {
+		q.markSent(now)
+		q.mu.Unlock()
 		if alone {
-			l.carry(ctx, g)
+			q.run(ctx, b)
 		} else {
-			l.carryAll(g)
+			q.runShared(b)
 		}
 		return nil, nil
 	}
-	wake := closed(&g.wake)
-	l.proceed(now)
-	l.mu.Unlock()
+	wake := lazyChan(&b.wake)
+	q.dispatch(now)
+	q.mu.Unlock()
 
 	for {
 		select {
 		case _, chosen := <-wake:
 			switch {
-			case !chosen && g.err != nil:
-				return wake, g.err
+			case !chosen && b.err != nil:
+				return wake, b.err
 			case !chosen:
 				return nil, nil
-			case g.suits(ctx, l.limits.Grace):
-				l.carryAll(g)
+			case b.canSend(ctx, q.limits.MinTimeout):
+				q.runShared(b)
 				return nil, nil
 			}
-			l.release(g)
+			q.runInBackground(b)
 		case <-ctx.Done():
-			return l.leave(ctx, g, place)
+			return q.cancel(ctx, b, index)
 		}
 	}
 }
 
-// pass waits until nothing about the record of c is on its way. The caller holds
-// mu, and does so again afterwards.
-func (l *Line[K, C]) pass(ctx context.Context, c C) error {
-	if l.record == nil {
-		return nil
-	}
-	k := l.record(c)
-	for before := l.wire[k]; before != nil; before = l.wire[k] {
-		over := closed(&before.over)
-		l.mu.Unlock()
+// waitForKey blocks until no batch in flight has a call with the key. The caller holds mu, which
+// is released during the wait.
+func (q *Batcher[K, C]) waitForKey(ctx context.Context, key K) error {
+	for earlier := q.byKey[key]; earlier != nil; earlier = q.byKey[key] {
+		done := lazyChan(&earlier.done)
+		q.mu.Unlock()
 		var err error
 		select {
-		case <-over:
+		case <-done:
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-		l.mu.Lock()
+		q.mu.Lock()
 		if err != nil {
 			return err
 		}
@@ -135,143 +129,152 @@ func (l *Line[K, C]) pass(ctx context.Context, c C) error {
 	return nil
 }
 
-// leave takes a caller whose context has ended out of its group.
-func (l *Line[K, C]) leave(ctx context.Context, g *group[C], place int) (behind <-chan struct{}, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// cancel returns the results of Do for a caller whose context has ended. It removes the caller's
+// call from the batch if the batch has not been sent yet.
+func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pending <-chan struct{}, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	switch {
-	case g.back && g.err != nil:
-		return g.wake, g.err
-	case g.back:
+	case b.finished && b.err != nil:
+		return b.wake, b.err
+	case b.finished:
 		return nil, nil
-	case g.sent:
+	case b.sent:
 		select {
-		case <-g.wake: // this caller was to carry it
-			l.release(g)
+		case <-b.wake: // No caller has begun to send the batch, and this caller may be the last one.
+			q.runInBackground(b)
 		default:
 		}
-		return closed(&g.over), ctx.Err()
+		return lazyChan(&b.done), ctx.Err()
 	}
-	var gone C
-	g.calls[place] = gone
-	if g.gone++; g.gone == len(g.calls) {
-		l.next = nil
+	var zero C
+	b.calls[index] = zero
+	b.cancelled++
+	if b.cancelled == len(b.calls) {
+		q.next = nil
 	}
 	return nil, ctx.Err()
 }
 
-// ready reports whether the next group may go. The caller holds mu.
-func (l *Line[K, C]) ready(now time.Time) bool {
-	busy, enough := len(l.away)-l.late, len(l.next.calls) >= l.limits.Enough
-	if l.late >= l.limits.MaxLate || busy >= l.limits.MaxBusy {
+// ready reports whether the limits allow the next batch to be sent now. The caller holds mu.
+func (q *Batcher[K, C]) ready(now time.Time) bool {
+	busy, full := len(q.inFlight)-q.slow, len(q.next.calls) >= q.limits.FullSize
+	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
 		return false
 	}
-	return enough || busy == 0 && !l.next.due.After(now)
+	return full || busy == 0 && !q.next.sendBy.After(now)
 }
 
-// proceed has one of its callers carry the next group, if there is one and it may go. The
-// caller holds mu.
-func (l *Line[K, C]) proceed(now time.Time) {
-	switch g := l.next; {
-	case g == nil:
-	case l.ready(now):
-		l.depart(now)
-		g.wake <- struct{}{}
-	case g.due.After(now):
-		l.ring(g.due)
+// dispatch wakes one caller of the next batch to send it, if the batch is ready. If the batch is
+// still waiting for more calls, dispatch sets the timer instead. The caller holds mu.
+func (q *Batcher[K, C]) dispatch(now time.Time) {
+	switch b := q.next; {
+	case b == nil:
+	case q.ready(now):
+		q.markSent(now)
+		b.wake <- struct{}{}
+	case b.sendBy.After(now):
+		q.setTimer(b.sendBy)
 	}
 }
 
-// depart puts the next group on its way. The caller holds mu.
-func (l *Line[K, C]) depart(now time.Time) {
-	g := l.next
-	l.next = nil
-	if g.gone > 0 {
-		g.drop()
+// markSent closes the next batch to new calls and counts it as in flight. The caller holds mu.
+func (q *Batcher[K, C]) markSent(now time.Time) {
+	b := q.next
+	q.next = nil
+	if b.cancelled > 0 {
+		var zero C
+		b.calls = slices.DeleteFunc(b.calls, func(c C) bool { return c == zero })
 	}
-	g.sent, g.left = true, now
-	l.away = append(l.away, g)
-	if l.record != nil {
-		for _, c := range g.calls {
-			l.wire[l.record(c)] = g
+	b.sent, b.sentAt = true, now
+	q.inFlight = append(q.inFlight, b)
+	if q.keyOf != nil {
+		for _, c := range b.calls {
+			q.byKey[q.keyOf(c)] = b
 		}
 	}
-	l.ring(now.Add(l.limits.Overdue))
+	q.setTimer(now.Add(q.limits.SlowAfter))
 }
 
-// carryAll sends a group until it is given up.
-func (l *Line[K, C]) carryAll(g *group[C]) {
-	ctx, cancel := g.context(l.limits.Grace)
-	defer cancel()
-	l.carry(ctx, g)
+// runShared sends a batch with a context of its own, so that no single caller can cancel the batch.
+func (q *Batcher[K, C]) runShared(b *batch[C]) {
+	ctx := context.Background()
+	if !b.noDeadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, b.sendDeadline(q.limits.MinTimeout))
+		defer cancel()
+	}
+	q.run(ctx, b)
 }
 
-func (l *Line[K, C]) carry(ctx context.Context, g *group[C]) {
-	g.err = errBroken // stays if send does not return
-	defer l.arrive(g)
-	l.send(ctx, g.calls)
-	g.err = nil
+func (q *Batcher[K, C]) run(ctx context.Context, b *batch[C]) {
+	b.err = errPanicked // The other callers see this error if the send function panics.
+	defer q.finish(b)
+	q.send(ctx, b.calls)
+	b.err = nil
 }
 
-// release has a group carried that none of its callers can carry. They learn of a panic.
-func (l *Line[K, C]) release(g *group[C]) {
-	l.background.Go(func() {
+// runInBackground sends a batch in a new goroutine. A panic reaches the callers as errPanicked.
+func (q *Batcher[K, C]) runInBackground(b *batch[C]) {
+	q.background.Go(func() {
 		defer func() { _ = recover() }()
-		l.carryAll(g)
+		q.runShared(b)
 	})
 }
 
-// arrive tells the callers that their calls are back.
-func (l *Line[K, C]) arrive(g *group[C]) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	g.back = true
-	if l.record != nil {
-		for _, c := range g.calls {
-			delete(l.wire, l.record(c))
+// finish wakes everyone who waits for the batch, and dispatches the next batch.
+func (q *Batcher[K, C]) finish(b *batch[C]) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b.finished = true
+	if q.keyOf != nil {
+		for _, c := range b.calls {
+			delete(q.byKey, q.keyOf(c))
 		}
 	}
-	l.away = slices.DeleteFunc(l.away, func(other *group[C]) bool { return other == g })
-	if g.late {
-		l.late--
+	q.inFlight = slices.DeleteFunc(q.inFlight, func(other *batch[C]) bool { return other == b })
+	if b.slow {
+		q.slow--
 	}
-	if g.wake != nil {
-		close(g.wake)
+	if b.wake != nil {
+		close(b.wake)
 	}
-	if g.over != nil {
-		close(g.over)
+	if b.done != nil {
+		close(b.done)
 	}
-	l.proceed(time.Now())
+	if q.next != nil {
+		q.dispatch(time.Now())
+	}
 }
 
-// ring has the timer ring at t at the latest. The caller holds mu.
-func (l *Line[K, C]) ring(t time.Time) {
+// setTimer makes the timer fire at t, unless it is already set to fire earlier. The caller holds mu.
+func (q *Batcher[K, C]) setTimer(t time.Time) {
 	switch {
-	case l.timer == nil:
-		l.timer = time.AfterFunc(time.Until(t), l.look)
-	case l.rings.IsZero() || t.Before(l.rings):
-		l.timer.Reset(time.Until(t))
+	case q.timer == nil:
+		q.timer = time.AfterFunc(time.Until(t), q.onTimer)
+	case q.timerAt.IsZero() || t.Before(q.timerAt):
+		q.timer.Reset(time.Until(t))
 	default:
 		return
 	}
-	l.rings = t
+	q.timerAt = t
 }
 
-// look goes on with what was to wait until now.
-func (l *Line[K, C]) look() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// onTimer marks the batches that have become slow, and then dispatches the next batch.
+func (q *Batcher[K, C]) onTimer() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	now := time.Now()
-	l.rings = time.Time{}
-	for _, g := range l.away {
-		switch until := g.left.Add(l.limits.Overdue); {
-		case g.late:
-		case until.After(now):
-			l.ring(until)
+	q.timerAt = time.Time{}
+	for _, b := range q.inFlight {
+		switch slowAt := b.sentAt.Add(q.limits.SlowAfter); {
+		case b.slow:
+		case slowAt.After(now):
+			q.setTimer(slowAt)
 		default:
-			g.late = true
-			l.late++
+			b.slow = true
+			q.slow++
 		}
 	}
-	l.proceed(now)
+	q.dispatch(now)
 }

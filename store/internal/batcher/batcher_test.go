@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-var limits = batcher.Limits{MaxBusy: 2, Enough: 4, Overdue: 50 * time.Millisecond, MaxLate: 2, Grace: time.Second}
+var limits = batcher.Limits{MaxInFlight: 2, FullSize: 4, SlowAfter: 50 * time.Millisecond, MaxSlow: 2, MinTimeout: time.Second}
 
 // server executes groups, each for as long as its first call says.
 type server struct {
@@ -51,7 +51,7 @@ func play(t *testing.T, script func(t *testing.T, s *server, do func(key string,
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{}
-		var background batcher.Activity
+		var background batcher.Tasks
 		l := batcher.New(limits, &background, func(r *request) string { return r.key }, s.send)
 		script(t, s, func(key string, took, patience time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -112,8 +112,8 @@ func TestWhatIsOverdueHoldsNobodyUp(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		do("a", time.Millisecond, time.Minute)
-		if took := time.Since(began); took > limits.Overdue+time.Millisecond {
-			t.Errorf("a call waited %v for one that is overdue after %v", took, limits.Overdue)
+		if took := time.Since(began); took > limits.SlowAfter+time.Millisecond {
+			t.Errorf("a call waited %v for one that is overdue after %v", took, limits.SlowAfter)
 		}
 		all.Wait()
 	})
@@ -164,11 +164,11 @@ func TestOnlySoMuchIsOnItsWayWhenNothingComesBack(t *testing.T) {
 		var all sync.WaitGroup
 		for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
 			all.Go(func() { do(key, time.Hour, 3*time.Hour) })
-			time.Sleep(2 * limits.Overdue)
+			time.Sleep(2 * limits.SlowAfter)
 		}
 		synctest.Wait()
-		if got := len(s.sent()); got != limits.MaxLate {
-			t.Errorf("got %d groups on their way, want %d", got, limits.MaxLate)
+		if got := len(s.sent()); got != limits.MaxSlow {
+			t.Errorf("got %d groups on their way, want %d", got, limits.MaxSlow)
 		}
 		all.Wait()
 	})
@@ -178,7 +178,7 @@ func TestAPatientCallGoesWithTheNextOneOrWhenItsPatienceEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s server
-		l := unordered(&batcher.Activity{}, s.send)
+		l := unordered(&batcher.Tasks{}, s.send)
 		patient := func(key string) {
 			began := time.Now()
 			if _, err := l.Do(t.Context(), &request{key: key}, time.Millisecond); err != nil {

@@ -13,7 +13,7 @@ import (
 func TestWaitIsForAllThatGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var a batcher.Activity
+		var a batcher.Tasks
 		if err := a.Wait(t.Context()); err != nil {
 			t.Errorf("at rest: got %v", err)
 		}

@@ -12,12 +12,12 @@ import (
 )
 
 // unordered returns a Line whose calls are not kept apart.
-func unordered(background *batcher.Activity, send func(context.Context, []*request)) *batcher.Line[string, *request] {
+func unordered(background *batcher.Tasks, send func(context.Context, []*request)) *batcher.Batcher[string, *request] {
 	return batcher.New[string](limits, background, nil, send)
 }
 
 // occupied has a call on its way for took, so that the next ones gather.
-func occupied(t *testing.T, l *batcher.Line[string, *request], took time.Duration) {
+func occupied(t *testing.T, l *batcher.Batcher[string, *request], took time.Duration) {
 	t.Helper()
 	go l.Do(context.Background(), &request{took: took}, 0)
 	synctest.Wait()
@@ -27,7 +27,7 @@ func TestCallsThatAreNotKeptApartTravelTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s server
-		var background batcher.Activity
+		var background batcher.Tasks
 		l := unordered(&background, s.send)
 		occupied(t, l, 10*time.Millisecond)
 		var all sync.WaitGroup
@@ -37,7 +37,7 @@ func TestCallsThatAreNotKeptApartTravelTogether(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		began := time.Now()
 		l.Do(t.Context(), &request{key: "k"}, 0)
-		if took := time.Since(began); took > limits.Overdue {
+		if took := time.Since(began); took > limits.SlowAfter {
 			t.Errorf("a call about a record on its way took %v, want it to go beside", took)
 		}
 		all.Wait()
@@ -51,7 +51,7 @@ func TestACallerWhoLeavesLearnsWhatBecomesOfItsCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s server
-		var background batcher.Activity
+		var background batcher.Tasks
 		l := unordered(&background, s.send)
 		occupied(t, l, 30*time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -85,14 +85,14 @@ func TestWhoTravelsUnderWhichContext(t *testing.T) {
 	}{
 		"a lone call under its caller's":              {nil, 0, true},
 		"a group until the last caller has gone":      {[]time.Duration{2 * time.Second, time.Minute}, time.Minute, false},
-		"a group for the grace at least":              {[]time.Duration{20 * time.Millisecond}, limits.Grace, false},
+		"a group for the grace at least":              {[]time.Duration{20 * time.Millisecond}, limits.MinTimeout, false},
 		"a group with a caller who waits without end": {[]time.Duration{time.Second, 0}, 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var sent context.Context
 				var at time.Time
-				l := unordered(&batcher.Activity{}, func(ctx context.Context, calls []*request) {
+				l := unordered(&batcher.Tasks{}, func(ctx context.Context, calls []*request) {
 					sent, at = ctx, time.Now()
 					time.Sleep(calls[0].took)
 				})
@@ -115,7 +115,7 @@ func TestWhoTravelsUnderWhichContext(t *testing.T) {
 					t.Errorf("has a caller's values: got %v, want %v", got, c.marked)
 				}
 				want := began.Add(c.want)
-				if c.want == limits.Grace {
+				if c.want == limits.MinTimeout {
 					want = at.Add(c.want)
 				}
 				switch until, ends := sent.Deadline(); {
@@ -132,7 +132,7 @@ func TestWhoTravelsUnderWhichContext(t *testing.T) {
 func TestAPanicFailsTheOtherCallsOfItsGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := unordered(&batcher.Activity{}, func(_ context.Context, calls []*request) {
+		l := unordered(&batcher.Tasks{}, func(_ context.Context, calls []*request) {
 			if time.Sleep(calls[0].took); len(calls) > 1 {
 				panic("broken")
 			}
@@ -153,13 +153,13 @@ func TestACallThatPanicsHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		broken := true
-		l := batcher.New(limits, &batcher.Activity{}, func(r *request) string { return r.key },
+		l := batcher.New(limits, &batcher.Tasks{}, func(r *request) string { return r.key },
 			func(context.Context, []*request) {
 				if broken {
 					panic("broken")
 				}
 			})
-		for range limits.MaxLate + 1 {
+		for range limits.MaxSlow + 1 {
 			func() {
 				defer func() {
 					if recover() == nil {
@@ -168,7 +168,7 @@ func TestACallThatPanicsHoldsNobodyUp(t *testing.T) {
 				}()
 				l.Do(t.Context(), &request{key: "k"}, 0)
 			}()
-			time.Sleep(2 * limits.Overdue)
+			time.Sleep(2 * limits.SlowAfter)
 		}
 		broken = false
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -1,0 +1,35 @@
+package batcher
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// Backoff sleeps before a retry. The delay is minDelay after try 0, doubles with each try up to
+// maxDelay, and is then shortened at random by up to half. It returns false if ctx ends first.
+func Backoff(ctx context.Context, try int, minDelay, maxDelay time.Duration) bool {
+	d := min(minDelay<<min(try, 20), maxDelay)
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	timer := time.NewTimer(d/2 + rand.N(d/2+1))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Filter returns a new slice with the calls for which keep returns true, or nil if there are none.
+func Filter[C any](calls []C, keep func(C) bool) []C {
+	var kept []C
+	for _, c := range calls {
+		if keep(c) {
+			kept = append(kept, c)
+		}
+	}
+	return kept
+}
