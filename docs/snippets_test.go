@@ -98,14 +98,14 @@ func idempotent(bank interface {
 }
 
 func inTransaction(l *listener.DedupConcurrentListener, c rocketmq.PushConsumer) {
-	book := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+	saveOrder := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", m.GetKeys()); err != nil {
 			return err // rolls back; the message comes again
 		}
 		_, err := tx.ExecContext(ctx, "UPDATE stock SET items = items - 1 WHERE id = 7")
 		return err // nil commits the order, the stock and the record
 	}
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, book))
+	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
 }
 
 func connector(ctx context.Context, dsn string) *mysqlstore.Store {
@@ -153,9 +153,9 @@ func filtered(ctx context.Context, index *mysqlstore.Store, recent layeredstore.
 	check(err)
 	records, err := layeredstore.New(index, recent, layeredstore.Options{Filter: orders})
 	check(err)
-	var keeping sync.WaitGroup
-	keeping.Go(func() { check(orders.Run(ctx)) })
-	defer keeping.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { check(orders.Run(ctx)) })
+	defer wg.Wait()
 	_, err = listener.NewDedupConcurrentListener("billing", records, listener.Options{})
 	check(err)
 }
@@ -176,7 +176,7 @@ func indexed(ctx context.Context, tx *sql.Tx, no string) error {
 }
 
 func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.PushConsumer, name producer.Option) {
-	book := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
+	saveOrder := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
 		_, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", m.GetKeys())
 		next := primitive.NewMessage("shipments", m.Body).WithKeys([]string{m.GetKeys()})
 		return []*primitive.Message{next}, err
@@ -188,7 +188,7 @@ func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.
 		producer.WithGroupName("billing-out"), producer.WithInstanceName("billing-out-1"))
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Step(p, book)))
+	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Step(p, saveOrder)))
 }
 
 func verify(ctx context.Context, records *redisstore.Store, charged func(ctx context.Context, order string) (bool, error)) {
