@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
 // Config is a whole configuration. Read it with [Load], or fill in [Default] and call
@@ -99,18 +99,15 @@ type Policy struct {
 	MaxConsumeTime   time.Duration `yaml:"max_consume_time"`
 	Retention        time.Duration `yaml:"retention"`
 	AttemptRetention time.Duration `yaml:"attempt_retention"`
-	MaxAttempts      int           `yaml:"max_attempts"`  // in a topic, NoLimit overrides the defaults
+	MaxAttempts      int           `yaml:"max_attempts"`  // 0: no limit; in a topic, -1 turns off that of the defaults
 	Mode             string        `yaml:"mode"`          // enforce or shadow
 	OnStoreDown      string        `yaml:"on_store_down"` // wait, retry or run
 	StoreWait        time.Duration `yaml:"store_wait"`
-	BusyWait         time.Duration `yaml:"busy_wait"` // 0: off; in a topic, NoWait overrides the defaults
+	BusyWait         time.Duration `yaml:"busy_wait"` // 0: off; in a topic, -1 turns off that of the defaults
 }
 
-// NoLimit as MaxAttempts of a topic removes the limit of the defaults. In a file, write 0.
-const NoLimit = -1
-
-// NoWait as BusyWait of a topic turns off the wait of the defaults. In a file, write off.
-const NoWait time.Duration = -1
+// off is the value of a topic's MaxAttempts or BusyWait that turns off the setting of the defaults.
+const off = -1
 
 // Topic is one subscription.
 type Topic struct {
@@ -149,21 +146,18 @@ func Default() Config {
 			DelayLevels:                listener.DefaultDelayLevels(),
 		},
 		Kafka: Kafka{
-			ConsumeFrom: "last", Order: "key", Parallel: 32, Window: 10_000, SessionTimeout: 45 * time.Second,
-			Retries: []time.Duration{
-				time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second,
-				time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute,
-			},
+			ConsumeFrom: "last", Order: "key", SessionTimeout: 45 * time.Second,
+			Parallel: settings.KafkaParallel, Window: settings.KafkaWindow, Retries: settings.KafkaRetries(),
 		},
 		Store: Store{
 			Type:    "redis",
 			Watch:   true,
-			Layered: Layered{Index: "mysql", Recent: "redis", Retention: 15 * time.Minute},
+			Layered: Layered{Index: "mysql", Recent: "redis", Retention: settings.CacheRetention},
 			Redis: Redis{
 				DialTimeout:  5 * time.Second,
-				ReadTimeout:  time.Second,
-				WriteTimeout: time.Second,
-				Prefix:       "dedup:",
+				ReadTimeout:  settings.RedisReadTimeout,
+				WriteTimeout: settings.RedisReadTimeout,
+				Prefix:       settings.RedisPrefix,
 			},
 			MySQL: MySQL{
 				MaxOpen:      16,
@@ -171,17 +165,17 @@ func Default() Config {
 				DialTimeout:  5 * time.Second,
 				ReadTimeout:  10 * time.Second, // a step of a sweep takes so long at most
 				WriteTimeout: 5 * time.Second,
-				Retries:      3,
-				Skew:         10 * time.Second,
+				Retries:      settings.MySQLRetries,
+				Skew:         settings.MySQLSkew,
 			},
-			SQLite: SQLite{Table: "dedup_record", Synchronous: "full", BusyTimeout: 5 * time.Second},
+			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},
 			Sweep: Sweep{
-				Enabled: true, Every: sweep.DefaultEvery, Batch: sweep.DefaultBatch, Share: sweep.DefaultShare,
+				Enabled: true, Every: settings.SweepEvery, Batch: settings.SweepBatch, Share: settings.SweepShare,
 			},
 		},
-		DrainTimeout:     30 * time.Second,
+		DrainTimeout:     settings.DrainTimeout,
 		Linger:           listener.DefaultLinger,
-		MaxPendingWrites: dedup.DefaultMaxPendingWrites,
+		MaxPendingWrites: settings.MaxPendingWrites,
 		Log:              Log{Level: "info", Format: "text"},
 	}
 }
@@ -189,14 +183,14 @@ func Default() Config {
 // PolicyOf returns the policy of t: its own settings, then c.Defaults, then the defaults of
 // package dedup.
 func (c Config) PolicyOf(t Topic) dedup.Policy {
-	own, base := t.dedup(), c.Defaults.dedup()
-	if t.MaxAttempts == NoLimit {
-		base.MaxAttempts = 0
+	p := t.dedup().Over(c.Defaults.dedup())
+	if p.MaxAttempts == off {
+		p.MaxAttempts = 0
 	}
-	if t.BusyWait == NoWait {
-		base.BusyWait = 0
+	if p.BusyWait == off {
+		p.BusyWait = 0
 	}
-	return own.Over(base).WithDefaults()
+	return p.WithDefaults()
 }
 
 // KeyApplication returns the first part of the keys of c: Application, behind RocketMQ's namespace if
@@ -227,8 +221,7 @@ var outages = []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedu
 func (p Policy) dedup() dedup.Policy {
 	out := dedup.Policy{
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, Retention: p.Retention, AttemptRetention: p.AttemptRetention,
-		MaxAttempts: max(p.MaxAttempts, 0), StoreWait: p.StoreWait,
-		BusyWait: max(p.BusyWait, 0),
+		MaxAttempts: p.MaxAttempts, StoreWait: p.StoreWait, BusyWait: p.BusyWait,
 	}
 	for _, m := range modes {
 		if m.String() == p.Mode {

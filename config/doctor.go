@@ -2,80 +2,6 @@ package config
 
 import (
 	"fmt"
-	"strings"
-	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-)
-
-// checkPolicy looks at the policy in effect for topic t: what its values mean
-// together, and beside what the consumer is given.
-func (c Config) checkPolicy(path string, t Topic, r *report) {
-	p, lease := c.PolicyOf(t), origin(path, "lease", t.Lease)
-	if !r.sound(lease, origin(path, "max_consume_time", t.MaxConsumeTime)) {
-		return
-	}
-	if p.Lease > p.MaxConsumeTime {
-		r.wrong(lease, short(p.Lease), "longer than max_consume_time, %s: shorten lease or raise max_consume_time", short(p.MaxConsumeTime))
-		return
-	}
-	if c.UsesKafka() {
-		c.checkRetries(path, t, r)
-	} else if r.sound("rocketmq.consume_message_batch_max_size", "rocketmq.max_reconsume_times", "rocketmq.delay_levels",
-		"rocketmq.consume_timeout") {
-		c.checkConflicts(path, t, r)
-	}
-	if wait := c.Store.Redis.ReadTimeout * redisTries; c.Store.Type == "redis" && wait >= p.Lease/3 {
-		r.wrong("store.redis.read_timeout", short(c.Store.Redis.ReadTimeout),
-			"%d tries can take %s, want less than a third of the lease, %s: shorten this timeout or raise %s",
-			redisTries, short(wait), short(p.Lease), lease)
-	}
-}
-
-// redisTries is how often a command that gets no answer is sent.
-const redisTries = 4
-
-// origin is the key that a value in effect comes from.
-func origin(path, key string, own time.Duration) string {
-	if own == 0 {
-		return join("defaults", key)
-	}
-	return join(path, key)
-}
-
-// checkConflicts has the listener judge the policy in effect for t.
-func (c Config) checkConflicts(path string, t Topic, r *report) {
-	consumer := listener.Options{
-		MaxReconsumeTimes: int32(c.RocketMQ.MaxReconsumeTimes),
-		ConsumeTimeout:    c.RocketMQ.ConsumeTimeout,
-		DelayLevels:       c.RocketMQ.DelayLevels,
-		BatchSize:         c.RocketMQ.ConsumeMessageBatchMaxSize,
-	}
-	own := map[string]struct {
-		key   string
-		value time.Duration
-	}{
-		"Lease": {"lease", t.Lease}, "MaxConsumeTime": {"max_consume_time", t.MaxConsumeTime}, "Retention": {"retention", t.Retention},
-		"AttemptRetention": {"attempt_retention", t.AttemptRetention}, "BusyWait": {"busy_wait", t.BusyWait}, "StoreWait": {"store_wait", t.StoreWait},
-	}
-	for _, conflict := range consumer.Conflicts(c.PolicyOf(t)) {
-		f := own[conflict.Field]
-		field, text := origin(path, f.key, f.value), inKeys.Replace(conflict.Text)
-		if conflict.Fatal {
-			r.wrong(field, short(conflict.Value), "%s", text)
-		} else {
-			r.warn(field, "%s: %s", short(conflict.Value), text)
-		}
-	}
-}
-
-// inKeys puts the keys of a configuration for the options of a listener, and short
-// durations for Go's.
-var inKeys = strings.NewReplacer(
-	"MaxReconsumeTimes", "rocketmq.max_reconsume_times", "ConsumeTimeout", "rocketmq.consume_timeout",
-	"MaxAttempts", "max_attempts", "MaxConsumeTime", "max_consume_time", "BusyWait", "busy_wait", "Lease", "lease",
-	"Retention", "retention", "BatchSize", "rocketmq.consume_message_batch_max_size", "RetryLater", "on_store_down: retry",
-	"h0m0s", "h", "m0s", "m",
 )
 
 // checkKey looks at what a key recognises. Beside the Java original nothing fits by
@@ -98,7 +24,7 @@ func (c Config) checkKey(field string, t Topic, r *report) {
 
 // diagnose warns of what no single value shows.
 func (c Config) diagnose(r *report) {
-	if c.Application != c.Group() && !c.Store.SharesWithJava() && r.sound("application", c.groupField()) {
+	if c.Application != c.Group() && !c.Store.SharesWithJava() && r.valid("application", c.groupField()) {
 		r.warn("application", "%s: consumer groups with the same application and store skip each other's messages; "+
 			"leave it out unless they are to share the work", shown(c.Application))
 	}

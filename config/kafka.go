@@ -1,11 +1,11 @@
 package config
 
 import (
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Kafka is the section of a Kafka consumer. A configuration has either this or [RocketMQ].
@@ -51,9 +51,6 @@ func (c Config) groupField() string {
 	return "rocketmq.group"
 }
 
-// kafkaTopic is what Kafka accepts.
-var kafkaTopic = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
-
 func (k Kafka) check(r *report) {
 	r.addresses("kafka.brokers", k.Brokers)
 	if len(k.Brokers) == 0 {
@@ -69,14 +66,14 @@ func (k Kafka) check(r *report) {
 	}
 	r.oneOf("kafka.consume_from", k.ConsumeFrom, "first", "last")
 	r.oneOf("kafka.order", k.Order, "key", "partition", "none")
-	r.between("kafka.parallel", k.Parallel, 1, 10_000)
-	r.between("kafka.window", k.Window, 1, 1_000_000)
+	r.between("kafka.parallel", k.Parallel, 1, settings.MaxKafkaParallel)
+	r.between("kafka.window", k.Window, 1, settings.MaxKafkaWindow)
 	r.positive("kafka.session_timeout", k.SessionTimeout, time.Second)
 	if len(k.Retries) > maxLevels {
 		r.wrong("kafka.retries", strconv.Itoa(len(k.Retries)), "want %d at most", maxLevels)
 	}
 	for name, topic := range map[string]string{"retry_topic": k.RetryTopic, "dead_letter_topic": k.DeadLetterTopic} {
-		if topic != "" && !kafkaTopic.MatchString(topic) {
+		if topic != "" && !settings.KafkaTopic.MatchString(topic) {
 			r.wrong("kafka."+name, shown(topic), "want 1 to 249 letters, digits and . _ -")
 		}
 	}
@@ -93,7 +90,7 @@ func (s SASL) check(r *report) {
 		if s.Username == "" {
 			r.wrong(path+".username", "", "missing")
 		}
-		if s.Password == "" && r.sound(path+".password_file") {
+		if s.Password == "" && r.valid(path+".password_file") {
 			r.wrong(path+".password", "", "missing; set it, or kafka.sasl.password_file")
 		}
 	}
@@ -101,7 +98,7 @@ func (s SASL) check(r *report) {
 
 // checkKafka finds what only RocketMQ has.
 func (t Topic) checkKafka(path string, r *report) {
-	if t.Name != "" && !kafkaTopic.MatchString(t.Name) {
+	if t.Name != "" && !settings.KafkaTopic.MatchString(t.Name) {
 		r.wrong(path+".name", shown(t.Name), "want 1 to 249 letters, digits and . _ -")
 	}
 	if t.Tags != "" || t.KeyWithoutTag {
@@ -109,25 +106,5 @@ func (t Topic) checkKafka(path string, r *report) {
 	}
 	if t.Key == "message_id" || strings.Contains(t.Key, "{tag}") || strings.Contains(t.Key, "{message_id}") {
 		r.wrong(path+".key", shown(t.Key), "Kafka has no message ids and tags; want a key such as json:order.no")
-	}
-}
-
-// checkRetries has the record of a key outlast the pauses between its runs.
-func (c Config) checkRetries(path string, t Topic, r *report) {
-	p := c.PolicyOf(t)
-	stay := p.Lease
-	for _, pause := range c.Kafka.Retries {
-		stay += pause
-	}
-	if keep := origin(path, "retention", t.Retention); p.Retention <= stay && r.sound(keep) {
-		r.wrong(keep, short(p.Retention), "want more than %s, all kafka.retries and lease: finished records behind a "+
-			"failing one can come again for that long", short(stay))
-	}
-	if len(c.Kafka.Retries) == 0 {
-		return
-	}
-	if least := slices.Max(c.Kafka.Retries) + p.Lease; p.AttemptRetention < least {
-		r.wrong(origin(path, "attempt_retention", t.AttemptRetention), short(p.AttemptRetention),
-			"want %s or more: the longest of kafka.retries and lease", short(least))
 	}
 }

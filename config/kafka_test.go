@@ -54,7 +54,7 @@ func TestKafkaSettingsThatCannotWork(t *testing.T) {
 		", key:":        {", tags: paid, key:", `topics[0].tags: "paid": Kafka has no tags: leave tags and key_without_tag out`},
 		"json:order.no": {"message_id", `topics[0].key: "message_id": Kafka has no message ids and tags; want a key such as json:order.no`},
 		"name:": {"retention: 5m, name:", `topics[0].retention: 5m: want more than 19m16s, all kafka.retries and lease: ` +
-			`finished records behind a failing one can come again for that long`},
+			`done records behind a failing one can be delivered again for that long`},
 		"key: json:order.no": {"key: keys, attempt_retention: 1m", `topics[0].attempt_retention: 1m: want 10m30s or more: the longest of kafka.retries and lease`},
 	} {
 		if !strings.Contains(minimalKafka, from) {

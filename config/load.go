@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Load reads file (.yaml, .yml, .toml or .json), the environment and the files with
@@ -119,9 +121,9 @@ func (c *Config) settle(tree map[string]any) {
 		c.Store.Redis.Prefix = "" // the default is for records of our own
 	}
 	if m := &c.Store.MySQL; c.Store.Uses("mysql") && m.Table == "" {
-		m.Table = nativeTable
+		m.Table = settings.Table
 		if m.JavaCompatible {
-			m.Table = javaTable
+			m.Table = settings.JavaTable
 		}
 	}
 	if c.RocketMQ.MaxReconsumeTimes == -1 { // the client's and rocketmq-spring's word for it
@@ -132,10 +134,10 @@ func (c *Config) settle(tree map[string]any) {
 		t := &c.Topics[i]
 		raw, _ := topics[i].(map[string]any)
 		if raw["max_attempts"] != nil && t.MaxAttempts == 0 {
-			t.MaxAttempts = NoLimit
+			t.MaxAttempts = off
 		}
 		if raw["busy_wait"] != nil && t.BusyWait == 0 {
-			t.BusyWait = NoWait
+			t.BusyWait = off
 		}
 	}
 }

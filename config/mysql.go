@@ -34,12 +34,6 @@ type MySQL struct {
 	Skew           time.Duration `yaml:"skew"`            // how far clocks of Java consumers may be from the server
 }
 
-// The tables that package mysqlstore has by default.
-const (
-	nativeTable = "dedup_record"
-	javaTable   = "t_rocketmq_dedup"
-)
-
 // mysqlTable is what package mysqlstore accepts, of up to 64 characters.
 var mysqlTable = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
@@ -52,7 +46,7 @@ func (c MySQL) check(r *report) {
 	}
 	c.TLS.check(path+".tls", r)
 	r.between(path+".max_open", c.MaxOpen, 4, 10_000)
-	if r.sound(path + ".max_open") {
+	if r.valid(path + ".max_open") {
 		r.between(path+".max_idle", c.MaxIdle, 0, c.MaxOpen)
 	}
 	r.positive(path+".max_lifetime", c.MaxLifetime, time.Second)
@@ -70,7 +64,7 @@ func (c MySQL) check(r *report) {
 
 func (c MySQL) checkFields(r *report) {
 	const path = "store.mysql"
-	if !r.sound(path+".dsn", path+".dsn_file") {
+	if !r.valid(path+".dsn", path+".dsn_file") {
 		return // who gives a DSN need not give these
 	}
 	switch {

@@ -73,8 +73,8 @@ func (r *report) warn(field, format string, args ...any) {
 	}
 }
 
-// sound reports whether conclusions may be drawn from all of these fields.
-func (r *report) sound(fields ...string) bool {
+// valid reports whether none of the keys has a problem so far.
+func (r *report) valid(fields ...string) bool {
 	return !slices.ContainsFunc(fields, func(f string) bool { return r.bad[f] })
 }
 

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Sweep is the section for deleting expired records from a database. Its fields are those of
-// [sweep.Options].
+// sweep.Options.
 type Sweep struct {
 	Enabled bool          `yaml:"enabled"`
 	Every   time.Duration `yaml:"every"` // pause when nothing more has expired
@@ -18,11 +18,11 @@ type Sweep struct {
 
 func (s Sweep) check(r *report) {
 	const path = "store.sweep"
-	if s.Every < time.Millisecond || s.Every > sweep.MaxEvery {
-		r.wrong(path+".every", short(s.Every), "want 1ms to %s", short(sweep.MaxEvery))
+	if s.Every < time.Millisecond || s.Every > settings.MaxSweepEvery {
+		r.wrong(path+".every", short(s.Every), "want 1ms to %s", short(settings.MaxSweepEvery))
 	}
-	r.between(path+".batch", s.Batch, 1, sweep.MaxBatch)
-	if !(s.Share >= sweep.MinShare && s.Share <= 1) { // refuses NaN, too
-		r.wrong(path+".share", fmt.Sprint(s.Share), "want %v to 1", sweep.MinShare)
+	r.between(path+".batch", s.Batch, 1, settings.MaxSweepBatch)
+	if !(s.Share >= settings.MinSweepShare && s.Share <= 1) { // refuses NaN, too
+		r.wrong(path+".share", fmt.Sprint(s.Share), "want %v to 1", settings.MinSweepShare)
 	}
 }

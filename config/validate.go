@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -47,14 +48,15 @@ func (c Config) check(r *report) {
 	if c.UsesKafka() && (len(c.RocketMQ.NameServers) > 0 || c.RocketMQ.Group != "") {
 		r.wrong("kafka.brokers", "", "the section rocketmq is there too; want one consumer in a file")
 	}
-	if c.Application == "" && r.sound(c.groupField()) {
+	if c.Application == "" && r.valid(c.groupField()) {
 		r.wrong("application", "", "missing; want the first part of every key, such as the group")
 	}
 	c.Store.check(r)
 	c.checkTopics(r)
 	r.positive("drain_timeout", c.DrainTimeout, time.Millisecond)
-	r.atMost("linger", c.Linger, dedup.MaxLinger)
-	r.between("max_pending_writes", c.MaxPendingWrites, 1, dedup.MaxPendingWritesLimit)
+	for _, e := range settings.FieldErrors(dedup.Options{Linger: c.Linger, MaxPendingWrites: c.MaxPendingWrites}.Validate()) {
+		r.fieldError(keyOf[Config](e.Field), e)
+	}
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	r.oneOf("log.format", c.Log.Format, "text", "json")
 	c.diagnose(r)
@@ -92,12 +94,12 @@ func (m RocketMQ) checkDelays(r *report) {
 	for i, d := range m.DelayLevels {
 		at := fmt.Sprintf("%s[%d]", field, i)
 		r.positive(at, d, time.Millisecond)
-		if i > 0 && r.sound(at) && d <= m.DelayLevels[i-1] {
+		if i > 0 && r.valid(at) && d <= m.DelayLevels[i-1] {
 			r.wrong(at, short(d), "want more than the previous level, %s", short(m.DelayLevels[i-1]))
 		}
 	}
 	for i := range m.DelayLevels {
-		if !r.sound(fmt.Sprintf("%s[%d]", field, i)) {
+		if !r.valid(fmt.Sprintf("%s[%d]", field, i)) {
 			r.bad[field] = true
 		}
 	}
@@ -122,7 +124,7 @@ func (m RocketMQ) checkNames(r *report) {
 		r.wrong("rocketmq.namespace", shown(m.Namespace), "want 1 to 100 letters, digits, _ and -")
 	}
 	switch {
-	case m.AccessKey != "" && m.SecretKey == "" && r.sound("rocketmq.secret_key_file"):
+	case m.AccessKey != "" && m.SecretKey == "" && r.valid("rocketmq.secret_key_file"):
 		r.wrong("rocketmq.secret_key", "", "missing; rocketmq.access_key needs it")
 	case m.AccessKey == "" && m.SecretKey != "":
 		r.wrong("rocketmq.access_key", "", "missing; rocketmq.secret_key needs it")
@@ -138,7 +140,7 @@ func (c Config) checkTopics(r *report) {
 	seen := map[string]bool{}
 	for i, t := range c.Topics {
 		path := fmt.Sprintf("topics[%d]", i)
-		if !r.sound(path) {
+		if !r.valid(path) {
 			continue
 		}
 		if c.UsesKafka() {
@@ -201,24 +203,8 @@ func keyProblem(err error) string {
 	return problem
 }
 
-// check looks at the values that are set, each for itself.
+// check reports a mode or an on_store_down that is not one of the known words.
 func (p Policy) check(path string, r *report) {
-	for _, d := range []struct {
-		key   string
-		value time.Duration
-		least time.Duration
-	}{
-		{"lease", p.Lease, dedup.MinLease}, {"max_consume_time", p.MaxConsumeTime, dedup.MinLease},
-		{"retention", p.Retention, store.MinDuration}, {"attempt_retention", p.AttemptRetention, store.MinDuration},
-		{"store_wait", p.StoreWait, store.MinDuration}, {"busy_wait", p.BusyWait, store.MinDuration},
-	} {
-		if d.value != 0 && (d.key != "busy_wait" || d.value != NoWait) {
-			r.positive(join(path, d.key), d.value, d.least)
-		}
-	}
-	if p.MaxAttempts < NoLimit {
-		r.wrong(join(path, "max_attempts"), strconv.Itoa(p.MaxAttempts), "want 0 (no limit) or more")
-	}
 	if p.Mode != "" {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())
 	}
@@ -230,12 +216,6 @@ func (p Policy) check(path string, r *report) {
 func (r *report) positive(field string, d, least time.Duration) {
 	if d < least || d > store.MaxDuration {
 		r.wrong(field, short(d), "want %s to %s", short(least), short(store.MaxDuration))
-	}
-}
-
-func (r *report) atMost(field string, d, most time.Duration) {
-	if d < 0 || d > most {
-		r.wrong(field, short(d), "want 0 to %s", short(most))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +23,7 @@ const (
 	DefaultCallTimeout      = time.Second
 	DefaultClaimTimeout     = 3 * time.Second
 	DefaultSettleTimeout    = 30 * time.Second
-	DefaultMaxPendingWrites = 10_000
+	DefaultMaxPendingWrites = settings.MaxPendingWrites
 )
 
 // Upper bounds of [Options].
@@ -71,8 +72,13 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (o Options) validate() error {
+// Validate fills in the defaults, then reports every field that is out of bounds and what is allowed.
+func (o Options) Validate() error {
+	o = o.withDefaults()
 	var errs []error
+	bad := func(field string, value any, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("dedup: Options.%w", settings.Invalid(field, value, format, args...)))
+	}
 	for _, f := range []struct {
 		name string
 		got  time.Duration
@@ -80,19 +86,17 @@ func (o Options) validate() error {
 		{"CallTimeout", o.CallTimeout}, {"ClaimTimeout", o.ClaimTimeout}, {"SettleTimeout", o.SettleTimeout},
 	} {
 		if f.got < time.Millisecond || f.got > store.MaxDuration {
-			errs = append(errs, fmt.Errorf("dedup: Options.%s is %v, want 1ms to %v (0 takes the default)",
-				f.name, f.got, store.MaxDuration))
+			bad(f.name, f.got, "want 1ms to %v (0 takes the default)", store.MaxDuration)
 		}
 	}
 	if slices.Contains(o.Gaugers, nil) {
 		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
 	}
 	if o.Linger > MaxLinger {
-		errs = append(errs, fmt.Errorf("dedup: Options.Linger is %v, want up to %v", o.Linger, MaxLinger))
+		bad("Linger", o.Linger, "want up to %v", MaxLinger)
 	}
 	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > MaxPendingWritesLimit {
-		errs = append(errs, fmt.Errorf("dedup: Options.MaxPendingWrites is %d, want 1 to %d (0 takes the default)",
-			o.MaxPendingWrites, MaxPendingWritesLimit))
+		bad("MaxPendingWrites", o.MaxPendingWrites, "want 1 to %d (0 takes the default)", MaxPendingWritesLimit)
 	}
 	return errors.Join(errs...)
 }
@@ -138,7 +142,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 		return nil, errors.New("dedup: the store is nil: check the error of its constructor")
 	}
 	o = o.withDefaults()
-	if err := o.validate(); err != nil {
+	if err := o.Validate(); err != nil {
 		return nil, err
 	}
 	g := &Guard{store: s, options: o, epoch: time.Now(), node: store.NewOwner(), draining: make(chan struct{})}

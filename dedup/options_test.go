@@ -87,7 +87,7 @@ func TestPolicyNamesEveryBadField(t *testing.T) {
 		t.Errorf("got %v, want no word about a sound field", err)
 	}
 	short := dedup.Policy{Lease: time.Minute, MaxConsumeTime: time.Second}
-	if err := short.Validate(); err == nil || !strings.Contains(err.Error(), "shorter than Lease") {
+	if err := short.Validate(); err == nil || !strings.Contains(err.Error(), "longer than MaxConsumeTime") {
 		t.Errorf("got %v, want the contradiction named", err)
 	}
 }

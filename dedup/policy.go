@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -167,8 +168,8 @@ func (p Policy) Validate() error {
 		return nil
 	}
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: Policy."+format, append([]any{store.ErrInvalid}, args...)...))
+	bad := func(field string, value any, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%w: Policy.%w", store.ErrInvalid, settings.Invalid(field, value, format, args...)))
 	}
 	for _, f := range []struct {
 		name string
@@ -180,20 +181,20 @@ func (p Policy) Validate() error {
 		{"StoreWait", p.StoreWait, store.MinDuration}, {"BusyWait", p.BusyWait, 0},
 	} {
 		if f.got < f.low || f.got > store.MaxDuration {
-			bad("%s is %v, want %v to %v", f.name, f.got, f.low, store.MaxDuration)
+			bad(f.name, f.got, "want %v to %v", f.low, store.MaxDuration)
 		}
 	}
-	if p.MaxConsumeTime < p.Lease {
-		bad("MaxConsumeTime (%v) is shorter than Lease (%v): raise MaxConsumeTime or shorten Lease", p.MaxConsumeTime, p.Lease)
+	if p.MaxConsumeTime >= MinLease && p.MaxConsumeTime < p.Lease {
+		bad("Lease", p.Lease, "longer than MaxConsumeTime, %v: shorten Lease or raise MaxConsumeTime", p.MaxConsumeTime)
 	}
 	if p.MaxAttempts < 0 {
-		bad("MaxAttempts is %d, want 0 (no limit) or more", p.MaxAttempts)
+		bad("MaxAttempts", p.MaxAttempts, "want 0 (no limit) or more")
 	}
 	if p.Mode < Enforce || p.Mode > Shadow {
-		bad("Mode is %v, want Enforce or Shadow", p.Mode)
+		bad("Mode", p.Mode, "want Enforce or Shadow")
 	}
 	if p.OnStoreDown < WaitForStore || p.OnStoreDown > RunUnprotected {
-		bad("OnStoreDown is %v, want WaitForStore, RetryLater or RunUnprotected", p.OnStoreDown)
+		bad("OnStoreDown", p.OnStoreDown, "want WaitForStore, RetryLater or RunUnprotected")
 	}
 	return errors.Join(errs...)
 }

@@ -51,11 +51,11 @@ func (o Options) conflicts(p dedup.Policy, sends bool) (found []Conflict) {
 	if o.BatchSize > 1 { // all messages of a batch come again for as long as one of them fails
 		stay := more(more(table.budget(o.MaxReconsumeTimes), latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
 		conflict(p.Retention <= stay, true, "Retention", p.Retention, "while another message of its batch fails, a finished one comes "+
-			"again for up to %v, and runs again when its record has expired: raise Keep above that, or set BatchSize to 1", stay)
+			"again for up to %v, and runs again when its record has expired: raise Retention above that, or set BatchSize to 1", stay)
 		latest = more(latest, p.MaxConsumeTime, 1)
 	} else {
 		conflict(p.Retention <= latest, true, "Retention", p.Retention, "a retry can come after %v, when the record of its finished "+
-			"key has expired, and run again: raise Keep above that", latest)
+			"key has expired, and run again: raise Retention above that", latest)
 	}
 	conflict(p.AttemptRetention < latest+p.Lease, p.MaxAttempts > 0 || p.Verifier != nil, "AttemptRetention", p.AttemptRetention, "a retry can come "+
 		"after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier is asked: want %v or more",

@@ -68,7 +68,7 @@ func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
 		Policy: dedup.Policy{MaxConsumeTime: time.Minute}, // each is sound alone
 		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
-	if err == nil || !strings.Contains(err.Error(), "(slow): store: invalid argument: Policy.MaxConsumeTime (1m0s)") {
+	if err == nil || !strings.Contains(err.Error(), "(slow): store: invalid argument: Policy.Lease is ") {
 		t.Errorf("got %v, want the contradiction: every message of the topic would be deferred", err)
 	}
 	_, err = listener.NewDedupConcurrentListener("g", mem, listener.Options{

@@ -3,28 +3,25 @@ package kafkalistener
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Defaults of [Options].
 const (
-	DefaultParallel     = 32
-	DefaultWindow       = 10_000
-	DefaultDrainTimeout = 30 * time.Second
+	DefaultParallel     = settings.KafkaParallel
+	DefaultWindow       = settings.KafkaWindow
+	DefaultDrainTimeout = settings.DrainTimeout
 	DefaultLinger       = 200 * time.Microsecond
 	DefaultBusyWait     = time.Second // of policies, with OrderNone
 )
 
 // DefaultRetries are the pauses before the retries of a failed record: 19 minutes in all.
-func DefaultRetries() []time.Duration {
-	const s, m = time.Second, time.Minute
-	return []time.Duration{1 * s, 5 * s, 10 * s, 30 * s, 1 * m, 2 * m, 5 * m, 10 * m}
-}
+func DefaultRetries() []time.Duration { return settings.KafkaRetries() }
 
 // Order says which records wait for each other. Zero means OrderKey.
 type Order uint8
@@ -144,11 +141,11 @@ func or[T comparable](field *T, standard T) {
 }
 
 // topicPattern is what Kafka allows.
-var topicPattern = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
+var topicPattern = settings.KafkaTopic
 
 const (
-	maxParallel = 10_000
-	maxWindow   = 1_000_000
+	maxParallel = settings.MaxKafkaParallel
+	maxWindow   = settings.MaxKafkaWindow
 )
 
 // validate lists every mistake. Of the policies, each must fit Retries.
@@ -199,17 +196,8 @@ func (o Options) check(name string, r rule) error {
 	if _, err := r.key.Expression(); err != nil {
 		errs = append(errs, err)
 	}
-	if len(o.Retries) > 0 && r.policy.AttemptRetention < slices.Max(o.Retries)+r.policy.Lease {
-		errs = append(errs, fmt.Errorf("Policy.AttemptRetention is %v, want %v or more: the longest of Retries and Policy.Lease",
-			r.policy.AttemptRetention, slices.Max(o.Retries)+r.policy.Lease))
-	}
-	stay := r.policy.Lease
-	for _, pause := range o.Retries {
-		stay += pause
-	}
-	if r.policy.Retention <= stay {
-		errs = append(errs, fmt.Errorf("Policy.Retention is %v, want more than %v, all Retries and Policy.Lease: "+
-			"finished records behind a failing one can come again for that long", r.policy.Retention, stay))
+	for _, err := range settings.CheckKafkaRetries(o.Retries, r.policy.Lease, r.policy.Retention, r.policy.AttemptRetention) {
+		errs = append(errs, fmt.Errorf("Policy.%w", err))
 	}
 	if len(errs) == 0 {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -36,7 +37,7 @@ type Filter interface {
 }
 
 // DefaultRetention is the Keep that zero [Options] mean.
-const DefaultRetention = 15 * time.Minute
+const DefaultRetention = settings.CacheRetention
 
 // Options tune a [Store]. The zero value works.
 type Options struct {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -16,7 +17,7 @@ import (
 // Read "Beside the Java original" in the package comment first; it lists the limits.
 // [Store.Migrate] upgrades their table in place.
 func NewJavaCompatible(db *sql.DB, o Options) (*Store, error) {
-	o = o.withDefaults("t_rocketmq_dedup")
+	o = o.withDefaults(settings.JavaTable)
 	if o.Skew == 0 {
 		o.Skew = defaultSkew
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Options are the settings of a [Store]. The zero Options are good.
@@ -25,8 +27,8 @@ type Options struct {
 }
 
 const (
-	defaultRetries = 3
-	defaultSkew    = 10 * time.Second
+	defaultRetries = settings.MySQLRetries
+	defaultSkew    = settings.MySQLSkew
 	maxSkew        = time.Hour
 )
 

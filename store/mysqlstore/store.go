@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
@@ -50,7 +51,7 @@ var (
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {
-	return open(db, o.withDefaults("dedup_record"), &native)
+	return open(db, o.withDefaults(settings.Table), &native)
 }
 
 func open(db *sql.DB, o Options, l *layout) (*Store, error) {

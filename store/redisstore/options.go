@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Options are the settings of a [Store]. The zero Options are good.
@@ -37,16 +39,16 @@ type Options struct {
 func ClientOptions(address string) *redis.Options {
 	return &redis.Options{
 		Addr:                  address,
-		ContextTimeoutEnabled: true,        // calls end with their context's deadline
-		ReadTimeout:           time.Second, // × (MaxRetries + 1) must be below a third of the lease
-		DialerRetries:         1,           // or a refused connection is reported as a missed deadline
-		Protocol:              2,           // with 3 the client looks for pushed messages before every reply
+		ContextTimeoutEnabled: true,                      // calls end with their context's deadline
+		ReadTimeout:           settings.RedisReadTimeout, // × (MaxRetries + 1) must be below a third of the lease
+		DialerRetries:         1,                         // or a refused connection is reported as a missed deadline
+		Protocol:              2,                         // with 3 the client looks for pushed messages before every reply
 	}
 }
 
 func (o Options) withDefaults() Options {
 	if o.Prefix == "" {
-		o.Prefix = "dedup:"
+		o.Prefix = settings.RedisPrefix
 	}
 	if o.MinLease == 0 {
 		o.MinLease = 30 * time.Second

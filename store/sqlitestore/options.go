@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Options are the settings of a [Store]. The zero Options are good.
@@ -26,13 +28,13 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	if o.Table == "" {
-		o.Table = "dedup_record"
+		o.Table = settings.Table
 	}
 	if o.Synchronous == "" {
 		o.Synchronous = "FULL"
 	}
 	if o.BusyTimeout == 0 {
-		o.BusyTimeout = 5 * time.Second
+		o.BusyTimeout = settings.SQLiteBusyTimeout
 	}
 	return o
 }

@@ -5,21 +5,23 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // The defaults of [Options].
 const (
-	DefaultBatch   = 500
-	DefaultEvery   = time.Minute
-	DefaultShare   = 0.1
+	DefaultBatch   = settings.SweepBatch
+	DefaultEvery   = settings.SweepEvery
+	DefaultShare   = settings.SweepShare
 	DefaultTimeout = 10 * time.Second
 )
 
 // The bounds of [Options].
 const (
-	MaxBatch   = 10_000
-	MaxEvery   = 24 * time.Hour
-	MinShare   = 0.001
+	MaxBatch   = settings.MaxSweepBatch
+	MaxEvery   = settings.MaxSweepEvery
+	MinShare   = settings.MinSweepShare
 	MaxTimeout = time.Hour
 )
 

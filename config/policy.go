@@ -1,0 +1,98 @@
+package config
+
+import (
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+// checkPolicy validates the policy in effect for a topic. The rules are those of package dedup and the
+// listeners; their errors are reported under the keys that set the values.
+func (c Config) checkPolicy(path string, t Topic, r *report) {
+	p := c.PolicyOf(t)
+	for _, e := range settings.FieldErrors(p.Validate()) {
+		if t.has(e.Field) || c.Defaults.has(e.Field) { // a default is wrong only if it follows another wrong value
+			r.fieldError(t.origin(path, e.Field), e)
+		}
+	}
+	lease := t.origin(path, "Lease")
+	if !r.valid(lease, t.origin(path, "MaxConsumeTime")) {
+		return
+	}
+	if c.UsesKafka() {
+		for _, e := range settings.CheckKafkaRetries(c.Kafka.Retries, p.Lease, p.Retention, p.AttemptRetention) {
+			r.fieldError(t.origin(path, e.Field), e)
+		}
+	} else {
+		c.checkConflicts(path, t, r)
+	}
+	if wait := c.Store.Redis.ReadTimeout * redisTries; c.Store.Type == "redis" && wait >= p.Lease/3 {
+		r.wrong("store.redis.read_timeout", short(c.Store.Redis.ReadTimeout),
+			"%d tries can take %s, want less than a third of the lease, %s: shorten this timeout or raise %s",
+			redisTries, short(wait), short(p.Lease), lease)
+	}
+}
+
+// redisTries is how often the Redis client sends a command that gets no answer.
+const redisTries = 4
+
+// checkConflicts reports where the policy of a topic does not fit the settings of the RocketMQ consumer.
+func (c Config) checkConflicts(path string, t Topic, r *report) {
+	if !r.valid("rocketmq.consume_message_batch_max_size", "rocketmq.max_reconsume_times", "rocketmq.delay_levels",
+		"rocketmq.consume_timeout") {
+		return
+	}
+	consumer := listener.Options{
+		MaxReconsumeTimes: int32(c.RocketMQ.MaxReconsumeTimes),
+		ConsumeTimeout:    c.RocketMQ.ConsumeTimeout,
+		DelayLevels:       c.RocketMQ.DelayLevels,
+		BatchSize:         c.RocketMQ.ConsumeMessageBatchMaxSize,
+	}
+	for _, conflict := range consumer.Conflicts(c.PolicyOf(t)) {
+		key, text := t.origin(path, conflict.Field), inKeys.Replace(conflict.Text)
+		if conflict.Fatal {
+			r.wrong(key, short(conflict.Value), "%s", text)
+		} else {
+			r.warn(key, "%s: %s", short(conflict.Value), text)
+		}
+	}
+}
+
+// has reports whether the policy sets the field with the given Go name.
+func (p Policy) has(field string) bool { return !reflect.ValueOf(p).FieldByName(field).IsZero() }
+
+// origin returns the key that a policy field of the topic at path gets its value from: the topic's own key, such as
+// topics[0].lease, or defaults.lease.
+func (t Topic) origin(path, field string) string {
+	if !t.has(field) {
+		path = "defaults"
+	}
+	return join(path, keyOf[Policy](field))
+}
+
+// keyOf returns the configuration key of a field of the struct T, such as max_attempts for MaxAttempts.
+func keyOf[T any](field string) string {
+	f, _ := reflect.TypeFor[T]().FieldByName(field)
+	return f.Tag.Get("yaml")
+}
+
+// fieldError reports an error about a Go option as a problem of the configuration key.
+func (r *report) fieldError(key string, e *settings.FieldError) {
+	value := shown(e.Value)
+	if d, ok := e.Value.(time.Duration); ok {
+		value = short(d)
+	}
+	r.wrong(key, value, "%s", inKeys.Replace(e.Text))
+}
+
+// inKeys replaces the names of Go options in an error text by configuration keys, and shortens durations.
+var inKeys = strings.NewReplacer(
+	"MaxReconsumeTimes", "rocketmq.max_reconsume_times", "ConsumeTimeout", "rocketmq.consume_timeout",
+	"BatchSize", "rocketmq.consume_message_batch_max_size", "Retries", "kafka.retries",
+	"MaxAttempts", "max_attempts", "MaxConsumeTime", "max_consume_time", "BusyWait", "busy_wait", "Lease", "lease",
+	"Retention", "retention", "RetryLater", "on_store_down: retry",
+	"h0m0s", "h", "m0s", "m",
+)

@@ -1,0 +1,35 @@
+// Package settings has what the Go options and the configuration file must agree on: their defaults, the
+// error that names a wrong field, and the rules for Kafka's retries. Package config cannot import the store
+// drivers or the Kafka listener, so both sides import this package.
+package settings
+
+import "time"
+
+// Defaults of the engine and the listeners.
+const (
+	MaxPendingWrites = 10_000
+	DrainTimeout     = 30 * time.Second
+)
+
+// Defaults of the stores.
+const (
+	Table             = "dedup_record"     // in MySQL and SQLite
+	JavaTable         = "t_rocketmq_dedup" // the table of the Java library
+	MySQLRetries      = 3
+	MySQLSkew         = 10 * time.Second
+	RedisPrefix       = "dedup:"
+	RedisReadTimeout  = time.Second
+	SQLiteBusyTimeout = 5 * time.Second
+	CacheRetention    = 15 * time.Minute // of the cache in a layered store
+)
+
+// Defaults and bounds of the sweeper.
+const (
+	SweepBatch = 500
+	SweepEvery = time.Minute
+	SweepShare = 0.1
+
+	MaxSweepBatch = 10_000
+	MaxSweepEvery = 24 * time.Hour
+	MinSweepShare = 0.001
+)
