@@ -60,7 +60,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringVerification(t *testing.T) {
 
 		ctx, cancel = context.WithCancel(t.Context())
 		defer cancel()
-		for i, r := range b.DeliverTogether(ctx, ds, func(context.Context, []int) error {
+		for i, r := range deliverTogether(ctx, b, ds, func(context.Context, []int) error {
 			t.Error("the batch ran")
 			return nil
 		}) {
@@ -76,7 +76,7 @@ func TestTheContextOfACallbackEndsWithIt(t *testing.T) {
 		ds := batchOf(t, b, short(), nil, "a", "b")
 		var alone, together context.Context
 		b.Deliver(t.Context(), ds[0], func(ctx context.Context) error { alone = ctx; return errBoom })
-		b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error { together = ctx; return nil })
+		deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error { together = ctx; return nil })
 		for name, ctx := range map[string]context.Context{"alone": alone, "together": together} {
 			if context.Cause(ctx) != context.Canceled {
 				t.Errorf("%s: got %v, want canceled: it holds on to the caller's context", name, context.Cause(ctx))

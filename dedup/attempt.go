@@ -20,8 +20,6 @@ type attempt struct {
 	machine     protocol.Machine
 	act         protocol.Action // what the machine wants next
 	verifier    Verifier
-	ended       func(Result) // see Delivery
-	echo        func() bool
 	properties  Properties
 	observed    context.Context // from a RunObserver, or nil
 
@@ -64,7 +62,7 @@ func (a *attempt) granted() bool { return a.act.Kind == protocol.Run || a.act.Ki
 // of makes a an attempt of d.
 func (a *attempt) of(d *Delivery) {
 	a.key, a.redelivered, a.fallback, a.properties = d.Key, d.Redelivered, d.Fallback, d.Properties
-	a.message, a.waitTime, a.ended, a.echo = d.Message, d.waited, d.Ended, d.Echo
+	a.message, a.waitTime = d.Message, d.waited
 }
 
 // prepare fills a in and has its machine say whether to claim it at all. outer is what

@@ -5,190 +5,177 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// DeliverTogether runs fn once for all deliveries of a batch whose keys are free, and
-// records its answer for each of them. acquired has their indices in ds, in order; fn is not
-// called if there are none. The context is cancelled as soon as one claim is lost. The
-// results are in the order of ds. Pass each key once: of two equal ones, one is busy.
+// BatchOptions say how [Guard.DeliverBatch] runs the messages of a batch. Set Handler or
+// BatchHandler, unless every delivery has a Tx. All indices refer to the slice of deliveries.
+type BatchOptions struct {
+	// Handler handles one message. Each message has its own outcome.
+	Handler func(ctx context.Context, index int) error
+
+	// BatchHandler, if set, replaces Handler. It gets all messages whose keys were claimed, in order,
+	// and its result is recorded for each of them. Its context is cancelled as soon as one claim is lost.
+	//
+	// A failure of several messages counts towards MaxAttempts for none of them, because nobody knows
+	// which one caused it. So these messages get a call of their own, maybe concurrently: redelivered
+	// ones, those that waited for their key, and those that may have crashed a process before.
+	BatchHandler func(ctx context.Context, indices []int) error
+
+	// Parallel is how many calls for a single message, transactions included, run at once. 0 means 1.
+	Parallel int
+
+	// OnResult is optional. It is called once for each delivery as soon as that has ended, while
+	// others may still run. It must be quick and safe for concurrent use.
+	OnResult func(index int, r Result)
+}
+
+// DeliverBatch is [Guard.Deliver] for several messages. It returns their results in the same order.
+// The store is called once for all claims, and once for all handlers that end within 5 ms.
 //
-// fn is called again, maybe at the same time, for messages that waited for their key, and
-// with MaxAttempts for each message that may have killed its process before.
-//
-// A failure of several messages counts for none of them, because nobody knows whose it is.
-// Deliver messages that come again one by one, or MaxAttempts never ends.
-func (g *Guard) DeliverTogether(
-	ctx context.Context, ds []Delivery, fn func(ctx context.Context, acquired []int) error,
-) []Result {
-	began := g.now()
-	results := g.deliverTogether(ctx, ds, fn)
-	g.follow(ctx, began, ds, results, func(ctx context.Context, i int) error { return fn(ctx, []int{i}) })
-	return results
-}
-
-func (g *Guard) deliverTogether(
-	ctx context.Context, ds []Delivery, fn func(ctx context.Context, acquired []int) error,
-) []Result {
-	results := make([]Result, len(ds))
-	runs := g.acquire(ctx, ds)
-	held := wanting(runs, protocol.Hold)
-	if len(held) > 0 {
-		g.waitOut(ctx, held, g.claimRuns, func(answered []*run) { g.schedule.addAll(ctx, answered) })
-		g.verifyAll(ctx, held)
-	}
-	var acquired, ended, alone []*run
-	for _, r := range runs {
-		switch g.begin(ctx, r); r.act.Kind {
-		case protocol.Run:
-			acquired = append(acquired, r)
-		case protocol.Queue:
-			alone = append(alone, r)
-		default:
-			ended = append(ended, r)
+// Of several messages with one key, the first is delivered first. The others are skipped if the key is
+// done then, and deferred if the first could not claim it. Otherwise the next one is delivered: it may
+// have been sent to correct the first.
+func (g *Guard) DeliverBatch(ctx context.Context, ds []Delivery, o BatchOptions) []Result {
+	o.Parallel = max(1, o.Parallel)
+	b := &batch{BatchOptions: o, guard: g, deliveries: ds, results: make([]Result, len(ds))}
+	indices := g.indices.Take(len(ds))
+	defer g.indices.Give(indices)
+	pending := (*indices)[:0]
+	for i := range ds {
+		if ds[i].Err != nil {
+			b.deliverOne(ctx, i)
+		} else {
+			pending = append(pending, i)
 		}
 	}
-	var ending sync.WaitGroup
-	defer ending.Wait() // also if the store panics: the caller may use ds again
-	ending.Go(func() { g.finish(ctx, ds, ended, results) })
-	if len(acquired) > 0 {
-		g.together(ctx, acquired, fn)
-		ending.Go(func() { g.finish(ctx, ds, acquired, results) })
+	for len(pending) > 0 {
+		distinct, duplicates := b.splitDuplicates(pending)
+		b.deliverDistinct(ctx, distinct)
+		pending = b.resolveDuplicates(ctx, duplicates)
 	}
-	for _, r := range alone {
-		ending.Wait()
-		if g.queue(ctx, r); r.act.Kind == protocol.Run {
-			g.together(ctx, []*run{r}, fn)
-		}
-		ending.Go(func() { g.finish(ctx, ds, []*run{r}, results) })
-	}
-	return results
+	return b.results
 }
 
-// together calls fn in a context that ends with the first claim that is lost.
-func (g *Guard) together(ctx context.Context, acquired []*run, fn func(context.Context, []int) error) {
-	all := runContext{parent: ctx, runs: acquired}
-	indices := make([]int, len(acquired))
-	for n, r := range acquired {
-		indices[n] = r.index
-	}
-	defer all.cancel(nil)
-	for _, r := range acquired {
-		r.ctx.widen(&all)
-	}
-	err := call(&all, func(ctx context.Context) error { return fn(ctx, indices) })
-	ending := endingOf(err)
-	if ending == 0 && len(acquired) > 1 {
-		ending = protocol.Shared
-	}
-	for _, r := range acquired {
-		g.returned(r, err, ending)
-	}
+// batch is the state of one call of DeliverBatch.
+type batch struct {
+	BatchOptions
+	guard      *Guard
+	deliveries []Delivery
+	results    []Result
 }
 
-// acquire claims a batch in one call and holds what is granted. Those that the first call
-// does not decide go on alone. It returns with every run to begin, settle, report or hold.
-func (g *Guard) acquire(ctx context.Context, ds []Delivery) []*run {
-	all, runs := make([]run, len(ds)), make([]*run, len(ds))
-	outer := around(ctx)
-	for i := range all {
-		runs[i] = &all[i]
-		runs[i].index = i
-		g.prepare(ctx, outer, &ds[i], &runs[i].attempt, false)
-	}
-	claiming := wanting(runs, protocol.Claim)
-	g.claimRuns(ctx, claiming)
-	g.schedule.addAll(ctx, claiming)
-	inParallel(claiming, []protocol.ActionKind{protocol.Claim, protocol.Verify}, func(r *run) {
-		if g.claimAgain(ctx, &r.attempt); r.granted() && !r.entered() {
-			g.enter(ctx, r)
-			g.schedule.add(r)
-		}
-		g.verify(ctx, r)
-	})
-	return runs
-}
+// duplicate is a delivery whose key occurs earlier in the same batch. Both fields are indices into the batch.
+type duplicate struct{ index, first int }
 
-// claimRuns is claim for what lives in runs already.
-func (g *Guard) claimRuns(ctx context.Context, runs []*run) {
-	attempts := make([]*attempt, 0, len(runs))
-	for _, r := range runs {
-		if !g.barred(ctx, &r.attempt) {
-			attempts = append(attempts, &r.attempt)
-		}
+// splitDuplicates separates the first delivery of each key from the later ones. It overwrites pending.
+// Shadow mode skips nothing, so its deliveries never count as duplicates here.
+func (b *batch) splitDuplicates(pending []int) (distinct []int, duplicates []duplicate) {
+	firstOf, _ := b.guard.keyIndexes.Get().(map[store.Key]int)
+	if firstOf == nil {
+		firstOf = map[store.Key]int{}
 	}
-	if len(attempts) > 0 {
-		g.claim(ctx, attempts)
-	}
-}
-
-// verifyAll asks the Verifiers of those runs whose machines want to.
-func (g *Guard) verifyAll(ctx context.Context, runs []*run) {
-	inParallel(runs, []protocol.ActionKind{protocol.Verify}, func(r *run) { g.verify(ctx, r) })
-}
-
-// finish records the ends of runs in one call, goes on alone with those that it does not
-// end, and reports all into results, but for those that follow.
-func (g *Guard) finish(ctx context.Context, ds []Delivery, runs []*run, results []Result) {
-	g.schedule.removeAll(runs)
-	for _, r := range runs {
-		r.ctx.cancel(nil)
-	}
-	ends := []protocol.ActionKind{protocol.Complete, protocol.Release, protocol.DeadLetter}
-	began, settling := g.now(), wanting(runs, ends...)
-	g.settle(context.WithoutCancel(ctx), settling)
-	for took := g.now() - began; len(settling) > 0; settling = settling[1:] {
-		settling[0].settleTime += took
-	}
-	inParallel(runs, ends, func(r *run) { g.settleAgain(ctx, r) })
-	for _, r := range runs {
-		g.suspects.leave(r)
-	}
-	g.redeem(runs...)
-	for _, r := range runs {
-		results[r.index] = Result(r.machine.Result)
-		if r.machine.Result.Outcome == Deferred && ds[r.index].patience(r.machine.Result.Err) > 0 {
-			results[r.index].Outcome = 0
-		}
-	}
-	for _, r := range runs {
-		if results[r.index].Outcome != 0 {
-			g.report(ctx, &r.attempt)
-		}
-	}
-}
-
-// wanting are the runs whose machines want one of kinds next.
-func wanting(runs []*run, kinds ...protocol.ActionKind) (found []*run) {
-	for i, r := range runs {
-		if !slices.Contains(kinds, r.act.Kind) {
+	distinct = pending[:0]
+	for _, i := range pending {
+		d := &b.deliveries[i]
+		if first, seen := firstOf[d.Key]; seen && d.Policy.Mode != Shadow {
+			duplicates = append(duplicates, duplicate{i, first})
 			continue
 		}
-		if found == nil {
-			found = make([]*run, 0, len(runs)-i)
-		}
-		found = append(found, r)
+		firstOf[d.Key] = i
+		distinct = append(distinct, i)
 	}
-	return found
+	clear(firstOf)
+	b.guard.keyIndexes.Put(firstOf)
+	return distinct, duplicates
 }
 
-// maxParallel bounds the calls to the store that one batch has on its way.
-const maxParallel = 32
+// resolveDuplicates skips or defers each duplicate according to the result of the first delivery with
+// its key. It returns the indices of the duplicates that still have to be delivered.
+func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (pending []int) {
+	for _, dup := range duplicates {
+		var result Result
+		switch first := &b.results[dup.first]; {
+		case first.Outcome.Finished():
+			result = Result{Outcome: Skipped}
+		case first.Outcome == Deferred && first.Attempt == 0 && !first.Dead():
+			result = Result{Outcome: Deferred, Err: first.Err, RetryAfter: first.RetryAfter}
+		default:
+			pending = append(pending, dup.index)
+			continue
+		}
+		b.setResult(dup.index, b.guard.reportUnclaimed(ctx, &b.deliveries[dup.index], result))
+	}
+	return pending
+}
 
-// inParallel does what is to be done for the runs that want one of kinds, and waits.
-func inParallel(runs []*run, kinds []protocol.ActionKind, do func(*run)) {
-	waiting := wanting(runs, kinds...)
-	if len(waiting) == 0 {
+// deliverDistinct delivers messages that all have different keys. Transactions, messages for the
+// batch handler and all other messages form three groups, which run concurrently.
+func (b *batch) deliverDistinct(ctx context.Context, indices []int) {
+	if len(indices) == 1 {
+		b.deliverOne(ctx, indices[0])
 		return
 	}
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxParallel)
-	for _, r := range waiting {
+	if b.BatchHandler == nil && !slices.ContainsFunc(indices, func(i int) bool { return b.deliveries[i].Tx != nil }) {
+		b.deliverEach(ctx, indices)
+		return
+	}
+	var transactions, together, each []int
+	for _, i := range indices {
+		switch d := &b.deliveries[i]; {
+		case d.Tx != nil:
+			transactions = append(transactions, i)
+		case b.BatchHandler != nil && !d.Redelivered:
+			together = append(slices.Grow(together, len(indices)-len(together)), i)
+		default:
+			each = append(each, i)
+		}
+	}
+	var groups sync.WaitGroup
+	defer groups.Wait()
+	if len(transactions) > 0 {
+		groups.Go(func() { inParallel(transactions, b.Parallel, func(i int) { b.deliverOne(ctx, i) }) })
+	}
+	if len(each) > 0 {
+		groups.Go(func() { b.deliverEach(ctx, each) })
+	}
+	if len(together) > 0 {
+		b.deliverTogether(ctx, together)
+	}
+}
+
+func (b *batch) deliverOne(ctx context.Context, i int) {
+	b.setResult(i, b.guard.Deliver(ctx, b.deliveries[i], func(ctx context.Context) error { return b.handle(ctx, i) }))
+}
+
+// handle calls the user's handler for a single message.
+func (b *batch) handle(ctx context.Context, i int) error {
+	if b.BatchHandler != nil {
+		return b.BatchHandler(ctx, []int{i})
+	}
+	return b.Handler(ctx, i)
+}
+
+func (b *batch) setResult(i int, r Result) {
+	b.results[i] = r
+	if b.OnResult != nil {
+		b.OnResult(i, r)
+	}
+}
+
+// inParallel calls do for each item, up to limit calls at once, and waits for all of them.
+func inParallel[T any](items []T, limit int, do func(T)) {
+	if len(items) == 0 {
+		return
+	}
+	var calls sync.WaitGroup
+	slots := make(chan struct{}, limit)
+	for _, item := range items {
 		slots <- struct{}{}
-		wg.Go(func() {
+		calls.Go(func() {
 			defer func() { <-slots }()
-			do(r)
+			do(item)
 		})
 	}
-	wg.Wait()
+	calls.Wait()
 }

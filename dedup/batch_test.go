@@ -44,7 +44,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 		ds := batchOf(t, b, short(), steal, "a", "b", "c")
 		stolen = ds[1]
 		before := f.Calls(storetest.Release)
-		results := b.DeliverTogether(t.Context(), ds, func(ctx context.Context, acquired []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, acquired []int) error {
 			if !slices.Equal(acquired, []int{0, 2}) {
 				t.Errorf("acquired: got %v, want [0 2]: the claim of 1 is lost", acquired)
 			}
@@ -67,7 +67,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 			return dedup.NotHappened, nil
 		}
 		ds := batchOf(t, b, dedup.FixedLease(3*time.Second), slow, "a", "b")
-		results := b.DeliverTogether(t.Context(), ds, func(context.Context, []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 			t.Error("the callback ran with less than a third of the lease")
 			return nil
 		})
@@ -109,7 +109,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 	}
 	b = newBench(t, nil)
 	ds := batchOf(t, b, short(), verify, "a", "b")
-	results := b.DeliverTogether(t.Context(), ds, func(context.Context, []int) error {
+	results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 		dedup.FromContext(leaked) // a Verifier's context may outlive it
 		return nil
 	})
@@ -120,7 +120,7 @@ func TestACallbackOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b")
-		b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error {
+		deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			for _, d := range ds {
 				want(t, b.Deliver(ctx, d, mustNotRun(t)), dedup.Deferred, dedup.ErrNested)
 			}
@@ -139,7 +139,7 @@ func TestALostClaimCancelsTheCallbackOfItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b", "c")
-		results := b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			if _, err := b.one.Complete(ctx, ds[1].Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
 			}
@@ -163,7 +163,7 @@ func TestABatchInAnOutageRunsUnprotected(t *testing.T) {
 		p.OnStoreDown = dedup.RunUnprotected
 		ds := []dedup.Delivery{{Key: key("a"), Policy: p}, {Key: key("b"), Policy: p}}
 		down(f, storetest.CutBefore, storetest.Claim)
-		for _, r := range b.DeliverTogether(t.Context(), ds, func(ctx context.Context, _ []int) error {
+		for _, r := range deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			time.Sleep(10 * time.Second)
 			return ctx.Err()
 		}) {
@@ -180,7 +180,7 @@ func TestAMessageThatWaitedTooLongForItsBatchDoesNotRunUnprotected(t *testing.T)
 		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		p := dedup.Policy{MaxConsumeTime: time.Second, OnStoreDown: dedup.RunUnprotected}
 		ds := []dedup.Delivery{{Key: key("at once"), Policy: p}, {Key: key("b"), Policy: p}}
-		results := b.DeliverTogether(t.Context(), ds, func(_ context.Context, acquired []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
 			if !slices.Equal(acquired, []int{1}) {
 				t.Errorf("acquired: got %v, want [1]: the time of 0 was over before the claim of 1 was given up", acquired)
 			}
@@ -202,7 +202,7 @@ func TestAHugeBatchRunsOnceUnderAsManyLeases(t *testing.T) {
 		for i := range ds {
 			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: short()}
 		}
-		results := b.DeliverTogether(t.Context(), ds, func(ctx context.Context, acquired []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, acquired []int) error {
 			if got := b.Stats().Running; got != len(ds) || len(acquired) != len(ds) {
 				t.Errorf("got %d running and %d acquired, want %d", got, len(acquired), len(ds))
 			}

@@ -15,7 +15,7 @@ import (
 // quickly makes the guard expect quick callbacks.
 func quickly(t *testing.T, b *bench) {
 	t.Helper()
-	results := b.DeliverEach(t.Context(), ofKeys("q1", "q2"), 2, func(context.Context, int) error { return nil })
+	results := deliverEach(t.Context(), b, ofKeys("q1", "q2"), 2, func(context.Context, int) error { return nil })
 	wantOutcomes(t, results, dedup.Ran, dedup.Ran)
 }
 
@@ -24,7 +24,7 @@ func TestASlowBatchAfterAQuickOneStillRunsInParallel(t *testing.T) {
 		b := newBench(t, nil)
 		quickly(t, b)
 		began := time.Now()
-		b.DeliverEach(t.Context(), ofKeys("1", "2", "3", "4", "5", "6"), 6, func(context.Context, int) error {
+		deliverEach(t.Context(), b, ofKeys("1", "2", "3", "4", "5", "6"), 6, func(context.Context, int) error {
 			time.Sleep(time.Second)
 			return nil
 		})
@@ -40,7 +40,7 @@ func TestCallbacksOfABatchMayWaitForEachOther(t *testing.T) {
 		quickly(t, b)
 		var all sync.WaitGroup
 		all.Add(4)
-		results := b.DeliverEach(t.Context(), ofKeys("1", "2", "3", "4"), 4, func(context.Context, int) error {
+		results := deliverEach(t.Context(), b, ofKeys("1", "2", "3", "4"), 4, func(context.Context, int) error {
 			all.Done()
 			all.Wait()
 			return nil
@@ -54,7 +54,7 @@ func TestACallbackThatExitsItsGoroutineStopsNoOther(t *testing.T) {
 		b := newBench(t, nil)
 		quickly(t, b)
 		began := time.Now()
-		results := b.DeliverEach(t.Context(), ofKeys("1", "2", "3"), 1, func(_ context.Context, i int) error {
+		results := deliverEach(t.Context(), b, ofKeys("1", "2", "3"), 1, func(_ context.Context, i int) error {
 			if i < 2 {
 				runtime.Goexit()
 			}
@@ -73,7 +73,7 @@ func TestRunTimeIsThatOfTheCallbackAlone(t *testing.T) {
 		g := guardWith(t, dedup.Options{Observer: dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
 			most.Store(max(most.Load(), int64(e.RunTime)))
 		})})
-		g.DeliverEach(t.Context(), ofKeys("1", "2", "3"), 1, func(context.Context, int) error {
+		deliverEach(t.Context(), g, ofKeys("1", "2", "3"), 1, func(context.Context, int) error {
 			time.Sleep(time.Second)
 			return nil
 		})

@@ -12,38 +12,19 @@ import (
 // so that they are recorded in one call. A crash in between repeats the effect.
 const gatherTime = 5 * time.Millisecond
 
-// DeliverEach runs fn for every delivery of a batch whose key is free, up to parallel at
-// once. fn gets the index of the delivery in ds. Each delivery has its own outcome; the
-// results are in the order of ds. Pass each key once: of two equal ones, one is busy.
-//
-// The store is called once for all claims, and once for all ends within 5 ms.
-// Messages that wait for their key follow when the others have ended.
-func (g *Guard) DeliverEach(
-	ctx context.Context, ds []Delivery, parallel int, fn func(ctx context.Context, i int) error,
-) []Result {
-	began := g.now()
-	results := g.deliverEach(ctx, ds, parallel, fn)
-	slots := make(chan struct{}, max(1, parallel))
-	g.follow(ctx, began, ds, results, func(ctx context.Context, i int) error {
-		slots <- struct{}{}
-		defer func() { <-slots }()
-		return fn(ctx, i)
-	})
-	return results
+// deliverEach calls the handler separately for each message whose key it can claim.
+func (b *batch) deliverEach(ctx context.Context, indices []int) {
+	began := b.guard.now()
+	b.runEach(ctx, b.acquire(ctx, indices))
+	b.deliverWaiting(ctx, began, indices, b.Parallel)
 }
 
-func (g *Guard) deliverEach(
-	ctx context.Context, ds []Delivery, parallel int, fn func(ctx context.Context, i int) error,
-) []Result {
-	results := make([]Result, len(ds))
-	if len(ds) == 0 {
-		return results
-	}
+func (b *batch) runEach(ctx context.Context, runs []*run) {
+	g := b.guard
 	c := crew{
-		guard: g, ctx: ctx, fn: fn, limit: max(1, parallel), left: len(ds),
+		guard: g, ctx: ctx, batch: b, limit: b.Parallel, left: len(runs),
 		begun: make(chan struct{}, 1), over: make(chan struct{}),
 	}
-	runs := g.acquire(ctx, ds)
 	held := wanting(runs, protocol.Hold) // before any of them can run
 	c.admit(runs)
 	var working sync.WaitGroup
@@ -62,10 +43,10 @@ func (g *Guard) deliverEach(
 	for {
 		group, over := c.gather()
 		if over {
-			g.finish(ctx, ds, group, results)
-			return results
+			b.finish(ctx, group)
+			return
 		}
-		working.Go(func() { g.finish(ctx, ds, group, results) })
+		working.Go(func() { b.finish(ctx, group) })
 	}
 }
 
@@ -79,7 +60,7 @@ const patience = 100 * time.Microsecond
 type crew struct {
 	guard *Guard
 	ctx   context.Context
-	fn    func(context.Context, int) error
+	batch *batch
 	limit int  // of workers
 	alone bool // one worker is left alone for now
 
@@ -155,7 +136,7 @@ func (c *crew) work() {
 		c.guard.begin(c.ctx, r)
 		if c.guard.queue(c.ctx, r); r.act.Kind == protocol.Run {
 			ctx := c.guard.announce(r)
-			perform(func() error { return c.fn(ctx, r.index) }, func(err error) { c.guard.returned(r, err, endingOf(err)) })
+			perform(func() error { return c.batch.handle(ctx, r.index) }, func(err error) { c.guard.returned(r, err, endingOf(err)) })
 		}
 	}
 }

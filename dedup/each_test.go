@@ -38,7 +38,7 @@ func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 		b := newBench(t, nil)
 		want(t, b.Deliver(t.Context(), ofKeys("done")[0], succeed), dedup.Ran, nil)
 		ds := ofKeys("done", "ok", "fails", "panics", "exits", "dead")
-		results := b.DeliverEach(t.Context(), ds, 4, func(ctx context.Context, i int) error {
+		results := deliverEach(t.Context(), b, ds, 4, func(ctx context.Context, i int) error {
 			if running, ok := dedup.FromContext(ctx); !ok || running.Key != ds[i].Key {
 				t.Errorf("message %d runs as %+v, %t", i, running, ok)
 			}
@@ -55,7 +55,7 @@ func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 			return nil
 		})
 		wantOutcomes(t, results, dedup.Skipped, dedup.Ran, dedup.Failed, dedup.Failed, dedup.Failed, dedup.Failed)
-		again := b.DeliverEach(t.Context(), ds, 4, func(context.Context, int) error { return nil })
+		again := deliverEach(t.Context(), b, ds, 4, func(context.Context, int) error { return nil })
 		wantOutcomes(t, again, dedup.Skipped, dedup.Skipped, dedup.Ran, dedup.Ran, dedup.Ran, dedup.Deferred)
 	})
 }
@@ -66,7 +66,7 @@ func TestEachRunsUpToParallelAtOnce(t *testing.T) {
 		var mu sync.Mutex
 		running, most := 0, 0
 		began := time.Now()
-		b.DeliverEach(t.Context(), ofKeys("1", "2", "3", "4", "5", "6"), 2, func(context.Context, int) error {
+		deliverEach(t.Context(), b, ofKeys("1", "2", "3", "4", "5", "6"), 2, func(context.Context, int) error {
 			mu.Lock()
 			running++
 			most = max(most, running)
@@ -88,7 +88,7 @@ func TestAMessageThatWaitedTooLongForItsTurnIsGivenBack(t *testing.T) {
 		b := newBench(t, nil)
 		d := ofKeys("slow", "late")
 		d[1].Policy.MaxConsumeTime = 5 * time.Second
-		results := b.DeliverEach(t.Context(), d, 1, func(_ context.Context, i int) error {
+		results := deliverEach(t.Context(), b, d, 1, func(_ context.Context, i int) error {
 			if i == 1 {
 				t.Error("the late one ran")
 			}
@@ -111,11 +111,11 @@ func TestABatchTakesOneCallForItsClaimsAndOneForItsEnds(t *testing.T) {
 			}
 			return nil
 		}
-		wantOutcomes(t, b.DeliverEach(t.Context(), ds, 8, fn), dedup.Ran, dedup.Ran, dedup.Ran, dedup.Failed)
+		wantOutcomes(t, deliverEach(t.Context(), b, ds, 8, fn), dedup.Ran, dedup.Ran, dedup.Ran, dedup.Failed)
 		calls.want(t, "claims 4", "settles 4")
-		b.DeliverEach(t.Context(), ds, 8, fn)
+		deliverEach(t.Context(), b, ds, 8, fn)
 		calls.want(t, "claims 4", "settles 1")
-		b.DeliverTogether(t.Context(), ofKeys("5", "6"), func(context.Context, []int) error { return nil })
+		deliverTogether(t.Context(), b, ofKeys("5", "6"), func(context.Context, []int) error { return nil })
 		calls.want(t, "claims 2", "settles 2")
 	})
 }
@@ -124,7 +124,7 @@ func TestACompleteBatchIsRecordedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		began := time.Now()
-		b.DeliverEach(t.Context(), ofKeys("1", "2", "3"), 8, func(context.Context, int) error { return nil })
+		deliverEach(t.Context(), b, ofKeys("1", "2", "3"), 8, func(context.Context, int) error { return nil })
 		if took := time.Since(began); took != 0 {
 			t.Errorf("took %v, want no wait: there is nobody left to wait for", took)
 		}
@@ -137,7 +137,7 @@ func TestCallsForABatchHaveADeadline(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var started sync.WaitGroup
 		started.Add(2)
-		results := b.DeliverEach(ctx, ofKeys("1", "2"), 8, func(context.Context, int) error {
+		results := deliverEach(ctx, b, ofKeys("1", "2"), 8, func(context.Context, int) error {
 			started.Done()
 			started.Wait()
 			cancel() // the ends are recorded all the same
@@ -173,7 +173,7 @@ func TestAMessageThatEndsLongBeforeItsBatchIsRecordedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := ofKeys("quick", "slow")
-		b.DeliverEach(t.Context(), d, 2, func(ctx context.Context, i int) error {
+		deliverEach(t.Context(), b, d, 2, func(ctx context.Context, i int) error {
 			if i == 1 {
 				time.Sleep(time.Second)
 				want(t, b.Deliver(context.Background(), d[0], mustNotRun(t)), dedup.Skipped, nil)
@@ -188,7 +188,7 @@ func TestABatchWhoseRepliesAreLostGoesOnOneByOne(t *testing.T) {
 		calls := &countingBatches{lose: true}
 		b := newBench(t, func(s store.Store) store.Store { calls.Store = s.(*memstore.Store); return calls })
 		ds := ofKeys("1", "2", "3")
-		results := b.DeliverEach(t.Context(), ds, 8, func(context.Context, int) error { return nil })
+		results := deliverEach(t.Context(), b, ds, 8, func(context.Context, int) error { return nil })
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Ran)
 		for _, r := range results {
 			if r.Attempt != 1 || r.CompleteResult != store.Completed {

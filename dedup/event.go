@@ -19,9 +19,10 @@ type Event struct {
 	RunTime       time.Duration // in the callback and the Verifier
 	SettleTime    time.Duration // recording the end, retries included
 
-	// Prevented says that this was a duplicate that would have run without this library; in shadow mode,
-	// one that would have been skipped. Every "duplicates stopped" counts these events. A duplicate
-	// that has to wait counts once, when it is skipped. See also Delivery.Echo.
+	// Prevented says that the delivery was skipped because its key was done; in shadow mode, that it would
+	// have been. Every "duplicates prevented" counter counts these events. It counts deliveries, whoever
+	// caused them: a producer that sent twice, a rebalance, or a RocketMQ batch that was retried as a whole
+	// although some of its messages were done. A deferred duplicate counts only when it is finally skipped.
 	Prevented bool
 
 	properties Properties

@@ -22,10 +22,10 @@ func TestAnEventTellsHowLongEachStepTook(t *testing.T) {
 	for name, deliver := range map[string]func(context.Context, *bench, []dedup.Delivery){
 		"alone": func(ctx context.Context, b *bench, ds []dedup.Delivery) { b.Deliver(ctx, ds[0], runFor) },
 		"each": func(ctx context.Context, b *bench, ds []dedup.Delivery) {
-			b.DeliverEach(ctx, ds, 8, func(ctx context.Context, _ int) error { return runFor(ctx) })
+			deliverEach(ctx, b, ds, 8, func(ctx context.Context, _ int) error { return runFor(ctx) })
 		},
 		"together": func(ctx context.Context, b *bench, ds []dedup.Delivery) {
-			b.DeliverTogether(ctx, ds, func(ctx context.Context, _ []int) error { return runFor(ctx) })
+			deliverTogether(ctx, b, ds, func(ctx context.Context, _ []int) error { return runFor(ctx) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestAnEventWithoutAClaimTookNoTime(t *testing.T) {
 		time.Sleep(time.Hour)
 		d := dedup.Delivery{Policy: short(), Redelivered: true, Fallback: true}
 		b.Deliver(t.Context(), d, mustNotRun(t))
-		b.DeliverEach(t.Context(), []dedup.Delivery{d, d}, 1, nil)
+		deliverEach(t.Context(), b, []dedup.Delivery{d, d}, 1, nil)
 		for range 3 {
 			e := <-b.events
 			if e.ClaimTime != 0 || e.RunTime != 0 || e.SettleTime != 0 || !e.Redelivered || !e.Fallback {

@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -119,6 +120,8 @@ type Guard struct {
 
 	claims      pool.Slices[store.Claim]
 	settlements pool.Slices[store.Settlement]
+	indices     pool.Slices[int]
+	keyIndexes  sync.Pool // of empty map[store.Key]int, to find the duplicates in a batch
 
 	deadlines  deadlines
 	schedule   *schedule
@@ -177,14 +180,13 @@ type Delivery struct {
 	// it ends in vain, the error wraps [ErrExhausted].
 	MaxWait time.Duration
 
-	// Ended is optional. It is called once with the result, before that is returned: of a batch,
-	// as soon as this delivery has ended, while others may still run. It must be quick.
-	Ended func(Result)
+	// Tx, if set, is the handler of this message. It runs in a transaction, as [Guard.DoTx] describes,
+	// and the handler passed to Deliver or DeliverBatch is not called.
+	Tx func(context.Context, *sql.Tx) error
 
-	// Echo is optional, and called only for a duplicate. It reports whether the message had been
-	// finished, and came again only because the caller sent it back with a deferred one. It does
-	// not count as stopped then.
-	Echo func() bool
+	// Err, if set, says why the message cannot run, for example because it has no key. The delivery is
+	// deferred with this error, counted and logged; the store is not called.
+	Err error
 
 	began  time.Duration // its first attempt
 	waited time.Duration // so far, in that many pauses
@@ -206,8 +208,14 @@ func (g *Guard) Do(ctx context.Context, k store.Key, p Policy, fn func(context.C
 	return r.Outcome, r.Err
 }
 
-// Deliver is [Guard.Do] with a [Delivery] and a detailed [Result].
+// Deliver is [Guard.Do] with a [Delivery] and a detailed [Result]. fn may be nil if d has a Tx or an Err.
 func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context) error) Result {
+	switch {
+	case d.Err != nil:
+		return g.reportUnclaimed(ctx, &d, Result{Outcome: Deferred, Err: d.Err})
+	case d.Tx != nil:
+		return g.deliverTx(ctx, &d)
+	}
 	for {
 		if r, again := g.try(ctx, &d, fn); !again {
 			return r
@@ -240,11 +248,10 @@ func (g *Guard) try(ctx context.Context, d *Delivery, fn func(context.Context) e
 	return g.ended(ctx, d, &r.attempt)
 }
 
-// Report passes a delivery to the observer and the log that did not go through the guard,
-// such as a duplicate inside a batch or a message without a key. It is for adapters.
-func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
+// reportUnclaimed reports a delivery whose result was decided without a call to the store.
+func (g *Guard) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
 	var a attempt
-	a.of(&d)
+	a.of(d)
 	a.machine.Result = protocol.Result(r)
 	return g.report(ctx, &a)
 }
@@ -257,7 +264,7 @@ type Stats struct {
 	PendingWrites   int // successes that are not recorded yet
 	Waiting         int // messages that wait for their key, see BusyWait
 
-	// Duplicates counts the duplicates that were stopped since the guard was made; see [Event].Stopped.
+	// Duplicates counts the duplicates prevented since the guard was made; see [Event].Prevented.
 	Duplicates int64
 }
 

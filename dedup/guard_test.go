@@ -380,7 +380,7 @@ func TestABatchRunsOnceForTheAcquiredMessages(t *testing.T) {
 		}
 		want(t, b.Deliver(t.Context(), ds[1], succeed), dedup.Ran, nil)
 		var calls atomic.Int32
-		results := b.DeliverTogether(t.Context(), ds, func(ctx context.Context, acquired []int) error {
+		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, acquired []int) error {
 			calls.Add(1)
 			if len(acquired) != 3 || acquired[0] != 0 || acquired[1] != 2 || acquired[2] != 3 {
 				t.Errorf("acquired: got %v, want [0 2 3]", acquired)
@@ -391,7 +391,7 @@ func TestABatchRunsOnceForTheAcquiredMessages(t *testing.T) {
 		for i, outcome := range []dedup.Outcome{dedup.Ran, dedup.Skipped, dedup.Ran, dedup.Ran} {
 			want(t, results[i], outcome, nil)
 		}
-		b.DeliverTogether(t.Context(), ds, func(context.Context, []int) error {
+		deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 			t.Error("the callback ran without an acquired message")
 			return nil
 		})

@@ -16,10 +16,10 @@ import (
 func TestABatchIsHeldTogether(t *testing.T) {
 	for name, deliver := range map[string]func(*bench, []dedup.Delivery) []dedup.Result{
 		"each": func(b *bench, ds []dedup.Delivery) []dedup.Result {
-			return b.DeliverEach(context.Background(), ds, 4, func(context.Context, int) error { return nil })
+			return deliverEach(context.Background(), b, ds, 4, func(context.Context, int) error { return nil })
 		},
 		"together": func(b *bench, ds []dedup.Delivery) []dedup.Result {
-			return b.DeliverTogether(context.Background(), ds, func(context.Context, []int) error { return nil })
+			return deliverTogether(context.Background(), b, ds, func(context.Context, []int) error { return nil })
 		},
 	} {
 		for how, f := range losses {
@@ -70,7 +70,7 @@ func TestABatchThatIsNoCallTakesItsTurnsOneByOne(t *testing.T) {
 			l.set(false)
 		})
 		began := time.Now()
-		for i, r := range g.DeliverEach(t.Context(), ds, 4, func(context.Context, int) error { return nil }) {
+		for i, r := range deliverEach(t.Context(), g, ds, 4, func(context.Context, int) error { return nil }) {
 			if r.Outcome != dedup.Ran {
 				t.Fatalf("%d: got %+v, want ran", i, r)
 			}
@@ -90,7 +90,7 @@ func TestHeldMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
 		ds := []dedup.Delivery{{Key: key("lost")}, {Key: key("1")}, {Key: key("2"), Policy: impatient}}
 		ran := make([]time.Time, len(ds))
 		began := time.Now()
-		results := b.DeliverEach(t.Context(), ds, 1, func(_ context.Context, i int) error {
+		results := deliverEach(t.Context(), b, ds, 1, func(_ context.Context, i int) error {
 			ran[i] = time.Now()
 			return nil
 		})
@@ -110,10 +110,10 @@ func TestWhatIsGrantedInAHeldBatchIsNotLostAgain(t *testing.T) {
 		deliver func(b *bench, ds []dedup.Delivery, ran func(i int)) []dedup.Result
 	}{
 		"each": {back, func(b *bench, ds []dedup.Delivery, ran func(int)) []dedup.Result {
-			return b.DeliverEach(context.Background(), ds, 4, func(_ context.Context, i int) error { ran(i); return nil })
+			return deliverEach(context.Background(), b, ds, 4, func(_ context.Context, i int) error { ran(i); return nil })
 		}},
 		"together": {later, func(b *bench, ds []dedup.Delivery, ran func(int)) []dedup.Result {
-			return b.DeliverTogether(context.Background(), ds, func(_ context.Context, acquired []int) error {
+			return deliverTogether(context.Background(), b, ds, func(_ context.Context, acquired []int) error {
 				for _, i := range acquired {
 					ran(i)
 				}

@@ -181,7 +181,7 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.Policy{StoreWait: 20 * time.Second}}
 		}
 		began := time.Now()
-		for _, r := range b.DeliverEach(t.Context(), ds, 8, func(context.Context, int) error {
+		for _, r := range deliverEach(t.Context(), b, ds, 8, func(context.Context, int) error {
 			l.set(true)
 			return nil
 		}) {
@@ -233,7 +233,7 @@ func TestAFullJournalStopsClaiming(t *testing.T) {
 						more := d
 						more.Key.ID += "+"
 						ds := []dedup.Delivery{d, more}
-						return g.DeliverEach(t.Context(), ds, 2, func(context.Context, int) error { return nil })[0]
+						return deliverEach(t.Context(), g, ds, 2, func(context.Context, int) error { return nil })[0]
 					},
 				} {
 					began, claims := time.Now(), s.claims.Load()

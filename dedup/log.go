@@ -19,7 +19,8 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.holdTime, RunTime: a.runTime, SettleTime: a.settleTime,
 		properties: a.properties,
 	}
-	if e.Prevented = e.Duplicate() && (a.echo == nil || !a.echo()); e.Prevented {
+	e.Prevented = e.Duplicate()
+	if e.Prevented {
 		g.duplicates.Add(1)
 	}
 	if w := g.reports.Load(); w != nil {
@@ -33,9 +34,6 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 		g.tell(ctx, func() { g.options.Observer.Observe(observed, e) })
 	}
 	g.waiters.tell(&a.key)
-	if a.ended != nil {
-		defer a.ended(e.Result)
-	}
 	if kind, ok := e.outage(); ok {
 		g.logSometimes(ctx, e.level(), kind, e.line)
 		return e.Result

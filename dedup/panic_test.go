@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -29,7 +30,7 @@ func guardWith(t *testing.T, o dedup.Options) *dedup.Guard {
 func deliverBothWays(t *testing.T, g *dedup.Guard, want dedup.Outcome) {
 	t.Helper()
 	ds := []dedup.Delivery{{Key: key("1"), Policy: short()}, {Key: key("2"), Policy: short()}}
-	results := g.DeliverTogether(t.Context(), ds, func(context.Context, []int) error { return nil })
+	results := deliverTogether(t.Context(), g, ds, func(context.Context, []int) error { return nil })
 	results = append(results, g.Deliver(t.Context(), dedup.Delivery{Key: key("3"), Policy: short()}, succeed))
 	for i, r := range results {
 		if r.Outcome != want {
@@ -74,14 +75,14 @@ func TestAnObserverThatEndsItsGoroutineHoldsUpNoBatch(t *testing.T) {
 	})
 	ds := make([]dedup.Delivery, 100)
 	for i := range ds {
-		ds[i] = dedup.Delivery{Key: key("same"), Policy: short()}
+		ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: short()}
 	}
 	outcomes := map[dedup.Outcome]int{}
-	for _, r := range g.DeliverTogether(t.Context(), ds, func(context.Context, []int) error { return nil }) {
+	for _, r := range deliverTogether(t.Context(), g, ds, func(context.Context, []int) error { return nil }) {
 		outcomes[r.Outcome]++
 	}
-	if outcomes[dedup.Ran] != 1 || outcomes[dedup.Deferred] != 99 {
-		t.Errorf("got %v, want one run and 99 deferred copies", outcomes)
+	if outcomes[dedup.Ran] != 100 {
+		t.Errorf("got %v, want 100 runs", outcomes)
 	}
 }
 

@@ -47,6 +47,9 @@ func (r *Result) Duplicate() bool {
 	return r.Outcome == Skipped || r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther
 }
 
+// Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
+func (r *Result) Dead() bool { return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) }
+
 // Causes with which the context of a running callback is cancelled.
 var (
 	// ErrLeaseLost says that another consumer may run the key now. If the callback then fails,

@@ -99,7 +99,7 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 				return c.callback(ctx, r, []store.Key{ds[0].Key})
 			}))
 		} else {
-			results = c.b.DeliverTogether(c.t.Context(), ds, func(ctx context.Context, acquired []int) error {
+			results = deliverTogether(c.t.Context(), c.b, ds, func(ctx context.Context, acquired []int) error {
 				var keys []store.Key
 				for _, i := range acquired {
 					keys = append(keys, ds[i].Key)

@@ -33,10 +33,10 @@ var ways = map[string]deliverAll{
 		return results
 	},
 	"each of a batch": func(ctx context.Context, g *dedup.Guard, ds []dedup.Delivery, run func(string) error) []dedup.Result {
-		return g.DeliverEach(ctx, ds, len(ds), func(_ context.Context, i int) error { return run(ds[i].Key.ID) })
+		return deliverEach(ctx, g, ds, len(ds), func(_ context.Context, i int) error { return run(ds[i].Key.ID) })
 	},
 	"together": func(ctx context.Context, g *dedup.Guard, ds []dedup.Delivery, run func(string) error) []dedup.Result {
-		return g.DeliverTogether(ctx, ds, func(_ context.Context, acquired []int) error {
+		return deliverTogether(ctx, g, ds, func(_ context.Context, acquired []int) error {
 			ids := ""
 			for _, i := range acquired {
 				ids += ds[i].Key.ID
@@ -353,7 +353,7 @@ func TestWhoWaitsForItsTurnIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, ds := newBench(t, nil), limited(4, 2)
 		abandon(t, b.store, ds, true)
-		b.DeliverTogether(t.Context(), ds, func(_ context.Context, acquired []int) error {
+		deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
 			for i, d := range ds {
 				if i == acquired[0] || b.counts(t, d) < 2 {
 					continue
@@ -387,16 +387,16 @@ func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, ds := newBench(t, nil), limited(3, 1)
 		run := func(ctx context.Context, _ int) error { return holdFor(8 * time.Second)(ctx) } // of 20 for all
-		results := b.DeliverEach(t.Context(), ds, 1, run)
+		results := deliverEach(t.Context(), b, ds, 1, run)
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Failed)
-		wantOutcomes(t, b.DeliverEach(t.Context(), ds[2:], 1, run), dedup.Ran)
+		wantOutcomes(t, deliverEach(t.Context(), b, ds[2:], 1, run), dedup.Ran)
 	})
 }
 
 func TestAFailureOfAWholeBatchCountsForNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, ds := newBench(t, nil), limited(3, 1)
-		wantOutcomes(t, b.DeliverTogether(t.Context(), ds, func(context.Context, []int) error { return errBoom }),
+		wantOutcomes(t, deliverTogether(t.Context(), b, ds, func(context.Context, []int) error { return errBoom }),
 			dedup.Failed, dedup.Failed, dedup.Failed)
 		for _, d := range ds {
 			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)

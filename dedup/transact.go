@@ -34,18 +34,10 @@ type transaction struct {
 }
 
 // Transacts reports whether the store of g is a [store.Transactor], which DoTx
-// and DeliverTx need.
+// and [Delivery].Tx need.
 func (g *Guard) Transacts() bool { return g.transactor != nil }
 
-// DoTx is [Guard.DeliverTx] with a short result, as [Guard.Do] has it.
-func (g *Guard) DoTx(
-	ctx context.Context, k store.Key, p Policy, fn func(context.Context, *sql.Tx) error,
-) (Outcome, error) {
-	r := g.DeliverTx(ctx, Delivery{Key: k, Policy: p}, fn)
-	return r.Outcome, r.Err
-}
-
-// DeliverTx runs fn in a transaction, unless the key is done or another consumer is running
+// DoTx runs fn in a transaction, unless the key is done or another consumer is running
 // it. The changes that fn makes through tx and the record are committed together. After the
 // outcome Ran both are there, after Failed or Deferred neither is, even if the process or
 // the database crashes. The store must be a [store.Transactor].
@@ -58,25 +50,30 @@ func (g *Guard) DoTx(
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
 // recorded as done. [AfterTx] tells fn how the transaction ended.
-func (g *Guard) DeliverTx(ctx context.Context, d Delivery, fn func(context.Context, *sql.Tx) error) Result {
+func (g *Guard) DoTx(
+	ctx context.Context, k store.Key, p Policy, fn func(context.Context, *sql.Tx) error,
+) (Outcome, error) {
+	r := g.deliverTx(ctx, &Delivery{Key: k, Policy: p, Tx: fn})
+	return r.Outcome, r.Err
+}
+
+func (g *Guard) deliverTx(ctx context.Context, d *Delivery) Result {
 	if g.transactor == nil {
-		return g.Report(ctx, d, Result{Outcome: Deferred, Err: ErrTxUnsupported})
+		return g.reportUnclaimed(ctx, d, Result{Outcome: Deferred, Err: ErrTxUnsupported})
 	}
 	if d.Policy.Mode == Shadow {
-		return g.Report(ctx, d, Result{Outcome: Deferred, Err: errShadowTx})
+		return g.reportUnclaimed(ctx, d, Result{Outcome: Deferred, Err: errShadowTx})
 	}
 	for {
-		if r, again := g.tryTx(ctx, &d, fn); !again {
+		if r, again := g.tryTx(ctx, d); !again {
 			return r
 		}
 	}
 }
 
 // tryTx is try for a delivery with a transaction.
-func (g *Guard) tryTx(
-	ctx context.Context, d *Delivery, fn func(context.Context, *sql.Tx) error,
-) (_ Result, again bool) {
-	r := &run{tx: &transaction{fn: fn}}
+func (g *Guard) tryTx(ctx context.Context, d *Delivery) (_ Result, again bool) {
+	r := &run{tx: &transaction{fn: d.Tx}}
 	r.tx.run = r
 	g.prepare(ctx, around(ctx), d, &r.attempt, true)
 	for r.act.Kind == protocol.Claim {
@@ -197,7 +194,7 @@ func (e TxEnd) String() string {
 //
 // Use the returned token to find out later how the transaction ended: it is committed if
 // the record is done by this token, and only then. A key that [AlreadyDone] completes has
-// another token. Outside a callback of [Guard.DeliverTx] the error is [ErrNotInTx].
+// another token. Outside a callback of [Guard.DoTx] the error is [ErrNotInTx].
 func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
 	r := only(ctx)
 	if r == nil || r.tx == nil || !r.tx.after(f) {

@@ -63,8 +63,8 @@ func newLedger(t *testing.T) *ledger {
 
 func (l *ledger) deliver(t *testing.T, p dedup.Policy, fn func(context.Context) error) dedup.Result {
 	t.Helper()
-	return l.DeliverTx(t.Context(), dedup.Delivery{Key: key("1"), Policy: p},
-		func(ctx context.Context, _ *sql.Tx) error { return fn(ctx) })
+	return l.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p,
+		Tx: func(ctx context.Context, _ *sql.Tx) error { return fn(ctx) }}, nil)
 }
 
 func TestATransactionIsCommittedOnceAndItsCopiesAreSkipped(t *testing.T) {
@@ -176,8 +176,8 @@ func TestATransactionWaitsForTheStoreToComeBack(t *testing.T) {
 		}
 		began = time.Now()
 		for _, outage := range []dedup.StoreDownAction{dedup.RetryLater, dedup.RunUnprotected} {
-			r := l.DeliverTx(t.Context(), dedup.Delivery{Key: key(outage.String()), Policy: dedup.Policy{OnStoreDown: outage}},
-				func(context.Context, *sql.Tx) error { t.Error("ran without a transaction"); return nil })
+			r := l.Deliver(t.Context(), dedup.Delivery{Key: key(outage.String()), Policy: dedup.Policy{OnStoreDown: outage},
+				Tx: func(context.Context, *sql.Tx) error { t.Error("ran without a transaction"); return nil }}, nil)
 			want(t, r, dedup.Deferred, errBoom)
 		}
 	})
@@ -220,11 +220,11 @@ func TestATransactionEndsWithMaxConsumeOrItsCaller(t *testing.T) {
 			t.Error("the result does not say that the context was cancelled")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		r = l.DeliverTx(ctx, dedup.Delivery{Key: key("1"), Policy: short()}, func(ctx context.Context, _ *sql.Tx) error {
+		r = l.Deliver(ctx, dedup.Delivery{Key: key("1"), Policy: short(), Tx: func(ctx context.Context, _ *sql.Tx) error {
 			cancel()
 			<-ctx.Done()
 			return ctx.Err()
-		})
+		}}, nil)
 		want(t, r, dedup.Failed, context.Canceled)
 		want(t, l.deliver(t, short(), succeed), dedup.Ran, nil)
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,24 +164,30 @@ func (d *Delivery) patience(err error) time.Duration {
 	return d.MaxWait
 }
 
-// follow delivers those of a batch by themselves that wait for their keys, now that the
-// others hold nothing any more. finish has left them without an outcome.
-func (g *Guard) follow(
-	ctx context.Context, began time.Duration, ds []Delivery, results []Result, fn func(context.Context, int) error,
-) {
+// deliverWaiting delivers the messages of a batch that wait for their keys, each by itself and with up to
+// limit handlers at once. The rest of the batch has ended by now, so no claim is held during the wait.
+func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices []int, limit int) {
+	if !slices.ContainsFunc(indices, func(i int) bool { return b.results[i].Outcome == 0 }) {
+		return
+	}
 	var waiting sync.WaitGroup
-	for i := range results {
-		if results[i].Outcome != 0 {
+	slots := make(chan struct{}, limit)
+	for _, i := range indices {
+		if b.results[i].Outcome != 0 {
 			continue
 		}
 		waiting.Go(func() {
-			d, r := ds[i], protocol.Result(results[i])
-			d.began = began
-			if r.Outcome = Deferred; g.await(ctx, &d, &r) {
-				results[i] = g.Deliver(ctx, d, func(ctx context.Context) error { return fn(ctx, i) })
-			} else {
-				results[i] = g.Report(ctx, d, Result(r))
+			d, r := b.deliveries[i], protocol.Result(b.results[i])
+			d.began, r.Outcome = began, Deferred
+			if !b.guard.await(ctx, &d, &r) {
+				b.setResult(i, b.guard.reportUnclaimed(ctx, &d, Result(r)))
+				return
 			}
+			b.setResult(i, b.guard.Deliver(ctx, d, func(ctx context.Context) error {
+				slots <- struct{}{}
+				defer func() { <-slots }()
+				return b.handle(ctx, i)
+			}))
 		})
 	}
 	waiting.Wait()

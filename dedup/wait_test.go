@@ -141,8 +141,8 @@ func TestACallbackCannotWaitForItself(t *testing.T) {
 		r := b.Deliver(t.Context(), waiting("1"), func(ctx context.Context) error {
 			want(t, b.Deliver(ctx, waiting("1"), mustNotRun(t)), dedup.Deferred, dedup.ErrNested)
 			for _, r := range [][]dedup.Result{
-				b.DeliverEach(ctx, []dedup.Delivery{waiting("1")}, 1, func(context.Context, int) error { return errBoom }),
-				b.DeliverTogether(ctx, []dedup.Delivery{waiting("1")}, func(context.Context, []int) error { return errBoom }),
+				deliverEach(ctx, b, []dedup.Delivery{waiting("1")}, 1, func(context.Context, int) error { return errBoom }),
+				deliverTogether(ctx, b, []dedup.Delivery{waiting("1")}, func(context.Context, []int) error { return errBoom }),
 			} {
 				want(t, r[0], dedup.Deferred, dedup.ErrNested)
 			}
@@ -158,12 +158,12 @@ func TestACallbackCannotWaitForItself(t *testing.T) {
 func TestBatchesWithCommonKeysDoNotWaitForEachOther(t *testing.T) {
 	for name, deliver := range map[string]func(*bench, []dedup.Delivery) []dedup.Result{
 		"each": func(b *bench, ds []dedup.Delivery) []dedup.Result {
-			return b.DeliverEach(context.Background(), ds, 1, func(ctx context.Context, i int) error {
+			return deliverEach(context.Background(), b, ds, 1, func(ctx context.Context, i int) error {
 				return runsKey(ctx, ds[i].Key)
 			})
 		},
 		"together": func(b *bench, ds []dedup.Delivery) []dedup.Result {
-			return b.DeliverTogether(context.Background(), ds, func(ctx context.Context, acquired []int) error {
+			return deliverTogether(context.Background(), b, ds, func(ctx context.Context, acquired []int) error {
 				if len(acquired) == 1 {
 					return runsKey(ctx, ds[acquired[0]].Key)
 				}
@@ -221,10 +221,10 @@ func TestACopyInABatchRunsAfterTheFirstHasFailed(t *testing.T) {
 		ds := []dedup.Delivery{waiting("1"), waiting("2"), waiting("3")}
 		for name, deliver := range map[string]func(func(i int)) []dedup.Result{
 			"each": func(note func(int)) []dedup.Result {
-				return b.DeliverEach(t.Context(), ds, 1, func(_ context.Context, i int) error { note(i); return nil })
+				return deliverEach(t.Context(), b, ds, 1, func(_ context.Context, i int) error { note(i); return nil })
 			},
 			"together": func(note func(int)) []dedup.Result {
-				return b.DeliverTogether(t.Context(), ds, func(_ context.Context, acquired []int) error {
+				return deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
 					for _, i := range acquired {
 						note(i)
 					}

@@ -243,7 +243,7 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				p.after(4*time.Hour - 2*time.Second)
 				want(t, p.deliver(t, d), outcome, nil)
 				batch := []dedup.Delivery{ofKey("2", d), ofKey("3", d)}
-				for _, r := range p.DeliverTogether(t.Context(), batch, func(context.Context, []int) error { return nil }) {
+				for _, r := range deliverTogether(t.Context(), p, batch, func(context.Context, []int) error { return nil }) {
 					want(t, r, outcome, nil)
 				}
 				p.after(4 * time.Second) // whatever was there before has ended by itself

@@ -42,9 +42,6 @@ func TestMain(m *testing.M) {
 	if task := os.Getenv(martyrTask); task != "" {
 		enact(task, place.joinAndDie)
 	}
-	if task := os.Getenv(counterTask) + os.Getenv(doomedTask); task != "" {
-		enact(task, place.joinAndCount)
-	}
 	if task := os.Getenv(stepTask); task != "" {
 		beStep(task)
 	}

@@ -46,7 +46,6 @@ func (l *DedupConcurrentListener) consume(
 	all := l.spare.items.Take(len(msgs))
 	defer l.spare.items.Give(all)
 	items := l.items(ctx, msgs, *all)
-	l.expectEchoes(ctx, items)
 	l.deliver(ctx, items)
 	l.insist(ctx, items)
 	l.markDead(ctx, items)
@@ -54,11 +53,7 @@ func (l *DedupConcurrentListener) consume(
 	if result == consumer.ConsumeSuccess {
 		return result, false
 	}
-	drained = l.draining(items)
-	if !drained {
-		l.announceEchoes(ctx, items)
-	}
-	return result, drained
+	return result, l.draining(items)
 }
 
 // draining reports whether a drain has cut off a handler or a wait of this batch.
@@ -91,7 +86,9 @@ func (l *DedupConcurrentListener) items(ctx context.Context, msgs []*primitive.M
 }
 
 func (l *DedupConcurrentListener) reject(ctx context.Context, it *item, err error) {
-	it.result = l.guard.Report(ctx, it.delivery, dedup.Result{Outcome: dedup.Deferred, Err: err})
+	d := it.delivery
+	d.Err = err
+	it.result = l.guard.Deliver(ctx, d, nil)
 }
 
 // address gives it its delivery. The key is computed once, before anything can
@@ -159,111 +156,50 @@ func (l *DedupConcurrentListener) deliver(ctx context.Context, items []*item) {
 	if slices.ContainsFunc(items, (*item).settled) {
 		items = slices.DeleteFunc(slices.Clone(items), (*item).settled)
 	}
-	if len(items) == 1 {
-		items[0].result = l.deliverOne(ctx, items[0])
-		return
-	}
-	ds := make([]*dedup.Delivery, len(items))
-	for i, it := range items {
-		ds[i] = &it.delivery
-	}
-	results := l.guard.InTurns(ctx, ds, func(at []int) []dedup.Result {
-		part := make([]*item, len(at))
-		for n, i := range at {
-			part[n] = items[i]
-		}
-		l.deliverApart(ctx, part)
-		results := make([]dedup.Result, len(at))
-		for n, it := range part {
-			results[n] = it.result
-		}
-		return results
-	})
-	for i, it := range items {
-		it.result = results[i]
-	}
-}
-
-// deliverApart delivers items of which no two have the same key.
-func (l *DedupConcurrentListener) deliverApart(ctx context.Context, items []*item) {
 	switch {
 	case len(items) == 1:
-		items[0].result = l.deliverOne(ctx, items[0])
-	case slices.ContainsFunc(items, func(it *item) bool { return it.route.runAll != nil || it.route.runTx != nil }):
-		l.deliverGroups(ctx, items)
+		it := items[0]
+		it.result = l.guard.Deliver(ctx, it.withTx(), func(ctx context.Context) error { return it.route.runOne(ctx, it.msg) })
+	case slices.ContainsFunc(items, func(it *item) bool { return it.route.runAll != nil }):
+		l.deliverByRoute(ctx, items)
 	default:
-		l.deliverEach(ctx, items)
+		l.deliverBatch(ctx, items, nil)
 	}
 }
 
-// deliverGroups gives the messages of every route to it together. A callback for batches
-// gets those that come again one by one: its failure did not tell which message it meant.
-func (l *DedupConcurrentListener) deliverGroups(ctx context.Context, items []*item) {
-	type part struct {
-		*route
-		apart bool
-	}
-	groups := map[part][]*item{}
+// deliverByRoute delivers the messages of each route as a batch of their own.
+func (l *DedupConcurrentListener) deliverByRoute(ctx context.Context, items []*item) {
+	groups := map[*route][]*item{}
 	for _, it := range items {
-		p := part{it.route, it.route.runAll != nil && it.msg.ReconsumeTimes > 0}
-		groups[p] = append(groups[p], it)
+		groups[it.route] = append(groups[it.route], it)
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for p, group := range groups {
-		wg.Go(func() {
-			switch {
-			case p.runTx != nil:
-				l.deliverTx(ctx, group)
-			case p.runAll != nil && !p.apart:
-				l.deliverAll(ctx, p.route, group)
-			default:
-				l.deliverEach(ctx, group)
-			}
-		})
+	for r, group := range groups {
+		wg.Go(func() { l.deliverBatch(ctx, group, r.batchHandler(group)) })
 	}
 }
 
-func (l *DedupConcurrentListener) deliverOne(ctx context.Context, it *item) dedup.Result {
-	if it.route.runTx != nil {
-		return l.guard.DeliverTx(ctx, it.delivery, func(ctx context.Context, tx *sql.Tx) error {
-			return it.route.runTx(ctx, tx, it.msg)
-		})
-	}
-	return l.guard.Deliver(ctx, it.delivery, func(ctx context.Context) error {
-		return it.route.runOne(ctx, it.msg)
-	})
-}
-
-// deliverTx runs each message in a transaction of its own, up to Options.Parallel
-// at once.
-func (l *DedupConcurrentListener) deliverTx(ctx context.Context, group []*item) {
-	slots := make(chan struct{}, max(1, l.options.Parallel))
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, it := range group {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
-			it.result = l.deliverOne(ctx, it)
-		})
-	}
-}
-
-func (l *DedupConcurrentListener) deliverEach(ctx context.Context, group []*item) {
+func (l *DedupConcurrentListener) deliverBatch(
+	ctx context.Context, group []*item, batchHandler func(context.Context, []int) error,
+) {
 	ds := l.deliveries(group)
 	defer l.spare.deliveries.Give(ds)
-	results := l.guard.DeliverEach(ctx, *ds, l.options.Parallel,
-		func(ctx context.Context, n int) error { return group[n].route.runOne(ctx, group[n].msg) })
+	results := l.guard.DeliverBatch(ctx, *ds, dedup.BatchOptions{
+		Handler:      func(ctx context.Context, n int) error { return group[n].route.runOne(ctx, group[n].msg) },
+		BatchHandler: batchHandler, Parallel: l.options.Parallel,
+	})
 	for i, it := range group {
 		it.result = results[i]
 	}
 }
 
-func (l *DedupConcurrentListener) deliverAll(ctx context.Context, r *route, group []*item) {
-	ds := l.deliveries(group)
-	defer l.spare.deliveries.Give(ds)
-	results := l.guard.DeliverTogether(ctx, *ds, func(ctx context.Context, acquired []int) error {
+// batchHandler returns nil unless the route has a callback for whole batches.
+func (r *route) batchHandler(group []*item) func(context.Context, []int) error {
+	if r.runAll == nil {
+		return nil
+	}
+	return func(ctx context.Context, acquired []int) error {
 		msgs := make([]*primitive.MessageExt, len(acquired))
 		for i, n := range acquired {
 			msgs[i] = group[n].msg
@@ -273,16 +209,22 @@ func (l *DedupConcurrentListener) deliverAll(ctx context.Context, r *route, grou
 			err = unmarked{err}
 		}
 		return err
-	})
-	for i, it := range group {
-		it.result = results[i]
 	}
+}
+
+// withTx returns the item's delivery, with the transactional handler if its route has one.
+func (it *item) withTx() dedup.Delivery {
+	d := it.delivery
+	if it.route.runTx != nil {
+		d.Tx = func(ctx context.Context, tx *sql.Tx) error { return it.route.runTx(ctx, tx, it.msg) }
+	}
+	return d
 }
 
 func (l *DedupConcurrentListener) deliveries(group []*item) *[]dedup.Delivery {
 	ds := l.spare.deliveries.Take(len(group))
 	for i, it := range group {
-		(*ds)[i] = it.delivery
+		(*ds)[i] = it.withTx()
 	}
 	return ds
 }

@@ -40,17 +40,15 @@ type DedupConcurrentListener struct {
 	group   string
 	options Options
 	records store.Store
-	notes   store.Noter // nil if the store is none
 	guard   *dedup.Guard
 	log     *slog.Logger
 	gate    *gate
 	rules   map[string]rule // by topic
 	other   rule            // for topics without their own
 
-	routes  routes
-	once    notices
-	tickets tickets
-	spare   struct {
+	routes routes
+	once   notices
+	spare  struct {
 		items      pool.Slices[item]
 		deliveries pool.Slices[dedup.Delivery]
 	}
@@ -95,7 +93,6 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 	if err != nil {
 		return nil, err
 	}
-	l.notes, _ = store.As[store.Noter](s)
 	for _, t := range o.Topics {
 		policy := o.complete(t.Policy.Over(o.Policy))
 		r := rule{t.Key, t.KeyWithoutTag, cmp.Or(t.MissingKey, o.MissingKey), policy, t.SameKeyAs}
@@ -242,7 +239,7 @@ type TxHandler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) er
 //
 // The store must be a [store.Transactor], such as mysqlstore, and h must write only through
 // tx. Anything else that h does, such as a call to another service, can happen again.
-// [dedup.Guard.DeliverTx] tells which fields of the policy count. sample/orm has handlers
+// [dedup.Guard.DoTx] tells which fields of the policy count. sample/orm has handlers
 // with sqlx and GORM.
 //
 // Up to Options.Parallel messages of a batch run at once; each has its own outcome.

@@ -94,7 +94,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 		d := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Message: 7}
 		deliver := func(err error) dedup.Result {
 			if transacts {
-				return g.DeliverTx(t.Context(), d, func(context.Context, *sql.Tx) error { return err })
+				d.Tx = func(context.Context, *sql.Tx) error { return err }
 			}
 			return g.Deliver(t.Context(), d, func(context.Context) error { return err })
 		}

@@ -48,7 +48,7 @@ var counters = [...]Counter{
 	skipped:     {deliveries, deliveriesHelp, "skipped"},
 	deferred:    {deliveries, deliveriesHelp, "deferred"},
 	failed:      {deliveries, deliveriesHelp, "failed"},
-	stopped:     {"duplicates_prevented_total", "Duplicates that would have run without this library.", ""},
+	stopped:     {"duplicates_prevented_total", "Deliveries skipped because their key was done.", ""},
 	dead:        {"given_up_total", "Deliveries that are parked, failed for good, or waited in vain.", ""},
 	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
 	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},

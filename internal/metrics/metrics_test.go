@@ -39,7 +39,7 @@ func TestEachEventHasItsCounters(t *testing.T) {
 		"ran":                         {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
 		"ran unprotected_total":       {Outcome: dedup.Ran, Unprotected: true},
 		"ran unrecorded_total":        {Outcome: dedup.Ran, Unrecorded: true},
-		"skipped":                     {Outcome: dedup.Skipped}, // an echo
+		"skipped":                     {Outcome: dedup.Skipped},
 		"deferred":                    {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
 		"deferred store_errors_total": {Outcome: dedup.Deferred, Err: &store.Error{}},
 		"deferred given_up_total":     {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},

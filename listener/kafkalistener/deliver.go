@@ -37,13 +37,15 @@ type rule struct {
 func (l *Listener) deliver(ctx context.Context, it *item) dedup.Result {
 	d, err := l.address(it)
 	if err != nil {
-		return l.guard.Report(ctx, d, dedup.Result{Outcome: dedup.Deferred, Err: err})
+		d.Err = err
+		return l.guard.Deliver(ctx, d, nil)
 	}
 	h := l.handlers[it.record.Topic]
 	if h.tx == nil {
 		return l.guard.Deliver(ctx, d, func(ctx context.Context) error { return l.handle(ctx, it) })
 	}
-	result := l.guard.DeliverTx(ctx, d, func(ctx context.Context, tx *sql.Tx) error { return h.tx(ctx, tx, it.record) })
+	d.Tx = func(ctx context.Context, tx *sql.Tx) error { return h.tx(ctx, tx, it.record) }
+	result := l.guard.Deliver(ctx, d, nil)
 	it.interrupted = result.Outcome == dedup.Failed && (ctx.Err() != nil || l.status.StoreIsDown(ctx))
 	return result
 }
@@ -63,9 +65,6 @@ func (l *Listener) address(it *item) (dedup.Delivery, error) {
 		"correct the key, or set key.MissingDeadLetter"
 	r := it.record
 	d, err := l.keyed(r, it.retries)
-	if it.unrecorded {
-		d.Echo = func() bool { return true }
-	}
 	switch _, subscribed := l.handlers[r.Topic]; {
 	case r.Topic == l.options.RetryTopic:
 		err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic lacks the header " + headerTopic))
@@ -132,7 +131,6 @@ func (o *Options) judge(r *dedup.Result, it *item) (fate, time.Duration) {
 	it.interrupted = false
 	switch {
 	case r.Unrecorded && !r.Unprotected && !r.Shadow: // its offset and its successors wait for the record
-		it.unrecorded = true
 		return again, shortPause
 	case r.Outcome.Finished():
 		return finished, 0

@@ -110,7 +110,7 @@ func (l *Listener) Subscribe(topic string, h Handler) error {
 
 // SubscribeTx has h run the records of topic, each in a transaction of its own. The store must
 // be a [store.Transactor], such as mysqlstore, and h must write only through tx. Anything else
-// that h does can happen again. [dedup.Guard.DeliverTx] tells which fields of the policy count.
+// that h does can happen again. [dedup.Guard.DoTx] tells which fields of the policy count.
 func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 	if h == nil {
 		return errors.New("kafkalistener: subscribe: the handler is nil")

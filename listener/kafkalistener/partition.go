@@ -29,7 +29,6 @@ type item struct {
 
 	// Only the worker that runs the item uses these two fields and retries.
 	interrupted bool // the latest run failed because the store was down or the consumer was stopping
-	unrecorded  bool // the handler succeeded, but the store has not recorded the success yet
 
 	partition *partition
 	size      int

@@ -171,10 +171,13 @@ func (r *run) deliverEach(ctx context.Context, items []*item) {
 			continue
 		}
 		seen[d.Key] = true
-		d.Ended = func(result dedup.Result) { r.settle(it, result) }
 		ds, own = append(ds, d), append(own, it)
 	}
-	r.guard.DeliverEach(ctx, ds, len(ds), func(ctx context.Context, i int) error { return r.handle(ctx, own[i]) })
+	r.guard.DeliverBatch(ctx, ds, dedup.BatchOptions{
+		Handler:  func(ctx context.Context, i int) error { return r.handle(ctx, own[i]) },
+		OnResult: func(i int, result dedup.Result) { r.settle(own[i], result) },
+		Parallel: len(ds),
+	})
 }
 
 // revoked lets the running records of partitions finish that another consumer gets, and

@@ -77,7 +77,7 @@ func TestEachDeliveryHasOneSpanWithALinkAndAnHonestStatus(t *testing.T) {
 
 	var inHandler trace.SpanContext
 	g.Deliver(t.Context(), d, func(context.Context) error { return errors.New("secret-body") })
-	g.DeliverEach(t.Context(), []dedup.Delivery{d}, 1, func(ctx context.Context, _ int) error {
+	g.Deliver(t.Context(), d, func(ctx context.Context) error {
 		inHandler = trace.SpanContextFromContext(ctx)
 		g.Deliver(t.Context(), d, succeed)
 		return nil
