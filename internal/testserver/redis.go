@@ -51,6 +51,9 @@ func refuse(t testing.TB) {
 	if os.Getenv("DEDUP_TEST_SERVERS") == "none" {
 		noServer(t, "DEDUP_TEST_SERVERS is none; unset it or run scripts/test.sh")
 	}
+	if testing.Short() {
+		t.Skip("SKIPPED, NO SERVER: go test -short starts no servers")
+	}
 }
 
 func noServer(t testing.TB, hint string) {

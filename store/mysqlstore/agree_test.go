@@ -20,7 +20,8 @@ import (
 // statements: answers and rows must be the same.
 func TestStatementsDecideAsTheRulesInGoDo(t *testing.T) {
 	t.Parallel()
-	const sequences, steps = 20, 40
+	const steps = 40
+	sequences := rounds(10, 20)
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})

@@ -155,8 +155,8 @@ func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 				o.wantMeets(t, running, sendsBack)
 				answers(t, s, done, store.Done)
 				answers(t, s, running, store.Busy)
-				if v.what != "an own primary key and times" {
-					return // the contract takes long, and this one is the farthest from a table of ours
+				if v.what != "an own primary key and times" || !full && !isOn(t, "MySQL") {
+					return // The suite takes long, so it runs only on the table that differs most from ours.
 				}
 				h := hooks(db, s)
 				h.Persist = nil // as in TestContractBesideTheOriginal

@@ -14,9 +14,10 @@ import (
 
 // The callback's context has no end, so that nothing but the store ends the wait.
 func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]store.State{"COMMIT": store.Done, "ROLLBACK": store.Claimed} {
 		t.Run(text, func(t *testing.T) {
-			onConnectors(t, func(t *testing.T, address string, tell bool) {
+			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 				proxy := testserver.NewProxy(t, address)
 				var armed atomic.Bool
 				b, k := newShop(t, address, telling(tell, watched(t, proxy.Addr(), text, func() {
@@ -54,9 +55,10 @@ var errOfCallback = errors.New("of the callback")
 // The driver sends nothing then, and the next transaction on the connection would
 // commit what is left open on it.
 func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"COMMIT", "ROLLBACK"} {
 		t.Run(text, func(t *testing.T) {
-			onConnectors(t, func(t *testing.T, address string, tell bool) {
+			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 				b := newShop(t, address, telling(tell, lateConnector{connectorTo(t, address, ""),
 					func(ctx context.Context, statement string) {
 						if statement == text {

@@ -42,6 +42,9 @@ func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		for _, isolation := range isolations {
 			for name, hot := range map[string]int{"hot keys": 12, "disjoint keys": 0} {
+				if !full && hot == 0 && isolation == "READ-COMMITTED" {
+					continue // Disjoint keys conflict through gap locks, which REPEATABLE READ takes more of.
+				}
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					t.Parallel()
 					stores, db := crowd(t, address, isolation, 4, mysqlstore.New)

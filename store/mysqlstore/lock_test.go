@@ -106,7 +106,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
-		s := migrated(t, db, mysqlstore.Options{})
+		s := migrated(t, db, mysqlstore.Options{Retries: 1}) // Each try waits for the lock timeout.
 		k, token := newKey(), store.NewOwner()
 		claims(t, s, request(k, token), 1)
 		unlock := locked(t, db, s, k)

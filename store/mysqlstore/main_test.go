@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +19,22 @@ import (
 
 // ample is time enough for anything that does not hang.
 const ample = time.Minute
+
+// full turns on the long forms of the tests: every combination of server and option, and more rounds.
+var full = os.Getenv("DEDUP_TEST_FULL") == "1"
+
+// rounds returns usual, or long if DEDUP_TEST_FULL is 1.
+func rounds(usual, long int) int {
+	if full {
+		return long
+	}
+	return usual
+}
+
+// isOn reports whether t runs below the subtest of onServers for the named server.
+func isOn(t *testing.T, server string) bool {
+	return slices.Contains(strings.Split(t.Name(), "/"), strings.ReplaceAll(server, " ", "_"))
+}
 
 // onServers runs a test on every server that the store is for.
 func onServers(t *testing.T, test func(t *testing.T, address string)) {

@@ -45,9 +45,8 @@ func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 			for _, isolation := range isolations {
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					t.Parallel()
-					const rounds = 300
 					stores, db := crowd(t, address, isolation, 4, open)
-					keys := newKeys(rounds)
+					keys := newKeys(rounds(60, 300))
 					claimsAll(t, stores[0], requests(keys))
 					executes(t, db, "UPDATE %s SET expire_time = IF(LEFT(%s, 1) < 'A', 1, expire_time - 100000)",
 						stores[0].Table(), "HEX(owner)")

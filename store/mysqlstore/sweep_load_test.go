@@ -36,7 +36,11 @@ func TestASweepOfAHugeTableHoldsUpNoClaim(t *testing.T) {
 		}
 		period = d
 	}
-	server := testserver.MariaDB(t, "--innodb-buffer-pool-size=512M", "--innodb-log-file-size=256M",
+	redoLog := "--innodb-log-file-size=64M" // A new server writes the whole log once.
+	if rows > 60_000 {
+		redoLog = "--innodb-log-file-size=256M"
+	}
+	server := testserver.MariaDB(t, "--innodb-buffer-pool-size=512M", redoLog,
 		"--innodb-flush-log-at-trx-commit=1")
 	db := pool(t, server.Addr(), "")
 	s := migrated(t, db, mysqlstore.Options{})

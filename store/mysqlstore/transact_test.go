@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // shop is a store with a business table in the same database.
@@ -42,14 +43,27 @@ func newShop(t *testing.T, address string, through driver.Connector) *shop {
 // and over those that do not.
 func onConnectors(t *testing.T, test func(t *testing.T, address string, tell bool)) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
-		for name, tell := range map[string]bool{"errors are told": true, "errors are not told": false} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				test(t, address, tell)
-			})
-		}
-	})
+	onServers(t, func(t *testing.T, address string) { onConnectorsOf(t, address, test) })
+}
+
+// onConnectorsOfOneServer is onConnectors for tests that wait for a timeout in the client, which is the
+// same for every server.
+func onConnectorsOfOneServer(t *testing.T, test func(t *testing.T, address string, tell bool)) {
+	if full {
+		onConnectors(t, test)
+		return
+	}
+	t.Parallel()
+	onConnectorsOf(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), test)
+}
+
+func onConnectorsOf(t *testing.T, address string, test func(t *testing.T, address string, tell bool)) {
+	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, address, tell)
+		})
+	}
 }
 
 // telling is c, with connections that tell of errors if they are to.

@@ -173,7 +173,7 @@ func columns(ctx context.Context, tx *sql.Tx, text string) (told []string, err e
 
 // The answer never comes, and the pool's connections have no timeouts.
 func TestACommitThatIsNotAnsweredIsUnknown(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		ctx, cancel := context.WithCancel(context.Background())
 		b, k := newShop(t, address, telling(tell, watched(t, proxy.Addr(), "COMMIT", func() {

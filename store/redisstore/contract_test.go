@@ -23,11 +23,17 @@ func TestContractOnACluster(t *testing.T) {
 	contract(t, join(t, storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
 }
 
+// A client of sentinels sends the same commands as a plain client, so the whole suite runs only in the long form.
 func TestContractUnderSentinels(t *testing.T) {
 	t.Parallel()
 	master := storetest.Server(t, "DEDUP_TEST_REDIS_MASTER")
 	ask := func(t testing.TB, addrs string) redis.UniversalClient { return connectSentinels(t, addrs, master) }
-	contract(t, ask(t, storetest.Server(t, "DEDUP_TEST_REDIS_SENTINEL")), ask)
+	client := ask(t, storetest.Server(t, "DEDUP_TEST_REDIS_SENTINEL"))
+	if full {
+		contract(t, client, ask)
+	} else if err := open(t, client).Check(within(t, ample)); err != nil {
+		t.Error(err)
+	}
 }
 
 // contract judges a store on servers that nobody breaks. connect makes such a

@@ -121,6 +121,17 @@ func within(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
+// full turns on the long forms of the tests: more seeds and more rounds.
+var full = os.Getenv("DEDUP_TEST_FULL") == "1"
+
+// rounds returns usual, or long if DEDUP_TEST_FULL is 1.
+func rounds(usual, long int) int {
+	if full {
+		return long
+	}
+	return usual
+}
+
 // ample is a deadline that a call which works never needs.
 const ample = 30 * time.Second
 

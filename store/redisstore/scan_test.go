@@ -156,9 +156,9 @@ func TestAScanMissesNothingWhenTheTableGrowsOrShrinks(t *testing.T) {
 	populate(t, admin, 1<<16)
 	awaitTable(t, admin, 1<<16)
 	var here []*walk
-	for i := range 7 {
+	for shown := 50; shown <= 350; shown += rounds(150, 50) {
 		w := newWalk(5)
-		for w.step(t, s) && len(w.shown) < 50*(i+1) {
+		for w.step(t, s) && len(w.shown) < shown {
 		}
 		here = append(here, w)
 	}

@@ -48,7 +48,7 @@ func theRules() rules {
 func TestTheRulesOfTheFastPathHoldAtRandom(t *testing.T) {
 	t.Parallel()
 	claims := 0
-	for seed := range uint64(600) {
+	for seed := range uint64(rounds(120, 600)) {
 		s := newSim(t, seed, theRules())
 		s.run()
 		if claims += s.granted; s.violation != "" {
@@ -62,21 +62,22 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		without string
+		seed    uint64 // the first seed that is known to show the violation
 		change  func(*rules)
 	}{
-		{"NX", func(r *rules) {
+		{"NX", 1, func(r *rules) {
 			r.claim = func(name string, t store.Owner, lease, horizon int64) []any {
 				set := redisstore.FastClaim(name, t, lease, horizon)
 				return append(set[:3:3], set[4:]...)
 			}
 		}},
-		{"the horizon in the life of a grant", func(r *rules) {
+		{"the horizon in the life of a grant", 2, func(r *rules) {
 			r.claim = func(name string, t store.Owner, lease, horizon int64) []any {
 				set := redisstore.FastClaim(name, t, lease, horizon)
 				return append(set[:len(set)-1], lease)
 			}
 		}},
-		{"reading all of a done record", func(r *rules) {
+		{"reading all of a done record", 113, func(r *rules) {
 			r.judgeClaim = func(met string, found bool, _ string) []int64 {
 				if strings.HasPrefix(met, "D") {
 					return []int64{3, 0, 0}
@@ -84,7 +85,7 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 				return redisstore.JudgeClaim(met, found)
 			}
 		}},
-		{"the script for one's own claim", func(r *rules) {
+		{"the script for one's own claim", 31, func(r *rules) {
 			r.judgeClaim = func(met string, found bool, token string) []int64 {
 				if strings.HasPrefix(met, "P|"+token) {
 					return []int64{1, 1, 0}
@@ -92,24 +93,29 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 				return redisstore.JudgeClaim(met, found)
 			}
 		}},
-		{"putting the longer keep back", func(r *rules) {
+		{"putting the longer keep back", 66, func(r *rules) {
 			r.judgeComplete = func(token string, keep int64, met string, found bool) ([]int64, int64) {
 				answer, _ := redisstore.JudgeComplete(token, keep, met, found)
 				return answer, 0
 			}
 		}},
-		{"putting the longer keep back over another's", func(r *rules) {
+		{"putting the longer keep back over another's", 7, func(r *rules) {
 			r.prolong = strings.Replace(redisstore.ProlongLua, "record.kind == 'D')", "record.token == token)", 1)
 		}},
-		{"a claim that waits for its copy", func(r *rules) { r.claimWaits = false }},
-		{"a release that waits for its claim", func(r *rules) { r.releaseWaits = false }},
-		{"a new token for every delivery", func(r *rules) { r.newToken = false }},
+		{"a claim that waits for its copy", 418, func(r *rules) { r.claimWaits = false }},
+		{"a release that waits for its claim", 11, func(r *rules) { r.releaseWaits = false }},
+		{"a new token for every delivery", 8, func(r *rules) { r.newToken = false }},
 	} {
 		t.Run(c.without, func(t *testing.T) {
 			t.Parallel()
 			r := theRules()
+			intact := newSim(t, c.seed, r)
+			intact.run()
+			if intact.violation != "" {
+				t.Fatalf("seed %d with all rules: %s", c.seed, intact.violation)
+			}
 			c.change(&r)
-			for seed := range uint64(4000) {
+			for seed := c.seed; seed < 4000; seed++ {
 				s := newSim(t, seed, r)
 				if s.run(); s.violation != "" {
 					t.Logf("seed %d: %s", seed, s.violation)
