@@ -30,14 +30,14 @@ func Example() {
 	a, _ := admin.New(records, admin.Options{})
 
 	e, _ := a.Get(ctx, key("A42"))
-	fmt.Println("The next copy", e.Status.NextCopy())
+	fmt.Println("The next delivery", e.Status.NextDelivery())
 	change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "charged by hand"}
 	_ = a.Apply(ctx, change, []admin.Entry{e}, func(admin.Result) {})
 	e, _ = a.Get(ctx, key("A42"))
-	fmt.Println("The next copy", e.Status.NextCopy())
+	fmt.Println("The next delivery", e.Status.NextDelivery())
 	// Output:
-	// The next copy will run
-	// The next copy will be skipped
+	// The next delivery will run
+	// The next delivery will be skipped
 }
 
 // shop is a consumer that watches, a broker that remembers its messages, and an Admin, under fake time.
@@ -81,6 +81,8 @@ func (s *shop) Search(_ context.Context, _ admin.Search, found func(admin.Messag
 	return nil
 }
 
+func (s *shop) CheckGroup(context.Context, string, bool) error { return nil }
+
 // deliver delivers a message whose handler returns err, and waits for the next report.
 func (s *shop) deliver(id string, number uint64, err error) dedup.Outcome {
 	defer time.Sleep(1001 * time.Millisecond)
@@ -106,7 +108,7 @@ func (s *shop) selected(selection admin.Selection) []admin.Entry {
 }
 
 func (s *shop) apply(c admin.Change, entries []admin.Entry) (all error) {
-	c.Who, c.Reason, c.Wait = "ann", "mended", cmp.Or(c.Wait, -1)
+	c.Who, c.Reason, c.Wait = "ann", "fixed", cmp.Or(c.Wait, -1)
 	err := s.Apply(s.Context(), c, entries, func(r admin.Result) {
 		if c.Wait >= 0 || !errors.Is(r.Err, admin.ErrNotRun) {
 			all = errors.Join(all, r.Err)
@@ -165,7 +167,7 @@ func TestAMessageThatUsedUpItsAttemptsGetsThemBack(t *testing.T) {
 			if err != nil || s.deliver(long, 1, errBug) != dedup.Failed || s.deliver(long, 1, nil) != dedup.Ran {
 				s.Errorf("%s: got %v, want two more runs", action, err)
 			}
-			if !strings.Contains(s.audit.String(), "was=parked who=ann reason=mended") {
+			if !strings.Contains(s.audit.String(), "was=dead who=ann reason=fixed") {
 				s.Errorf("got %q, want an audit line", &s.audit)
 			}
 		})
@@ -176,9 +178,9 @@ func TestAKeyThatWasFinishedSinceItsSelectionIsLeftAlone(t *testing.T) {
 	for _, action := range []admin.Action{admin.Forget, admin.Replay} {
 		inShop(t, func(s *shop) {
 			s.deliver("1", 1, dedup.Permanent(errBug))
-			parked := s.selected(everything)
+			dead := s.selected(everything)
 			s.deliver("1", 2, nil)
-			if err := s.apply(admin.Change{Action: action}, parked); !errors.Is(err, admin.ErrChanged) || s.deliver("1", 1, nil) != dedup.Skipped {
+			if err := s.apply(admin.Change{Action: action}, dead); !errors.Is(err, admin.ErrChanged) || s.deliver("1", 1, nil) != dedup.Skipped {
 				s.Errorf("%s: got %v, want the key to stay done", action, err)
 			}
 		})
@@ -304,7 +306,7 @@ func TestReplayStopsWithTheBrokerAndLosesSightOfNoKey(t *testing.T) {
 		s.down = errors.New("down")
 		err := s.apply(replay, s.selected(everything))
 		if dead := s.selected(admin.Selection{Status: admin.Dead}); !errors.Is(err, s.down) || len(dead) != 10 {
-			s.Errorf("got %v and %v, want all keys to stay parked", err, dead)
+			s.Errorf("got %v and %v, want all keys to stay dead", err, dead)
 		}
 		began := time.Now()
 		s.down, s.sent = nil, nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -16,10 +17,7 @@ type Broker interface {
 	// Search passes messages that may have the wanted keys to found, the likeliest first, until found
 	// returns false. It changes no offset of the group.
 	Search(ctx context.Context, s Search, found func(Message) (more bool)) error
-}
 
-// GroupChecker is a [Broker] that can tell that a replay would be in vain. Those of both listeners are.
-type GroupChecker interface {
 	// CheckGroup returns an error if it is known that no member of the group would get a replayed message of
 	// topic. It returns nil if the broker does not tell. Unless dryRun is true it may create the retry topic.
 	CheckGroup(ctx context.Context, topic string, dryRun bool) error
@@ -30,15 +28,14 @@ var ErrNoConsumer = errors.New("no consumer would run it")
 
 // checkGroup refuses the steps whose messages no consumer would get.
 func (a *Admin) checkGroup(ctx context.Context, c Change, steps []step) {
-	checker, ok := a.options.Broker.(GroupChecker)
 	refusals := map[string]error{} // by topic
 	for i := range steps {
 		s, topic := &steps[i], steps[i].Entry.Key.Topic
-		if !ok || s.Err != nil {
+		if s.Err != nil {
 			continue
 		}
 		if _, asked := refusals[topic]; !asked {
-			refusals[topic] = checker.CheckGroup(ctx, topic, c.DryRun)
+			refusals[topic] = a.options.Broker.CheckGroup(ctx, topic, c.DryRun)
 		}
 		if refusals[topic] != nil {
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, refusals[topic])
@@ -87,7 +84,7 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 	if a.options.Broker == nil {
 		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
 	}
-	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, DefaultDepth)}, map[store.Key]*step{}
+	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}, map[store.Key]*step{}
 	for i := range steps {
 		if s := &steps[i]; s.Err == nil {
 			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s

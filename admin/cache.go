@@ -24,12 +24,12 @@ const (
 	CachedInMemory    Cached = "memory"      // the key was forgotten, but running consumers may remember it
 )
 
-// NextCopy completes the sentence "The next copy …" like [Status.NextCopy]. It is "" for the zero Cached.
-func (c Cached) NextCopy() string {
+// NextDelivery completes the sentence "The next delivery …" like [Status.NextDelivery]. It is "" for the zero Cached.
+func (c Cached) NextDelivery() string {
 	return map[Cached]string{
 		CachedDone:        "will be skipped, because the cache still calls the key done: forget or replay it again",
 		CachedUnreachable: "may be skipped: the key is not done, but the cache does not answer",
-		CachedInMemory:    "may be skipped until the consumers are restarted, or store.layered.keep is over",
+		CachedInMemory:    "may be skipped until the consumers are restarted, or store.layered.retention is over",
 	}[c]
 }
 
@@ -39,7 +39,7 @@ var (
 	errInMemory = errors.New("the consumers keep done keys in memory and would skip it: " +
 		"forget the key, restart the consumers, then replay it by its whole key")
 	errRemembered = errors.New("its record is removed, but running consumers can still skip it: " +
-		"restart them, or wait for store.layered.keep")
+		"restart them, or wait for store.layered.retention")
 )
 
 // layered is a store with a cache of done keys in front of its index, as in package layeredstore.

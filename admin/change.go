@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -28,9 +29,9 @@ const (
 // Effect tells the person who confirms the action what it does. It is "" for an unknown action.
 func (a Action) Effect() string {
 	return map[Action]string{
-		Forget:   "The records are removed. The next copy runs, even if the work was done.",
-		Release:  "The next copy can run at once. A handler that is still running is cancelled, but may overlap with it.",
-		MarkDone: "The keys count as done. Their copies are skipped, even if the work never happened.",
+		Forget:   "The records are removed. The next delivery runs, even if the work was done.",
+		Release:  "The next delivery can run at once. A handler that is still running is cancelled, but may overlap with it.",
+		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened.",
 		Replay:   "The messages are sent to this consumer group again and run, even if the work was done.",
 	}[a]
 }
@@ -42,20 +43,12 @@ type Change struct {
 	Reason string // one line of up to 200 characters
 	DryRun bool   // only check, and look for the messages of a Replay; Who and Reason may be empty
 
-	Rate      int           // keys a second; 0 means DefaultRate
-	Retention time.Duration // MarkDone: for how long; 0 means DefaultRetention
+	Rate      int           // keys a second; 0 means 100
+	Retention time.Duration // MarkDone: for how long; 0 means 24 hours
 	MessageID string        // Replay: send this message, not the one that the record names
-	Depth     int           // Replay: see Search; 0 means DefaultDepth
-	Wait      time.Duration // Replay: how long to wait for the runs; 0 means DefaultWait, below zero not at all
+	Depth     int           // Replay: see Search; 0 means 100,000
+	Wait      time.Duration // Replay: how long to wait for the runs; 0 means 45 seconds, below zero not at all
 }
-
-// The defaults of a [Change].
-const (
-	DefaultRate      = 100
-	DefaultRetention = 24 * time.Hour
-	DefaultDepth     = 100_000
-	DefaultWait      = 45 * time.Second // proxies in front of the page often give up after a minute
-)
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [store.ErrInvalid].
 func (c Change) Validate() error {
@@ -70,7 +63,7 @@ func (c Change) Validate() error {
 	case len([]rune(c.Reason)) > 200 || len(c.Who) > 200 || strings.ContainsFunc(c.Who+c.Reason, unicode.IsControl):
 		wrong = "the reason and the name must be one line of up to 200 characters"
 	case c.Rate < 0 || c.Depth < 0 || c.Retention < 0:
-		wrong = "rate, depth and keep must not be below zero"
+		wrong = "rate, depth and retention must not be below zero"
 	default:
 		return nil
 	}
@@ -187,7 +180,7 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]step, er
 // take takes the steps at the rate of c, until ctx ends. It returns those whose messages were sent, and tells the
 // results of the others.
 func (a *Admin) take(ctx context.Context, c Change, steps []step, tell func(Result)) (sent []*step) {
-	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, DefaultRate)), 1))
+	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
 	slots := make(chan struct{}, atOnce)
 	var begun sync.WaitGroup

@@ -17,11 +17,11 @@ type Status string
 
 // The statuses of a key.
 const (
-	Absent   Status = "absent"     // there is no record
-	Running  Status = "running"    // a consumer holds its claim
-	Retrying Status = "unfinished" // its run failed or was interrupted
+	Absent   Status = "absent"   // there is no record
+	Running  Status = "running"  // a consumer holds its claim
+	Retrying Status = "retrying" // its run failed or was interrupted
 	Done     Status = "done"
-	Dead     Status = "parked"  // its message is a dead letter
+	Dead     Status = "dead"    // its message is a dead letter
 	Corrupt  Status = "corrupt" // the record cannot be read
 )
 
@@ -31,8 +31,8 @@ var statuses = []Status{Absent, Running, Retrying, Done, Dead, Corrupt}
 // Statuses returns those that a record can have: all but Absent.
 func Statuses() []Status { return slices.Clone(statuses[1:]) }
 
-// NextCopy completes the sentence "The next copy …" for a message with a key in this status.
-func (s Status) NextCopy() string {
+// NextDelivery completes the sentence "The next delivery …" for a message with a key in this status.
+func (s Status) NextDelivery() string {
 	switch s {
 	case Running:
 		return "will wait until this run has ended"
@@ -45,9 +45,6 @@ func (s Status) NextCopy() string {
 	}
 	return "will run"
 }
-
-// UnknownError is the Error of a parked key whose consumer left no class.
-const UnknownError = "unknown"
 
 // Entry is what is known about one key.
 type Entry struct {
@@ -62,7 +59,7 @@ type Entry struct {
 
 	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
 	OwnerGone bool   // it has stopped, or has been silent for 20 seconds
-	Error     string // class of the last error, "" if none is known
+	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
 	Operator  string // the last change by a person, with the reason
 }
 
@@ -80,26 +77,26 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 	return e
 }
 
-// NextCopy completes the sentence "The next copy …" for a message with this key.
-func (e Entry) NextCopy() string { return cmp.Or(e.Cached.NextCopy(), e.Status.NextCopy()) }
+// NextDelivery completes the sentence "The next delivery …" for a message with this key.
+func (e Entry) NextDelivery() string { return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery()) }
 
 // MarshalJSON writes the entry as dedupctl prints it, with durations in seconds.
 func (e Entry) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
-		Key         string  `json:"key"`
-		Status      Status  `json:"status"`
-		Age         float64 `json:"age_seconds"`
-		Attempts    int     `json:"attempts,omitempty"`
-		Owner       string  `json:"owner,omitempty"`
-		OwnerGone   bool    `json:"owner_gone,omitempty"`
-		Error       string  `json:"error,omitempty"`
-		Operator    string  `json:"operator,omitempty"`
-		LeaseLeft   float64 `json:"lease_left_seconds,omitempty"`
-		ForgottenIn float64 `json:"forgotten_in_seconds,omitempty"`
-		NextCopy    string  `json:"next_copy"`
+		Key          string  `json:"key"`
+		Status       Status  `json:"status"`
+		Age          float64 `json:"age_seconds"`
+		Attempts     int     `json:"attempts,omitempty"`
+		Owner        string  `json:"owner,omitempty"`
+		OwnerGone    bool    `json:"owner_gone,omitempty"`
+		Error        string  `json:"error,omitempty"`
+		Operator     string  `json:"operator,omitempty"`
+		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
+		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
+		NextDelivery string  `json:"next_delivery"`
 	}{
 		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.Operator,
-		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextCopy(),
+		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(),
 	})
 }
 
@@ -135,7 +132,7 @@ func (a *Admin) annotate(
 	}
 	for _, e := range byBoard {
 		if e.Status == Dead {
-			e.Error = cmp.Or(e.Error, UnknownError)
+			e.Error = cmp.Or(e.Error, "unknown")
 		}
 	}
 	return err

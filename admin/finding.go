@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -54,7 +55,7 @@ func Unchecked(check string, err error) Finding {
 // Examine checks the latency of the store against the shortest lease, and what consumers report. It
 // changes nothing.
 func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
-	s, err := a.Stats(ctx, Today())
+	s, err := a.Stats(ctx, report.Today())
 	if err != nil {
 		return []Finding{a.latency(ctx, lease), Unchecked("consumers", err)}
 	}
@@ -96,9 +97,6 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 			fmt.Sprintf("move the store closer, or set lease: %v", (2*calls*usual).Round(time.Second)))
 }
 
-// FilterAlarm is the filter_fill_ratio from which a filter counts as nearly full.
-const FilterAlarm = 0.8
-
 // Findings judges the gauges of the consumers.
 func (s *Stats) Findings() []Finding {
 	all := []Finding{Found("consumers", "%d reporting to the store", len(s.Consumers)).
@@ -106,7 +104,7 @@ func (s *Stats) Findings() []Finding {
 			"start a consumer; in Go code run l.Watch(ctx) beside it")}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
 		all = append(all, Found("filter", "%.0f %% full", 100*fill).
-			If(fill >= FilterAlarm, Warning, "new keys begin to cost a read in the database; no message is at risk",
+			If(fill >= settings.FilterAlarm, Warning, "new keys begin to cost a read in the database; no message is at risk",
 				fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f",
 					2*s.Gauges["filter_keys"])))
 	}
@@ -120,7 +118,7 @@ func (s *Stats) Findings() []Finding {
 
 // zeroGauges are zero while all is well.
 var zeroGauges = []struct{ name, check, what, why, fix string }{
-	{"losses_total", "lost records", "%.0f alarms since the consumers started", "finished keys may run again",
+	{"losses_total", "lost records", "%.0f alarms since the consumers started", "done keys may run again",
 		"search the consumers' log for 'dedup: records'"},
 	{"orphaned", "handlers", "%.0f ignore their cancelled context", "they can overlap with the next run of their key",
 		"restart the consumer, and give each call of the handler a timeout"},

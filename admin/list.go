@@ -113,15 +113,15 @@ func ours(k store.Key) bool {
 		k.Application == "dedup-filter" || k.Application == "dedup-check"
 }
 
-// MaxSelected is how many entries [Admin.Select] returns at most.
-const MaxSelected = 100_000
+// maxSelected is how many entries [Admin.Select] returns at most.
+const maxSelected = 100_000
 
 // Select collects the selected entries, each once, in the order of their keys. If there are more than
-// MaxSelected, it returns the first that it found, and more is true.
+// 100,000, it returns the first that it found, and more is true.
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	byName := map[string]Entry{}
 	err := a.walk(ctx, s, func(e Entry) bool {
-		if more = len(byName) == MaxSelected; !more {
+		if more = len(byName) == maxSelected; !more {
 			byName[e.Key.String()] = e
 		}
 		return !more

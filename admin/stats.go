@@ -12,10 +12,10 @@ import (
 
 // Stats are the counts of all consumers together.
 type Stats struct {
-	Since     time.Time     `json:"since"`
-	Total     report.Counts `json:"total"`
-	Topics    []Topic       `json:"topics"`    // by application and name
-	Consumers []Consumer    `json:"consumers"` // that are alive, by name
+	Since     time.Time  `json:"since"`
+	Total     Counts     `json:"total"`
+	Topics    []Topic    `json:"topics"`    // by application and name
+	Consumers []Consumer `json:"consumers"` // that are alive, by name
 
 	// Gauges has those of all Consumers: the highest of ratios, seconds and filter_keys, the sum of the others.
 	Gauges map[string]float64 `json:"gauges"`
@@ -25,10 +25,10 @@ type Stats struct {
 
 // Topic has the counts of one topic of one application.
 type Topic struct {
-	Application string        `json:"application"`
-	Name        string        `json:"name"`
-	Total       report.Counts `json:"total"`
-	LastMinute  report.Counts `json:"last_minute"`
+	Application string `json:"application"`
+	Name        string `json:"name"`
+	Total       Counts `json:"total"`
+	LastMinute  Counts `json:"last_minute"`
 }
 
 // Consumer is one process.
@@ -41,14 +41,12 @@ type Consumer struct {
 // Minute has the counts of one minute, without Skipped.
 type Minute struct {
 	Start time.Time
-	report.Counts
+	Counts
 }
 
-// Today returns when this day began in the local time zone.
-func Today() time.Time {
-	y, m, d := time.Now().Date()
-	return time.Date(y, m, d, 0, 0, 0, 0, time.Local)
-}
+// Counts are the numbers of deliveries by outcome: the fields Ran, Skipped, Deferred and Failed. The field Prevented
+// counts the duplicates that would have run without this library.
+type Counts = report.Counts
 
 // Stats adds up what consumers have counted since the start of the hour in which since lies, 24 hours back
 // at most. It takes one call to the store.
@@ -77,7 +75,7 @@ func (s *Stats) count(r *report.Report) {
 	first := int(r.Hour.Sub(s.Minutes[0].Start) / time.Minute)
 	for i, n := range r.Minutes {
 		if at := first + i; at >= 0 && at < len(s.Minutes) {
-			s.Minutes[at].Counts = s.Minutes[at].Plus(report.Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
+			s.Minutes[at].Counts = s.Minutes[at].Plus(Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
 		}
 	}
 	if r.Hour.Before(s.Since) {

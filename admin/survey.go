@@ -13,13 +13,13 @@ import (
 type Survey struct {
 	Began    time.Time `json:"began"` // a survey of a million records in Redis takes half a minute
 	Running  Group     `json:"running"`
-	Retrying Group     `json:"unfinished"`
-	Dead     []Group   `json:"parked"` // by the class of their error, the largest first; the first 100 classes
+	Retrying Group     `json:"retrying"`
+	Dead     []Group   `json:"dead"` // by the class of their error, the largest first; the first 100 classes
 }
 
 // Group is a number of keys.
 type Group struct {
-	Error  string  `json:"error,omitempty"` // of parked keys
+	Error  string  `json:"error,omitempty"` // of dead keys
 	Count  int     `json:"count"`
 	Oldest []Entry `json:"oldest"` // up to ten, the oldest first
 }
@@ -29,7 +29,7 @@ const (
 	maxOldest = 10
 )
 
-// Survey lists the store three times. It leaves out running and unfinished keys that are younger than
+// Survey lists the store three times. It leaves out running and retrying keys that are younger than
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
 	s := Survey{Began: time.Now(), Dead: []Group{}}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,7 +26,7 @@ const lookEvery = 250 * time.Millisecond
 
 // await tells how the run of each message has ended, as soon as its record shows that. It reports whether any has.
 func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Result)) (ended bool) {
-	end := time.Now().Add(cmp.Or(c.Wait, DefaultWait))
+	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
 		select {
 		case <-time.After(min(lookEvery, time.Until(end))):

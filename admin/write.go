@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -56,7 +57,7 @@ func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
 	_ = a.noter.PutMetadata(ctx, []store.Metadata{{ // the audit line says the same
-		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(DefaultRetention, c.Retention, e.Record.Retention),
+		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
@@ -90,7 +91,7 @@ func (a *Admin) act(ctx context.Context, c Change, s *step) error {
 		}
 		return one.Release(ctx, k, owner, true) // as a run, so that a Verifier is asked
 	case MarkDone:
-		_, err := one.Complete(ctx, k, store.NewOwner().For(owner.Message()), cmp.Or(c.Retention, DefaultRetention))
+		_, err := one.Complete(ctx, k, store.NewOwner().For(owner.Message()), cmp.Or(c.Retention, settings.ChangeRetention))
 		return err
 	case Forget:
 		return a.forget(ctx, s)
@@ -150,12 +151,12 @@ func (a *Admin) replay(ctx context.Context, s *step) error {
 	return nil
 }
 
-// restore makes a key done or parked again after its change has failed half way, so that no done record is lost
+// restore makes a key done or dead again after its change has failed half way, so that no done record is lost
 // for nothing and the same selection finds the key again. It returns cause with what the person should do.
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTime)
 	defer cancel()
-	token, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, DefaultRetention)
+	token, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
 	var err error
 	switch e.Status {
 	case Done:
@@ -200,12 +201,12 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 // key is listed as stuck. A key that was not done is claimed rather than forgotten: a claim cannot undo a
 // success that came in between.
 func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
-	e, horizon := s.Entry, max(DefaultRetention, s.Entry.Record.ExpiresIn)
-	switch parkedFor, parked := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
-	case e.Status == Done, e.Status == Corrupt, parked && parkedFor == 0:
+	e, horizon := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
+	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
+	case e.Status == Done, e.Status == Corrupt, dead && deadMessage == 0:
 		err = forget(ctx, a.index(), e.Key)
-	case parked:
-		_, err = a.touch(ctx, e.Key, store.NewOwner().For(parkedFor+1), horizon) // any other message may claim it
+	case dead:
+		_, err = a.touch(ctx, e.Key, store.NewOwner().For(deadMessage+1), horizon) // any other message may claim it
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):

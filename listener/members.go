@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-var _ admin.GroupChecker = (*Broker)(nil)
+var _ admin.Broker = (*Broker)(nil)
 
 // CheckGroup returns an error if all brokers say that no member of the group would get a replayed message of topic.
 func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {

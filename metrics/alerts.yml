@@ -52,12 +52,12 @@ groups:
           summary: Messages run without protection, or finish without a record
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupunprotected
 
-      - alert: DedupGivenUp
-        expr: sum by (consumer_group, topic) (increase(dedup_given_up_total[10m])) > 0
+      - alert: DedupDeadLetters
+        expr: sum by (consumer_group, topic) (increase(dedup_dead_lettered_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Messages go to the dead-letter queue
-          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupgivenup
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupdeadletters
 
       - alert: DedupFailing
         expr: >-

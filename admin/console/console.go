@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,7 +30,7 @@ type Options struct {
 	// Configuration is shown as it is. The String of a config.Config has no secrets.
 	Configuration string
 
-	// Retention is how long a key counts as done that is marked so here; 0 means admin.DefaultRetention.
+	// Retention is how long a key counts as done that is marked so here; 0 means 24 hours.
 	Retention time.Duration
 }
 
@@ -57,7 +58,7 @@ const (
 func New(a *admin.Admin, o Options) http.Handler {
 	c := &console{
 		admin: a, options: o, pages: map[language]*template.Template{}, work: make(chan struct{}, 4),
-		stats:  newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, admin.Today()) }),
+		stats:  newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
 		survey: newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
 		census: newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
 	}
@@ -69,7 +70,7 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.HandleFunc("GET /events", c.events)
 	mux.Handle("GET /{$}", c.page("home", c.home))
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
-	mux.Handle("GET /room", c.page("room", c.room))
+	mux.Handle("GET /storage", c.page("storage", c.storage))
 	mux.Handle("GET /find", c.page("find", c.queued(c.find)))
 	mux.Handle("GET /keys", c.page("keys", c.queued(c.keys)))
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))

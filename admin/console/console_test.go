@@ -31,15 +31,15 @@ func Example() {
 
 	page := httptest.NewRecorder()
 	mux.ServeHTTP(page, httptest.NewRequest("GET", "/dedup/find?q=billing:orders::A42", nil))
-	fmt.Println(regexp.MustCompile(`The next copy .*?\.`).FindString(page.Body.String()))
-	// Output: The next copy <b>will run</b>.
+	fmt.Println(regexp.MustCompile(`The next delivery .*?\.`).FindString(page.Body.String()))
+	// Output: The next delivery <b>will run</b>.
 }
 
 const hostile = `"'><evil onload=alert(1)>{{.}}%s`
 
-var parked = store.Key{Application: "billing", Topic: hostile, ID: hostile}
+var dead = store.Key{Application: "billing", Topic: hostile, ID: hostile}
 
-// site is a page over one parked key. Every text that comes from the store is hostile.
+// site is a page over one dead key. Every text that comes from the store is hostile.
 type site struct {
 	*memstore.Store
 	handler http.Handler
@@ -49,13 +49,13 @@ type site struct {
 func newSite(t testing.TB, who string) *site {
 	s, ctx, token := &site{}, context.Background(), store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
-	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: parked, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
+	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: dead, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", token)
 	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
-	w.Note(parked, report.NoteError, hostile, time.Hour)
+	w.Note(dead, report.NoteError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
-	if err = errors.Join(err, errClaim, store.One(s).DeadLetter(ctx, parked, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+	if err = errors.Join(err, errClaim, store.One(s).DeadLetter(ctx, dead, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}
@@ -84,7 +84,7 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 }
 
 func (s *site) untouched() bool {
-	r, _ := s.Get(context.Background(), parked)
+	r, _ := s.Get(context.Background(), dead)
 	return r.Status == store.StatusDead
 }
 
@@ -94,9 +94,9 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, hostile)
 		for path, wants := range map[string][2]string{
-			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "已搁置"},
-			"/room":   {"parked<dd>1", "已搁置<dd>1"},
-			"/change": {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
+			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "死信"},
+			"/storage": {"dead<dd>1", "死信<dd>1"},
+			"/change":  {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
 		} {
 			for i, language := range []string{"en-GB", "zh-CN"} {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -127,7 +127,7 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 	s := newSite(t, "ann")
 	_, page := s.ask(t.Context(), "GET", "/change", forget)
 	seen := forget + "&seen=" + regexp.MustCompile(`name="seen" value="(\w+)"`).FindStringSubmatch(page)[1]
-	whole := seen + "&reason=mended"
+	whole := seen + "&reason=fixed"
 	for name, c := range map[string]struct {
 		site         *site
 		method, form string
@@ -140,7 +140,7 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 		"a link":            {s, "GET", whole, nil, 200},
 		"no reason":         {s, "POST", seen, nil, 400},
 		"a forged log line": {s, "POST", whole + "%0Alevel=INFO", nil, 400},
-		"not confirmed":     {s, "POST", forget + "&reason=mended", nil, 409},
+		"not confirmed":     {s, "POST", forget + "&reason=fixed", nil, 409},
 		"too long":          {s, "POST", whole + "&x=" + strings.Repeat("x", 1<<20), nil, 400},
 		"another's key":     {s, "GET", "action=forget&key=shipping:orders::1", nil, 400},
 	} {

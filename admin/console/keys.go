@@ -62,7 +62,7 @@ type change struct {
 	Failed      []admin.Result // the first ones
 }
 
-// choose returns one key, or the parked keys of one class.
+// choose returns one key, or the dead keys of one class.
 func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
 	if v.Who == "" {
 		return nil, errReadOnly

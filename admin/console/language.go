@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 type language string
@@ -39,7 +41,7 @@ func (l language) funcs() template.FuncMap {
 		"percent":   func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
 		"megabytes": func(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) },
 		"has":       func(gauges map[string]float64, name string) bool { _, ok := gauges[name]; return ok },
-		"full":      func(ratio float64) bool { return ratio >= admin.FilterAlarm },
+		"full":      func(ratio float64) bool { return ratio >= settings.FilterAlarm },
 		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
 		"statuses":  admin.Statuses,
 	}
@@ -74,7 +76,7 @@ func (l language) span(d time.Duration) string {
 
 // until is the local time after d.
 func (l language) until(d time.Duration) string {
-	at, today := time.Now().Add(d), admin.Today()
+	at, today := time.Now().Add(d), report.Today()
 	switch clock := at.Format("15:04 MST"); {
 	case at.Before(today.AddDate(0, 0, 1)):
 		return l.text("today %s", "今天 %s", clock)
@@ -102,17 +104,17 @@ var buttons = map[admin.Action]string{
 
 var words = map[string]string{
 	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录",
-	"absent": "没有记录", "running": "处理中", "unfinished": "未完成", "done": "已完成", "parked": "已搁置", "corrupt": "已损坏",
+	"absent": "没有记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
 
-	admin.Absent.NextCopy():  "会执行",
-	admin.Running.NextCopy(): "会等到这次处理结束",
-	admin.Done.NextCopy():    "会被跳过",
-	admin.Dead.NextCopy():    "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
-	admin.Corrupt.NextCopy(): "不会执行，除非你删除这条记录",
+	admin.Absent.NextDelivery():  "会执行",
+	admin.Running.NextDelivery(): "会等到这次处理结束",
+	admin.Done.NextDelivery():    "会被跳过",
+	admin.Dead.NextDelivery():    "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
+	admin.Corrupt.NextDelivery(): "不会执行，除非你删除这条记录",
 
-	admin.CachedDone.NextCopy():        "会被跳过，因为缓存仍认为这个键已完成：请再次删除记录或重新执行",
-	admin.CachedUnreachable.NextCopy(): "可能被跳过：这个键未完成，但缓存没有响应",
-	admin.CachedInMemory.NextCopy():    "在消费者重启或 store.layered.keep 到期之前可能被跳过",
+	admin.CachedDone.NextDelivery():        "会被跳过，因为缓存仍认为这个键已完成：请再次删除记录或重新执行",
+	admin.CachedUnreachable.NextDelivery(): "可能被跳过：这个键未完成，但缓存没有响应",
+	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被跳过",
 
 	admin.Forget.Effect():   "记录会被删除。即使业务已经完成，下一条消息也会执行。",
 	admin.Release.Effect():  "下一条消息可以立即执行。仍在运行的处理函数会被取消，但两者可能短暂重叠。",

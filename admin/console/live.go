@@ -19,7 +19,7 @@ func (c *console) home(v *view) error {
 	return nil
 }
 
-func (c *console) room(v *view) (err error) {
+func (c *console) storage(v *view) (err error) {
 	v.Census, err = c.census.get(v.request.Context())
 	return err
 }
@@ -27,7 +27,7 @@ func (c *console) room(v *view) (err error) {
 // update replaces parts of the page.
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element
-	Chart [][]int64         `json:"chart,omitempty"` // times, ran, stopped, deferred, failed
+	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed
 }
 
 // events sends updates until the visitor leaves. The counts do not wait for the survey, which is slow in
@@ -75,7 +75,7 @@ func (c *console) counts(ctx context.Context, v *view) update {
 
 func (c *console) open(ctx context.Context, v *view) update {
 	v.Survey, v.Err = c.survey.get(ctx)
-	return c.parts(v, "flight", "parked")
+	return c.parts(v, "running", "dead")
 }
 
 func (c *console) parts(v *view, names ...string) update {

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // order is the flags of a command that changes records.
@@ -36,14 +37,14 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
 	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be changed, and change nothing")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
-	f.IntVar(&o.Rate, "rate", admin.DefaultRate, "keys a second")
+	f.IntVar(&o.Rate, "rate", settings.ChangeRate, "keys a second")
 	switch action {
 	case admin.MarkDone:
-		f.DurationVar(&o.Retention, "retention", 0, "for how long (default: the longest keep of the configuration, or 24h)")
+		f.DurationVar(&o.Retention, "retention", 0, "for how long (default: the longest retention of the configuration, or 24h)")
 	case admin.Replay:
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
-		f.IntVar(&o.Depth, "depth", admin.DefaultDepth, "how many of the latest messages to search in each queue")
-		f.DurationVar(&o.Wait, "wait", admin.DefaultWait, "how long to wait for the runs; 0: only send, and exit with 1")
+		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
+		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")
 	}
 	return c
 }

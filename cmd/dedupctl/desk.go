@@ -250,7 +250,7 @@ func (s *desk) choose(ctx context.Context, ch *choice, args []string) (*admin.Ad
 	}
 	entries, more, err := a.Select(ctx, ch.Selection)
 	if more {
-		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", admin.MaxSelected))
+		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", len(entries)))
 	}
 	return a, entries, err
 }

@@ -60,7 +60,7 @@ func (s *desk) checkFile(context.Context) (all []admin.Finding) {
 	case problems != nil:
 		list(problems, admin.Problem, "consumers refuse to start")
 	default:
-		all = append(all, admin.Found(check, "lease, keep and retries fit together"))
+		all = append(all, admin.Found(check, "lease, retention and retries fit together"))
 		list(s.config.Warnings(), admin.Warning, "consumers start, but may not do what you expect")
 	}
 	return all

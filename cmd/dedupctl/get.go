@@ -19,7 +19,7 @@ var errNoRecord = errors.New("no record: a message with this key would run")
 
 func (t *tool) get() *cobra.Command {
 	var ch choice
-	c, _ := t.operate("get [KEY]", "Show the record of a key, and what its next copy will get",
+	c, _ := t.operate("get [KEY]", "Show the record of a key, and what its next delivery will get",
 		func(ctx context.Context, s *desk, args []string) error {
 			if len(args) == 0 && ch.ID == "" {
 				return errNoKeyGiven
@@ -54,16 +54,16 @@ func describe(w io.Writer, e admin.Entry) {
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(r.LeaseLeft > 0, "lease", "ends in %v", rounded(r.LeaseLeft))
 	line(e.Error != "", "last error", "%s", e.Error)
-	line(e.Operator != "", "by hand", "%s", e.Operator)
-	line(r.ExpiresIn > 0, "forgotten", "in %v", rounded(r.ExpiresIn))
-	line(true, "next copy", "%s", e.NextCopy())
+	line(e.Operator != "", "operator", "%s", e.Operator)
+	line(r.ExpiresIn > 0, "expires", "in %v", rounded(r.ExpiresIn))
+	line(true, "next delivery", "%s", e.NextDelivery())
 }
 
 func (t *tool) ls() *cobra.Command {
 	var ch choice
 	c, _ := t.operate("ls", "List keys by status, topic, error or age",
 		func(ctx context.Context, s *desk, _ []string) error { return s.list(ctx, ch.Selection) })
-	c.Example = "  dedupctl ls -c consumer.yaml --status parked --newer-than 3h"
+	c.Example = "  dedupctl ls -c consumer.yaml --status dead --newer-than 3h"
 	ch.selectionFlags(c)
 	return c
 }

@@ -57,7 +57,7 @@ func (s scene) answers(t *testing.T, line string, patterns ...string) {
 
 // charge has a bug for all keys R-…, always crashes for "poison", and hangs once for "hangs".
 const charge = `case $DEDUP_KEY in
-	R-*) test -e mended || exit 65;;
+	R-*) test -e fixed || exit 65;;
 	poison) kill -SEGV $$;;
 	hangs) mkdir hung && sleep 600;;
 esac; echo $DEDUP_KEY >>charged`
@@ -89,13 +89,13 @@ func (s scene) troubles(t *testing.T) {
 	s.answers(t, "ls --status running", "hangs")
 	s.produce(t, "R", "--count", "200")
 	s.produce(t, "poison")
-	s.answers(t, "stuck --older-than 1s", "200 parked: exit status 65", "1 parked: signal: segm", "1 running")
-	s.write(t, "mended", "")
+	s.answers(t, "stuck --older-than 1s", "200 dead: exit status 65", "1 dead: signal: segm", "1 running")
+	s.write(t, "fixed", "")
 }
 
 // solved wants every order charged once, A42 twice and the poison never.
 func (s scene) solved(t *testing.T) {
-	s.answers(t, "stuck --older-than 0s", "No key is parked")
+	s.answers(t, "stuck --older-than 0s", "No key is dead")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {
 		t.Errorf("got the charges %v, want 200 refunds, the one that hung, and A42 twice", charged)
@@ -110,14 +110,14 @@ func TestAnIncidentIsSolvedWithTheToolAlone(t *testing.T) {
 	s.answers(t, "get --id A42", "will be skipped", fmt.Sprintf(`owner: .*/%d\n`, consumer.Process.Pid))
 	s.ctl(t, 2, "replay", "--id", "A42", "--reason", "not confirmed")
 	s.ctl(t, 0, "replay", "--id", "A42", "--reason", "ticket 981", "-y")
-	s.ctl(t, 0, "replay", "--status", "parked", "--error", "exit status 65", "--dry-run")
-	s.ctl(t, 0, "replay", "--status", "parked", "--error", "exit status 65", "--reason", "mended", "-y", "--audit", s.dir+"/audit")
+	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--dry-run")
+	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--reason", "fixed", "-y", "--audit", s.dir+"/audit")
 	s.ctl(t, 0, "mark-done", "--id", "poison", "--reason", "refunded by hand", "-y")
 	s.ctl(t, 0, "release", "--id", "hangs", "--reason", "it hangs", "-y")
 	s.solved(t)
 	s.answers(t, "get --id poison", "mark-done by .*: refunded by hand")
 	s.answers(t, "stats --records", `done: +203\n`)
-	if n := strings.Count(s.read("audit"), `"reason":"mended"`); n != 200 {
+	if n := strings.Count(s.read("audit"), `"reason":"fixed"`); n != 200 {
 		t.Errorf("got %d audit lines, want 200", n)
 	}
 	consumer.signal(t, syscall.SIGTERM)
@@ -141,7 +141,7 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	v.confirm(v.click(v.click(overview, `hangs`), `action=release`), "1 of 1 changed")
 	v.confirm(v.click(v.text(http.Get(v.site+"find?q=A42")), `action=replay`), "1 of 1 done")
 	s.solved(t)
-	shows(t, v.overview, "Nothing is parked", `<b>[67]\d % full</b>`) // the filter has grown by itself
+	shows(t, v.overview, "There are no dead letters", `<b>[67]\d % full</b>`) // the filter has grown by itself
 	if got := v.text(http.Get(strings.Replace(v.site, "a-long", "wrong", 1))); !strings.HasPrefix(got, "Enter your name") {
 		t.Errorf("got %q with a wrong password", got)
 	}
@@ -181,7 +181,7 @@ func (v visitor) overview() string {
 	}
 	defer r.Body.Close()
 	var update struct{ Parts map[string]string }
-	for lines := bufio.NewScanner(r.Body); (update.Parts["parked"] == "" || update.Parts["today"] == "") && lines.Scan(); {
+	for lines := bufio.NewScanner(r.Body); (update.Parts["dead"] == "" || update.Parts["today"] == "") && lines.Scan(); {
 		_ = json.Unmarshal(bytes.TrimPrefix(lines.Bytes(), []byte("data:")), &update) // every other line is empty
 	}
 	return fmt.Sprint(update.Parts)

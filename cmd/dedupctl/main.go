@@ -46,7 +46,7 @@
 //	DEDUP_MESSAGE_ID       message id, for logs; duplicates can have different ones
 //	DEDUP_RECONSUME_TIMES  how often the broker has delivered the message before; 0 with Kafka
 //	DEDUP_ATTEMPT          number of this run of the key, from 1; above 1 an earlier
-//	                       run did not finish; 0 without protection (outage: run)
+//	                       run did not finish; 0 without protection (on_store_down: run)
 //
 // It also gets the environment of dedupctl, without the variables that begin with DEDUP_.
 // Its output goes where dedupctl's output goes.

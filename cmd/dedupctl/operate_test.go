@@ -62,13 +62,13 @@ func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 			t.Run(name+", "+key, func(t *testing.T) {
 				t.Parallel()
 				s := move(t, newScene(t, "key: keys", "key: "+key))
-				s.consume(t, `no=$(cut -d'"' -f4); test -e mended -o $no != x-K-3 || exit 65; echo $no >>got`)
+				s.consume(t, `no=$(cut -d'"' -f4); test -e fixed -o $no != x-K-3 || exit 65; echo $no >>got`)
 				s.variant(t, "other.yaml", "group: ", "group: other-", "key: "+key, "key: default").consume(t, "echo >>other")
 				s.produce(t, "K", "--count", "3", "--body", `{"no":"x-{key}"}`+strings.Repeat(" ", 5000))
-				s.answers(t, "stats --records", `done: +2\n`, `parked: +1\n`)
-				s.write(t, "mended", "")
+				s.answers(t, "stats --records", `done: +2\n`, `dead: +1\n`)
+				s.write(t, "fixed", "")
 				s.ctl(t, 0, "replay", "--topic", s.topic, "--reason", "all again", "-y")
-				s.answers(t, "stats --records", `done: +3\n`, `unfinished: +0\n`)
+				s.answers(t, "stats --records", `done: +3\n`, `retrying: +0\n`)
 				s.answers(t, "doctor", `ok +group: \S+ has 1 members`, `ok +subscriptions`)
 
 				first := strings.Fields(s.ctl(t, 0, "replay", "--status", "done", "--dry-run"))
@@ -111,7 +111,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
 	scene{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
-	scene{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*keep`, `problem +redis`)
+	scene{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
 	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
 
@@ -164,8 +164,8 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+table, "DEDUP_STORE_MYSQL_PASSWORD=password")
 }
 
-// withParked returns the file of a store with so many parked keys of the application g.
-func withParked(t *testing.T, n int) string {
+// withDeadKeys returns the file of a store with so many dead keys of the application g.
+func withDeadKeys(t *testing.T, n int) string {
 	f, s := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
 	for i := range n {
 		c := store.Claim{
@@ -196,13 +196,13 @@ func TestATypoMarksNothingAsDone(t *testing.T) {
 
 func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
 	t.Parallel()
-	scene{file: withParked(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
+	scene{file: withDeadKeys(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
 }
 
 func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	t.Parallel()
-	s := scene{file: withParked(t, 100)}
-	forget := strings.Fields("forget --application g --status parked -y --reason r -o json -c " + s.file)
+	s := scene{file: withDeadKeys(t, 100)}
+	forget := strings.Fields("forget --application g --status dead -y --reason r -o json -c " + s.file)
 	if !signal.Ignored(syscall.SIGHUP) { // or the tool would inherit that
 		p := call(t, nil, append(forget, "--rate", "2")...)
 		p.says(t, "dedup: audit")
@@ -220,7 +220,7 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	p.Stdout = writer
 	p.start(t)
 	p.exits(t, 0)
-	s.answers(t, "stuck --application g", "No key is parked")
+	s.answers(t, "stuck --application g", "No key is dead")
 }
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {

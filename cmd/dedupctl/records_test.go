@@ -99,7 +99,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 			return g.Deliver(t.Context(), d, func(context.Context) error { return err })
 		}
 		g.MarkDead(t.Context(), d, deliver(errors.New("boom")))
-		scene{file: f}.answers(t, "get "+d.Key.String(), "status: +parked", "forgotten: +in 2[34]h")
+		scene{file: f}.answers(t, "get "+d.Key.String(), "status: +dead", "expires: +in 2[34]h")
 		if got := deliver(nil); got.Outcome != dedup.Ran {
 			t.Errorf("the dead letter itself: got %+v, want it to run", got)
 		}
@@ -139,10 +139,10 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	stdout, _ := once(t, 0, "get", "-o", "json", "-config", f, name)
 	var r struct {
 		Key, Status string
-		ForgottenIn float64 `json:"forgotten_in_seconds"`
+		ExpiresIn   float64 `json:"expires_in_seconds"`
 	}
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.Key != name || r.Status != "done" ||
-		r.ForgottenIn < 3000 || r.ForgottenIn > 3600 {
+		r.ExpiresIn < 3000 || r.ExpiresIn > 3600 {
 		t.Errorf("got %q, %v, want a done record that is kept for an hour", stdout, err)
 	}
 	says(0, "was=done", "forget", "-y", "--reason=test", name, "-config", f)
@@ -259,14 +259,14 @@ func TestTheLogPrintsKeysAsAShellTakesThem(t *testing.T) {
 			p := call(t, []string{"DEDUP_LOG_FORMAT=" + format}, "consume", "-config", s.file, "-exec", "exit 65")
 			remedy := regexp.MustCompile(`dedupctl replay ([^"]*)"`)
 			var copied [][]string
-			eventually(t, "all are parked", func() bool {
+			eventually(t, "all are dead", func() bool {
 				copied = remedy.FindAllStringSubmatch(p.stderr.String(), -1)
 				return len(copied) == len(ids)
 			})
 			p.signal(t, syscall.SIGTERM)
 			p.exits(t, 0)
 			for _, c := range copied {
-				for _, call := range [][2]string{{"get", "exit status 65\n"}, {"forget -y --reason=test", "was=parked"}} {
+				for _, call := range [][2]string{{"get", "exit status 65\n"}, {"forget -y --reason=test", "was=dead"}} {
 					line := binary + " " + call[0] + " -config '" + s.file + "' " + c[1]
 					if out, err := exec.Command("sh", "-c", line).CombinedOutput(); err != nil || !strings.Contains(string(out), call[1]) {
 						t.Errorf("%s: got %q, %v, want %q", line, out, err, call[1])

@@ -51,18 +51,18 @@ const (
 func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 	t.Parallel()
 	onBothBrokers(t, func(t *testing.T, s scene) {
-		consumer := s.consume(t, "echo >>runs; test -e mended || exit 3; while test -e slow; do sleep 0.1; done")
+		consumer := s.consume(t, "echo >>runs; test -e fixed || exit 3; while test -e slow; do sleep 0.1; done")
 		s.produce(t, "K")
-		s.answers(t, "stuck", `1 parked: exit status 3\n`, "dead letters")
-		s.answers(t, "get --id K", `forgotten: +in 2[34]h`, "dead letter")
-		s.answers(t, "stats --records", `parked: +1\n`, `unfinished: +0\n`)
+		s.answers(t, "stuck", `1 dead: exit status 3\n`, "dead letters")
+		s.answers(t, "get --id K", `expires: +in 2[34]h`, "dead letter")
+		s.answers(t, "stats --records", `dead: +1\n`, `retrying: +0\n`)
 		s.says(t, 1, replayK, "its run failed")
-		s.answers(t, "ls --status parked", "::K ")
+		s.answers(t, "ls --status dead", "::K ")
 		if got := len(s.read("runs")); got != 4 {
 			t.Errorf("got %d runs, want two for the message and two for its replay", got)
 		}
-		s.write(t, "mended", "")
-		s.says(t, 0, "replay --status parked -y --reason=r", "1 of 1 done")
+		s.write(t, "fixed", "")
+		s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done")
 
 		s.write(t, "slow", "")
 		s.says(t, 1, replayK+" --wait 0", "sent, not yet run")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 )
 
 func (t *tool) stats() *cobra.Command {
@@ -23,24 +24,24 @@ func (t *tool) stats() *cobra.Command {
 			if records {
 				return s.census(ctx, a)
 			}
-			stats, err := a.Stats(ctx, admin.Today())
+			stats, err := a.Stats(ctx, report.Today())
 			if err != nil {
 				return err
 			}
 			return s.print(stats, func(w io.Writer) { printStats(w, &stats) })
 		})
-	c.Flags().BoolVar(&records, "records", false, "count the records and the room they take; reads all of them")
+	c.Flags().BoolVar(&records, "records", false, "count the records and the storage they use; reads all of them")
 	return c
 }
 
 func printStats(w io.Writer, s *admin.Stats) {
-	fmt.Fprintf(w, "duplicates stopped since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Prevented)
+	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Prevented)
 	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
 	if len(s.Topics) == 0 {
 		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must run l.Watch(ctx) for that.")
 		return
 	}
-	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tSTOPPED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
+	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tPREVENTED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
 	for _, t := range s.Topics {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
 			t.Application, t.Name, t.Total.Ran, t.Total.Prevented, t.Total.Deferred, t.Total.Failed, t.LastMinute.Ran)
@@ -64,7 +65,7 @@ func (s *desk) census(ctx context.Context, a *admin.Admin) error {
 		case s.config.Store.Uses("sqlite"):
 			bytes /= 2
 		}
-		fmt.Fprintf(w, "room:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
+		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
 	})
 }
 
@@ -84,7 +85,7 @@ func (t *tool) stuck() *cobra.Command {
 			return s.print(survey, func(w io.Writer) { s.printSurvey(w, survey, topic, olderThan) })
 		})
 	c.Flags().StringVar(&topic, "topic", "", "only keys of this `TOPIC`")
-	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or unfinished key counts as stuck")
+	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or retrying key counts as stuck")
 	return c
 }
 
@@ -98,19 +99,19 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, older
 		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, quoted(s.file), keys)
 	}
 	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release", "KEY")
-	group(survey.Retrying, "unfinished", "if no retry comes", "replay", "KEY")
+	group(survey.Retrying, "retrying", "if no retry comes", "replay", "KEY")
 	for _, g := range survey.Dead {
-		keys := "--status parked --error " + quoted(g.Error)
+		keys := "--status dead --error " + quoted(g.Error)
 		if s.application == "" || s.application != s.config.KeyApplication() {
 			keys += " --application " + quoted(cmp.Or(s.application, g.Oldest[0].Key.Application))
 		}
 		if topic != "" {
 			keys += " --topic " + quoted(topic)
 		}
-		group(g, "parked: "+g.Error, "these are dead letters; when the cause is mended", "replay", keys)
+		group(g, "dead: "+g.Error, "these are dead letters; when the cause is fixed", "replay", keys)
 	}
 	if survey.Running.Count+survey.Retrying.Count+len(survey.Dead) == 0 {
-		fmt.Fprintf(w, "No key is parked, or has been running or unfinished for %v.\n", olderThan)
+		fmt.Fprintf(w, "No key is dead, or has been running or retrying for %v.\n", olderThan)
 		fmt.Fprintln(w, "For messages without a record, look at the broker's lag and its dead-letter queue.")
 	}
 }

@@ -70,8 +70,8 @@ func processes(t *testing.T, pid int) []int {
 func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 	t.Parallel()
 	for name, line := range map[string]string{
-		"done":   careless,
-		"parked": strings.Replace(careless, "exit 0", "exit 65", 1),
+		"done": careless,
+		"dead": strings.Replace(careless, "exit 0", "exit 65", 1),
 	} {
 		t.Run("systemd stops the service, "+name, func(t *testing.T) {
 			t.Parallel()

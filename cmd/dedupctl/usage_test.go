@@ -59,7 +59,7 @@ func TestWrongUsage(t *testing.T) {
 			[]string{"--body and --file", "-resend", "-count"}},
 		{"produce -config " + f, []string{"--topic is missing, --key is missing"}},
 		{"demo -messages 0 -consumers 1 -resend 101", []string{"-messages", "-consumers", "-resend"}},
-		{"ls -c " + f + " --status dead", []string{`"dead"`, "parked"}},
+		{"ls -c " + f + " --status parked", []string{`"parked"`, "dead"}},
 		{"ls -c " + f + " -o yaml", []string{"table or json"}},
 		{"forget -c " + f + " g:t::1", []string{"--reason is missing"}},
 		{"forget -c " + f + " --reason r", []string{"KEY is missing"}},

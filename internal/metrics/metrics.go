@@ -32,7 +32,7 @@ const (
 	skipped
 	deferred
 	failed
-	stopped
+	prevented
 	dead
 	storeErrors
 	unprotected
@@ -48,12 +48,12 @@ var counters = [...]Counter{
 	skipped:     {deliveries, deliveriesHelp, "skipped"},
 	deferred:    {deliveries, deliveriesHelp, "deferred"},
 	failed:      {deliveries, deliveriesHelp, "failed"},
-	stopped:     {"duplicates_prevented_total", "Deliveries skipped because their key was done.", ""},
-	dead:        {"given_up_total", "Deliveries that are parked, failed for good, or waited in vain.", ""},
+	prevented:   {"duplicates_prevented_total", "Deliveries skipped because their key was done.", ""},
+	dead:        {"dead_lettered_total", "Deliveries that became dead letters or used up their last retry.", ""},
 	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
 	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},
-	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the hold limit.", ""},
-	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than max consume.", ""},
+	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the store wait.", ""},
+	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than the max consume time.", ""},
 	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
 }
 
@@ -111,7 +111,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(skipped, e.Outcome == dedup.Skipped)
 	count(deferred, e.Outcome == dedup.Deferred)
 	count(failed, e.Outcome == dedup.Failed)
-	count(stopped, e.Prevented)
+	count(prevented, e.Prevented)
 	count(unprotected, e.Unprotected && !e.Shadow)
 	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
 	count(cancelled, e.Cancelled)

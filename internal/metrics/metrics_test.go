@@ -36,16 +36,16 @@ func Example() {
 
 func TestEachEventHasItsCounters(t *testing.T) {
 	for want, r := range map[string]dedup.Result{
-		"ran":                         {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
-		"ran unprotected_total":       {Outcome: dedup.Ran, Unprotected: true},
-		"ran unrecorded_total":        {Outcome: dedup.Ran, Unrecorded: true},
-		"skipped":                     {Outcome: dedup.Skipped},
-		"deferred":                    {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
-		"deferred store_errors_total": {Outcome: dedup.Deferred, Err: &store.Error{}},
-		"deferred given_up_total":     {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
-		"failed given_up_total":       {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
-		"failed cancelled_total":      {Outcome: dedup.Failed, Cancelled: true},
-		"ran keyless_total":           {Outcome: dedup.Ran},
+		"ran":                          {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
+		"ran unprotected_total":        {Outcome: dedup.Ran, Unprotected: true},
+		"ran unrecorded_total":         {Outcome: dedup.Ran, Unrecorded: true},
+		"skipped":                      {Outcome: dedup.Skipped},
+		"deferred":                     {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
+		"deferred store_errors_total":  {Outcome: dedup.Deferred, Err: &store.Error{}},
+		"deferred dead_lettered_total": {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
+		"failed dead_lettered_total":   {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
+		"failed cancelled_total":       {Outcome: dedup.Failed, Cancelled: true},
+		"ran keyless_total":            {Outcome: dedup.Ran},
 	} {
 		table := metrics.NewTable(nothing)
 		table.Count(&dedup.Event{Key: store.Key{Topic: "t", ID: "1"}, Result: r, Fallback: strings.Contains(want, "keyless")})

@@ -38,7 +38,7 @@ type Report struct {
 
 	Topics     map[string]Counts `json:"topics"`      // of the hour
 	LastMinute map[string]Counts `json:"last_minute"` // by topic, of the latest 60 seconds
-	Minutes    [60][4]int64      `json:"minutes"`     // ran, stopped, deferred and failed in each minute of the hour
+	Minutes    [60][4]int64      `json:"minutes"`     // ran, prevented, deferred and failed in each minute of the hour
 	Tagged     bool              `json:"tagged"`      // a key of the process had a tag
 	State
 
@@ -56,7 +56,7 @@ type State struct {
 
 // Cache describes the layer in which a consumer looks for done keys before it asks the store.
 type Cache struct {
-	Retention time.Duration `json:"keep"`             // how long it remembers a key
+	Retention time.Duration `json:"retention"`        // how long it remembers a key
 	Memory    string        `json:"memory,omitempty"` // names a cache in the memory of one process
 }
 
@@ -99,12 +99,18 @@ func Read(ctx context.Context, s store.Noter) ([]Report, error) {
 	return all, err
 }
 
+// Today returns when this day began in the local time zone.
+func Today() time.Time {
+	y, m, d := time.Now().Date()
+	return time.Date(y, m, d, 0, 0, 0, 0, time.Local)
+}
+
 func hourBoard(hour time.Time) string { return "hour " + hour.UTC().Format("2006-01-02T15") }
 
 // The names of the notes on the board of a key.
 const (
 	NoteError    = "error"    // the class of its last error
-	NoteDead     = "parked"   // why it was parked without an error
+	NoteDead     = "dead"     // why it was dead without an error
 	NoteOperator = "operator" // the last change that a person made
 	NoteMemories = "memories" // each Cache.Memory that may still call it done, although it was forgotten
 )

@@ -33,3 +33,14 @@ const (
 	MaxSweepEvery = 24 * time.Hour
 	MinSweepShare = 0.001
 )
+
+// Defaults of the changes that operators make with package admin, dedupctl or the console.
+const (
+	ChangeRate      = 100 // keys a second
+	ChangeRetention = 24 * time.Hour
+	ReplayDepth     = 100_000          // messages of each queue
+	ReplayWait      = 45 * time.Second // proxies in front of the console often time out after a minute
+)
+
+// FilterAlarm is the filter_fill_ratio from which dedupctl doctor and the console warn of a nearly full filter.
+const FilterAlarm = 0.8

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
-var _ admin.GroupChecker = (*Broker)(nil)
+var _ admin.Broker = (*Broker)(nil)
 
 // subscribeTimeout is how long a member may take to notice a new retry topic and subscribe to it.
 const subscribeTimeout = 5 * checkInterval / 2

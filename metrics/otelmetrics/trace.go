@@ -68,7 +68,7 @@ func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
 		return
 	}
 	span.SetAttributes(attribute.String("dedup.outcome", e.Outcome.String()), attribute.Int("dedup.attempt", e.Attempt),
-		attribute.Bool("dedup.duplicate_stopped", e.Prevented))
+		attribute.Bool("dedup.duplicate_prevented", e.Prevented))
 	waits := e.Outcome == dedup.Deferred && errors.Is(e.Err, dedup.ErrBusy) && !errors.Is(e.Err, dedup.ErrExhausted)
 	if !e.Outcome.Finished() && !waits {
 		class := dedup.ClassOf(e.Err)

@@ -16,7 +16,7 @@ tests:
       - {series: 'dedup_sweep_failures{consumer_group="billing"}', values: 0+0x9 2 0+0x50}
       - {series: 'dedup_reconcile_failures_total{consumer_group="billing"}', values: 0+0x9 1+0x20 0+0x30}
       - {series: 'dedup_unprotected_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
-      - {series: 'dedup_given_up_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
+      - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_cancelled_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_keyless_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_losses_total{consumer_group="billing"}', values: 0+0x60}
@@ -62,9 +62,9 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'dedup_given_up_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
+      - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
     promql_expr_test:
-      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupGivenUp"}', value: 1}]}
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupDeadLetters"}', value: 1}]}
 
   - interval: 1m
     input_series:
