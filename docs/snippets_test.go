@@ -24,7 +24,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
@@ -50,7 +52,7 @@ func check(err error) {
 
 func topics(ctx context.Context) {
 	nameServers := []string{"127.0.0.1:9876"}
-	check(listener.CreateTopic(ctx, "orders", 4, nameServers, listener.TopicOptions{}))
+	check(rmqadmin.CreateTopic(ctx, "orders", 4, nameServers, rmqadmin.Options{}))
 }
 
 func wrap(l *listener.DedupConcurrentListener, c rocketmq.PushConsumer, charge listener.Callback) {
@@ -181,14 +183,14 @@ func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.
 		next := primitive.NewMessage("shipments", m.Body).WithKeys([]string{m.GetKeys()})
 		return []*primitive.Message{next}, err
 	}
-	out, err := l.Outgoing()
+	out, err := txmsg.New(l)
 	check(err)
 	p, err := rocketmq.NewTransactionProducer(out,
 		producer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}),
 		producer.WithGroupName("billing-out"), producer.WithInstanceName("billing-out-1"))
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Step(p, saveOrder)))
+	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, saveOrder)))
 }
 
 func verify(ctx context.Context, records *redisstore.Store, charged func(ctx context.Context, order string) (bool, error)) {

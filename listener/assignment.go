@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // releaseTime is how long the client may still write the offset of a queue that it has given up: a pull can take
@@ -27,7 +29,7 @@ type assignment struct {
 
 // move is an offset that is being set.
 type move struct {
-	set       queueSet
+	set       rmq.QueueSet
 	to        int64
 	storeTime int64     // for the history, once the offset is set
 	released  time.Time // when the client gave the queue up; zero before that
@@ -65,11 +67,11 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 }
 
 // on returns the member's queues among s.
-func (a *assignment) on(s queueSet) (queues []primitive.MessageQueue) {
+func (a *assignment) on(s rmq.QueueSet) (queues []primitive.MessageQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, q := range a.own[s.topic] {
-		if q.BrokerName == s.broker && q.QueueId < s.read {
+	for _, q := range a.own[s.Topic] {
+		if q.BrokerName == s.Broker && q.QueueId < s.Read {
 			queues = append(queues, *q)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -157,18 +158,18 @@ func (s *scene) patiently(what string, do func() error) {
 
 func (s *scene) createTopic(topic string, queues int) {
 	s.t.Helper()
-	o := listener.TopicOptions{Namespace: s.Namespace}
+	o := rmqadmin.Options{Namespace: s.Namespace}
 	s.patiently("create "+topic, func() error {
-		return listener.CreateTopic(s.t.Context(), topic, queues, []string{s.NameServer}, o)
+		return rmqadmin.CreateTopic(s.t.Context(), topic, queues, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() { s.deleteTopic(s.named(topic)) })
 }
 
 func (s *scene) createGroup(group string) {
 	s.t.Helper()
-	o := listener.TopicOptions{Namespace: s.Namespace}
+	o := rmqadmin.Options{Namespace: s.Namespace}
 	s.patiently("create the retry topic", func() error {
-		return listener.EnsureRetryTopic(s.t.Context(), group, []string{s.NameServer}, o)
+		return rmqadmin.EnsureRetryTopic(s.t.Context(), group, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() {
 		s.deleteTopic("%RETRY%" + s.named(group))

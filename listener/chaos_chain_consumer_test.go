@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -58,7 +59,7 @@ func (s *sailor) joinChain() (leave func(context.Context) error, err error) {
 func (s *sailor) joinBooking(records store.Store) (leave func(context.Context) error, err error) {
 	var p rocketmq.TransactionProducer
 	stop, err := s.enlist(s.Place, s.unreliable(records), s, func(m *member) error {
-		out, err := m.Outgoing()
+		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
@@ -70,7 +71,7 @@ func (s *sailor) joinBooking(records store.Store) (leave func(context.Context) e
 		if err := out.Start(ctx, p, s.Place.Next); err != nil {
 			return err
 		}
-		return m.SubscribeTx(m.client, s.Place.Topic, consumer.MessageSelector{}, out.Step(p, s.handOver))
+		return m.SubscribeTx(m.client, s.Place.Topic, consumer.MessageSelector{}, out.Wrap(p, s.handOver))
 	})
 	return func(ctx context.Context) error { return errors.Join(stop(ctx), p.Shutdown()) }, err
 }

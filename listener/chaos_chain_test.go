@@ -9,7 +9,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/apache/rocketmq-client-go/v2"
 )
 
 // chainsPerSecond is less than elsewhere: each is two transactions and a message
@@ -83,7 +83,7 @@ func rescueChain(t *testing.T, s *scene) *countingProducer {
 
 // countingProducer counts what it has sent.
 type countingProducer struct {
-	listener.Producer
+	rocketmq.Producer
 	sent atomic.Int64
 }
 

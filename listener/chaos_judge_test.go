@@ -10,15 +10,15 @@ import (
 // the library must not do.
 type judge struct {
 	lease    time.Duration         // of all consumers
-	keys     map[string]*history   // by key
+	keys     map[string]*History   // by key
 	naps     map[int][]*nap        // by process
 	open     map[int]map[int]*open // by process and run
 	findings []finding             // the first ones
 	figures
 }
 
-// history is what became of one key.
-type history struct {
+// History is what became of one key.
+type History struct {
 	sent      time.Time // zero until then, as recorded
 	recorded  time.Time // when it was first known to be done
 	succeeded bool
@@ -31,7 +31,7 @@ type history struct {
 type open struct {
 	process int
 	claimed time.Time
-	key     *history
+	key     *History
 	slept   int // naps of its process that were over when it began
 }
 
@@ -42,7 +42,7 @@ type finding struct {
 }
 
 func newJudge(lease time.Duration) *judge {
-	return &judge{lease: lease, keys: map[string]*history{}, naps: map[int][]*nap{}, open: map[int]map[int]*open{}}
+	return &judge{lease: lease, keys: map[string]*History{}, naps: map[int][]*nap{}, open: map[int]map[int]*open{}}
 }
 
 func (j *judge) read(n note) {
@@ -87,10 +87,10 @@ func (j *judge) read(n note) {
 	}
 }
 
-func (j *judge) history(key string) *history {
+func (j *judge) history(key string) *History {
 	h := j.keys[key]
 	if h == nil {
-		h = &history{}
+		h = &History{}
 		j.keys[key] = h
 	}
 	return h
@@ -142,7 +142,7 @@ func (j *judge) begin(n note) {
 }
 
 // claimOf takes the claim of the run that n begins, and returns when it was sent.
-func (j *judge) claimOf(n note, h *history) time.Time {
+func (j *judge) claimOf(n note, h *History) time.Time {
 	i := slices.IndexFunc(h.claims, func(claim note) bool { return claim.process == n.process })
 	if i < 0 {
 		j.unclaimed++

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -53,9 +54,9 @@ func (l *DedupConcurrentListener) NewPushConsumer(options ...consumer.Option) (r
 		return nil, err
 	}
 	c.PushConsumer, c.fromLast = client, given.FromWhere == consumer.ConsumeFromLastOffset
-	c.brokers = l.groupAdmin(given.admin())
+	c.brokers = rmq.NewGroupClient(given.admin(), l.Settings())
 	c.monitor = &monitor{brokers: c.brokers, queues: queues}
-	l.sendWith(c.brokers.send)
+	l.sendWith(c.brokers.Send)
 	return c, nil
 }
 
@@ -76,7 +77,7 @@ func (l *DedupConcurrentListener) consumerDefaults() []consumer.Option {
 type pushConsumer struct {
 	rocketmq.PushConsumer
 	listener *DedupConcurrentListener
-	brokers  groupAdmin
+	brokers  rmq.GroupClient
 	monitor  *monitor
 	fromLast bool // a first start skips the messages that are there
 
@@ -90,7 +91,7 @@ type pushConsumer struct {
 func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector, callback Callback) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	name := inNamespace(c.listener.options.Namespace, topic)
+	name := rmq.InNamespace(c.listener.options.Namespace, topic)
 	if _, subscribed := c.topics[name]; subscribed {
 		return errSubscribed
 	}
@@ -118,7 +119,7 @@ func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector
 func (c *pushConsumer) Unsubscribe(topic string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	name := inNamespace(c.listener.options.Namespace, topic)
+	name := rmq.InNamespace(c.listener.options.Namespace, topic)
 	delete(c.topics, name)
 	c.monitor.topics.Delete(name)
 	return c.PushConsumer.Unsubscribe(topic)
@@ -166,14 +167,14 @@ func (c *pushConsumer) checkKeys(topics ...string) error {
 }
 
 func (c *pushConsumer) prepare(topic string, selector consumer.MessageSelector) error {
-	ctx, cancel := bounded(context.Background())
+	ctx, cancel := rmq.WithDefaultTimeout(context.Background())
 	defer cancel()
-	done, err := c.brokers.prepare(ctx, topic, c.fromLast)
-	for _, r := range done.resets {
+	done, err := c.brokers.PrepareOffsets(ctx, topic, c.fromLast)
+	for _, r := range done.Resets {
 		c.listener.health.Reset(ctx, r)
 	}
 	if err == nil {
-		err = c.brokers.checkFilter(ctx, topic, selector)
+		err = c.brokers.CheckFilter(ctx, topic, selector)
 	}
 	if err == nil {
 		c.monitor.watch(topic, done)
@@ -183,16 +184,16 @@ func (c *pushConsumer) prepare(topic string, selector consumer.MessageSelector) 
 
 // prepareRetries does not fail if the retry topic cannot be created yet: the first retry creates it.
 func (c *pushConsumer) prepareRetries() error {
-	ctx, cancel := bounded(context.Background())
+	ctx, cancel := rmq.WithDefaultTimeout(context.Background())
 	defer cancel()
-	topic := retryPrefix + c.brokers.group
-	if err := c.brokers.createRetryTopic(ctx, slices.Collect(maps.Keys(c.topics))); err != nil {
+	topic := rmq.RetryPrefix + c.brokers.Group
+	if err := c.brokers.CreateRetryTopic(ctx, slices.Collect(maps.Keys(c.topics))); err != nil {
 		c.listener.log.Warn("dedup: the retry topic could not be created, so the first retry can take a minute",
 			"topic", topic, "error", err)
 	}
 	err := c.prepare(topic, consumer.MessageSelector{Type: consumer.TAG})
-	if missing(err) {
-		c.monitor.watch(topic, preparation{})
+	if rmq.IsTopicMissing(err) {
+		c.monitor.watch(topic, rmq.Prepared{})
 		return nil
 	}
 	return err

@@ -32,7 +32,7 @@
 // store has not taken it by then is the message acknowledged first and recorded later.
 //
 // If the records are in the database of your business data, [DedupConcurrentListener.Tx]
-// commits both together. [Outgoing] publishes messages if that transaction commits, and
+// commits both together. Package txmsg publishes messages if that transaction commits, and
 // only then.
 //
 // Test your handler with package listener/listenertest: it sends duplicates and crashes

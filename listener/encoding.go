@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"math"
-	"slices"
-	"strconv"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,13 +25,9 @@ func (compressedError) Error() string { return "listener: the body is compressed
 // Is matches store.ErrInvalid, so that package dedup logs this failure at the error level.
 func (compressedError) Is(target error) bool { return target == store.ErrInvalid }
 
-const (
-	// codecProperty names the compression of a body that could not be decompressed. It is needed because a copy
-	// that a client publishes loses the system flag.
-	codecProperty = "DEDUP_CODEC"
-	// overflowProperty has the number of bytes at the start of the body that are properties.
-	overflowProperty = "DEDUP_OVERFLOW"
-)
+// codecProperty names the compression of a body that could not be decompressed. A message that a client publishes
+// again loses its system flag, which otherwise has this information.
+const codecProperty = "DEDUP_CODEC"
 
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
@@ -41,8 +35,8 @@ const codecMask = 7 << 8
 // decode turns m into the message that its producer has sent. It can be applied twice.
 func (l *DedupConcurrentListener) decode(m *primitive.MessageExt) error {
 	codec := codecOf(m)
-	if sentBack(m) {
-		restoreProperties(m)
+	if rmq.IsSentBack(m) {
+		rmq.RestoreProperties(m)
 		codec = cmp.Or(codec, m.GetProperty(codecProperty))
 	}
 	if codec == "" {
@@ -93,40 +87,4 @@ func (l *DedupConcurrentListener) decompress(codec string, body []byte) (_ []byt
 		}
 	}()
 	return l.options.Decompress(codec, body)
-}
-
-// maxProperties is the broker's limit in bytes, less what the broker adds to a retry.
-const maxProperties = 32767 - 1024
-
-// fitProperties moves the largest properties of m to the start of its body until the others fit into a retry.
-// The broker accepts properties up to a limit, but then adds its own when the message is sent back.
-func fitProperties(m *primitive.Message) {
-	size := len(m.MarshallProperties())
-	if size <= maxProperties {
-		return
-	}
-	all, overflow := m.GetProperties(), primitive.NewMessage("", nil)
-	delete(all, primitive.PropertyRetryTopic) // the client and the broker need these two
-	delete(all, primitive.PropertyDelayTimeLevel)
-	bytesOf := func(name string) int { return len(name) + len(all[name]) + 2 }
-	for _, name := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return bytesOf(b) - bytesOf(a) }) {
-		if size > maxProperties {
-			overflow.WithProperty(name, m.RemoveProperty(name))
-			size -= bytesOf(name)
-		}
-	}
-	prefix := overflow.MarshallProperties()
-	m.Body = append([]byte(prefix), m.Body...)
-	m.WithProperty(overflowProperty, strconv.Itoa(len(prefix)))
-}
-
-// restoreProperties undoes fitProperties.
-func restoreProperties(m *primitive.MessageExt) {
-	n, err := strconv.Atoi(m.GetProperty(overflowProperty))
-	if err != nil || n < 0 || n > len(m.Body) {
-		return
-	}
-	m.RemoveProperty(overflowProperty)
-	m.UnmarshalProperties(m.Body[:n])
-	m.Body = m.Body[n:]
 }

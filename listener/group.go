@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // ErrGroup is wrapped when the consumer has another group or namespace than the listener.
@@ -17,7 +19,7 @@ var ErrGroup = errors.New("listener: delivered for another consumer group")
 // ownGroup is nil if the client delivers for the group of l, as far as it tells.
 func (l *DedupConcurrentListener) ownGroup(ctx context.Context) error {
 	c, ok := primitive.GetConsumerCtx(ctx)
-	if !ok || c == nil || c.ConsumerGroup == "" || c.ConsumerGroup == inNamespace(l.options.Namespace, l.group) {
+	if !ok || c == nil || c.ConsumerGroup == "" || c.ConsumerGroup == rmq.InNamespace(l.options.Namespace, l.group) {
 		return nil
 	}
 	if namespace, ok := strings.CutSuffix("%"+c.ConsumerGroup, "%"+l.group); ok {

@@ -5,17 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-)
-
-const (
-	retryPrefix = "%RETRY%"
-	deadPrefix  = "%DLQ%"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // insist keeps messages out of the dead-letter queue that were deferred or hit by an outage on
@@ -89,15 +84,12 @@ func (l *DedupConcurrentListener) failedInOutage(ctx context.Context, it *item) 
 // order that always fails would keep each other out of the dead-letter queue for ever.
 const maxCopies = 3
 
-// copiesProperty counts how often a message has been published again.
-const copiesProperty = "DEDUP_COPIES"
-
 // copies is the count of m. The broker keeps it when it sends a copy back.
 func copies(m *primitive.MessageExt) int {
-	if !sentBack(m) {
+	if !rmq.IsSentBack(m) {
 		return 0
 	}
-	n, _ := strconv.Atoi(m.GetProperty(copiesProperty)) // 0 for a message that is no copy
+	n, _ := strconv.Atoi(m.GetProperty(rmq.RepublishedProperty)) // 0 for a message that is no copy
 	return n
 }
 
@@ -107,8 +99,8 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 	if before >= maxCopies {
 		return false
 	}
-	m := l.copyOf(it.msg, retryPrefix)
-	m.WithProperty(copiesProperty, strconv.Itoa(before+1))
+	m := l.copyOf(it.msg, rmq.RetryPrefix)
+	m.WithProperty(rmq.RepublishedProperty, strconv.Itoa(before+1))
 	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forBusy(it.result.RetryAfter, 0))
 	it.moved = l.publish(ctx, it.msg, m, 0)
 	return it.moved
@@ -128,32 +120,4 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 			it.moved = l.sendBack(ctx, it.msg, l.level(items[i:i+1], items[i:i+1]))
 		}
 	}
-}
-
-// copyOf is the message as the broker itself would send it back: its identity
-// and the user's properties stay, the marks of its last journey do not.
-func (l *DedupConcurrentListener) copyOf(m *primitive.MessageExt, prefix string) *primitive.Message {
-	c := primitive.NewMessage(prefix+inNamespace(l.options.Namespace, l.group), m.Body)
-	c.Flag = m.Flag
-	keepOrigin(m)
-	c.WithProperties(m.GetProperties())
-	for _, name := range slices.Concat(delayProperties, []string{
-		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
-		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
-		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, copiesProperty, sentBackProperty,
-	}) {
-		c.RemoveProperty(name)
-	}
-	if !strings.HasPrefix(m.Topic, retryPrefix) { // else the client did not restore it
-		c.WithProperty(primitive.PropertyRetryTopic, m.Topic)
-	}
-	if m.GetProperty(primitive.PropertyOriginMessageId) == "" {
-		c.WithProperty(primitive.PropertyOriginMessageId, m.OffsetMsgId)
-	}
-	return c
-}
-
-// delayProperties make a broker deliver a message later. The last one is that of Alibaba Cloud.
-var delayProperties = []string{
-	primitive.PropertyDelayTimeLevel, "TIMER_DELIVER_MS", "TIMER_DELAY_MS", "TIMER_DELAY_SEC", "__STARTDELIVERTIME",
 }

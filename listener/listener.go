@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -190,7 +191,7 @@ func (l *DedupConcurrentListener) admit(
 	if client.GetModel() == consumer.BroadCasting.String() {
 		return selector, errBroadcasting
 	}
-	if hasSubscription(c, inNamespace(l.options.Namespace, topic)) {
+	if hasSubscription(c, rmq.InNamespace(l.options.Namespace, topic)) {
 		return selector, errSubscribed
 	}
 	if l.send.Load() == nil {

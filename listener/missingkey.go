@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +23,7 @@ func (l *DedupConcurrentListener) unkeyed(it *item, r rule, err error) error {
 		l.once.warn(l.log, "a message has no business key ("+expression+"): it runs, and runs again if the producer "+
 			"sends it again: correct the key, or set key.MissingDeadLetter", it, l.group)
 		it.delivery.Fallback = true
-		if it.delivery.Key.ID, err = defaultKey(it.msg); err == nil {
+		if it.delivery.Key.ID, err = rmq.OriginOf(it.msg); err == nil {
 			return nil
 		}
 	}

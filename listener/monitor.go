@@ -10,9 +10,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 const (
@@ -28,26 +29,26 @@ const (
 // monitor compares the offsets of a running consumer with its queues, and reports why it gets no messages. Each
 // member of a group looks only at the queues that it was assigned.
 type monitor struct {
-	brokers groupAdmin
+	brokers rmq.GroupClient
 	queues  *assignment
 	topics  sync.Map // of *topicState, by name
 }
 
 // topicState is what the monitor remembers of a topic. Only its goroutine uses the fields.
 type topicState struct {
-	masters  map[string]string      // addresses by broker name
-	markers  map[string]int64       // by broker name, as the latest poll saw them
-	checked  map[queueSet]time.Time // when check last found nothing
-	reported map[string]int64       // by queue name: up to which offset deleted messages were reported
+	masters  map[string]string          // addresses by broker name
+	markers  map[string]int64           // by broker name, as the latest poll saw them
+	checked  map[rmq.QueueSet]time.Time // when check last found nothing
+	reported map[string]int64           // by queue name: up to which offset deleted messages were reported
 }
 
 // watch adds a topic that was prepared.
-func (m *monitor) watch(topic string, prepared preparation) {
-	state := &topicState{map[string]string{}, map[string]int64{}, map[queueSet]time.Time{}, map[string]int64{}}
-	maps.Copy(state.masters, prepared.masters)
+func (m *monitor) watch(topic string, prepared rmq.Prepared) {
+	state := &topicState{map[string]string{}, map[string]int64{}, map[rmq.QueueSet]time.Time{}, map[string]int64{}}
+	maps.Copy(state.masters, prepared.Masters)
 	m.topics.Store(topic, state)
-	for _, q := range prepared.moves {
-		m.queues.move(q.set.queue(q.id), move{set: q.set, storeTime: q.storeTime})
+	for _, q := range prepared.Moves {
+		m.queues.move(q.Set.Queue(q.ID), move{set: q.Set, storeTime: q.StoreTime})
 	}
 }
 
@@ -77,87 +78,87 @@ func (m *monitor) start() (stop func()) {
 }
 
 func (m *monitor) poll(ctx context.Context) {
-	var findings []admin.Finding
+	var findings []health.Finding
 	for topic, state := range m.topics.Range {
 		for _, p := range m.pollTopic(ctx, topic.(string), state.(*topicState)) {
 			// The next retry or heartbeat creates a retry topic that is missing.
-			if !missing(p) || !strings.HasPrefix(topic.(string), retryPrefix) {
+			if !rmq.IsTopicMissing(p) || !strings.HasPrefix(topic.(string), rmq.RetryPrefix) {
 				findings = append(findings, p.Finding)
 			}
 		}
 	}
 	m.storeMoves(ctx)
-	m.brokers.health.Flush(ctx)
+	m.brokers.Health.Flush(ctx)
 	if ctx.Err() == nil {
-		m.brokers.health.SetProblems(findings)
+		m.brokers.Health.SetProblems(findings)
 	}
 }
 
-func (m *monitor) pollTopic(ctx context.Context, topic string, state *topicState) []*problem {
+func (m *monitor) pollTopic(ctx context.Context, topic string, state *topicState) []*rmq.Problem {
 	before := maps.Clone(state.masters)
-	sets, err := m.brokers.queueSets(ctx, topic)
-	all := m.brokers.routeProblems(ctx, topic, state.masters, sets, err)
+	sets, err := m.brokers.QueueSets(ctx, topic)
+	all := m.brokers.RouteProblems(ctx, topic, state.masters, sets, err)
 	for _, s := range sets {
-		if s.master != "" {
-			state.masters[s.broker] = s.master
+		if s.Master != "" {
+			state.masters[s.Broker] = s.Master
 		}
 		if p := m.pollQueues(ctx, s, state); p != nil {
 			all = append(all, p)
 		}
 	}
 	if !maps.Equal(before, state.masters) {
-		m.brokers.saveHistory(ctx, topic, history{masters: state.masters})
+		m.brokers.SaveHistory(ctx, topic, rmq.History{Masters: state.masters})
 	}
 	return all
 }
 
-func (m *monitor) pollQueues(ctx context.Context, s queueSet, state *topicState) (found *problem) {
+func (m *monitor) pollQueues(ctx context.Context, s rmq.QueueSet, state *topicState) (found *rmq.Problem) {
 	if time.Since(state.checked[s]) > recheckInterval {
-		maps.DeleteFunc(state.checked, func(other queueSet, _ time.Time) bool { return other.broker == s.broker })
-		found = m.brokers.check(ctx, s)
+		maps.DeleteFunc(state.checked, func(other rmq.QueueSet, _ time.Time) bool { return other.Broker == s.Broker })
+		found = m.brokers.CheckQueues(ctx, s)
 		if found == nil {
 			state.checked[s] = time.Now()
-		} else if found.cause != nil {
+		} else if found.Cause != nil {
 			return found
 		}
 	}
 	if err := m.pollOffsets(ctx, s, state); err != nil {
 		delete(state.checked, s)
-		return m.brokers.brokerProblem(s, err)
+		return m.brokers.BrokerProblem(s, err)
 	}
 	return found
 }
 
 // pollOffsets checks the member's queues on one broker. RocketMQ 5 deletes the marker with the topic, so a marker
 // that has changed is a reason to look whether the queues are new.
-func (m *monitor) pollOffsets(ctx context.Context, s queueSet, state *topicState) error {
-	marker, err := m.brokers.marker(ctx, s)
+func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicState) error {
+	marker, err := m.brokers.Marker(ctx, s)
 	if err != nil {
 		return err
 	}
 	for _, q := range m.queues.on(s) {
-		if err := m.pollQueue(ctx, s, q, state, marker != state.markers[s.broker]); err != nil {
+		if err := m.pollQueue(ctx, s, q, state, marker != state.markers[s.Broker]); err != nil {
 			return err
 		}
 	}
-	state.markers[s.broker] = marker
-	if marker == markerStarting { // another process is in its first start
+	state.markers[s.Broker] = marker
+	if marker == rmq.MarkerStarting { // another process is in its first start
 		return nil
 	}
-	return m.brokers.setMarkers(ctx, []queueSet{s}, state.markers, time.Now().UnixMilli())
+	return m.brokers.SetMarkers(ctx, []rmq.QueueSet{s}, state.markers, time.Now().UnixMilli())
 }
 
 // pollQueue reports an offset that is out of range, and moves it unless the client does that correctly itself.
 func (m *monitor) pollQueue(
-	ctx context.Context, s queueSet, q primitive.MessageQueue, state *topicState, suspect bool,
+	ctx context.Context, s rmq.QueueSet, q primitive.MessageQueue, state *topicState, suspect bool,
 ) error {
 	seen, known := m.storeTime(ctx, q) // first, or a message that arrives meanwhile would seem to have vanished
-	p, _, err := m.brokers.position(ctx, s, q.QueueId)
+	p, _, err := m.brokers.Position(ctx, s, q.QueueId)
 	if err != nil {
 		return err
 	}
 	reset, out := p.OutOfRange()
-	recreated, storeTime, err := m.brokers.recreated(ctx, s, q.QueueId, p, seen, suspect || out)
+	recreated, storeTime, err := m.brokers.Recreated(ctx, s, q.QueueId, p, seen, suspect || out)
 	switch {
 	case err != nil:
 		return err
@@ -174,7 +175,7 @@ func (m *monitor) pollQueue(
 		out, state.reported[p.Queue] = reset.From < reset.To, reset.To
 	}
 	if out {
-		m.brokers.health.Reset(ctx, reset)
+		m.brokers.Health.Reset(ctx, reset)
 	}
 	if known && seen == 0 && storeTime > 0 {
 		m.remember(ctx, q, storeTime)
@@ -188,17 +189,17 @@ func (m *monitor) storeTime(ctx context.Context, q primitive.MessageQueue) (int6
 	if seen, ok := m.queues.storeTimes.Load(q); ok {
 		return seen.(int64), true
 	}
-	h, err := m.brokers.loadHistory(ctx, q.Topic)
+	h, err := m.brokers.LoadHistory(ctx, q.Topic)
 	if err != nil {
 		return 0, false
 	}
-	seen, _ := m.queues.storeTimes.LoadOrStore(q, h.storeTimes[queueName(q)])
+	seen, _ := m.queues.storeTimes.LoadOrStore(q, h.StoreTimes[rmq.QueueName(q)])
 	return seen.(int64), true
 }
 
 func (m *monitor) remember(ctx context.Context, q primitive.MessageQueue, storeTime int64) {
 	m.queues.storeTimes.Store(q, storeTime)
-	m.brokers.saveHistory(ctx, q.Topic, history{storeTimes: map[string]int64{queueName(q): storeTime}})
+	m.brokers.SaveHistory(ctx, q.Topic, rmq.History{StoreTimes: map[string]int64{rmq.QueueName(q): storeTime}})
 }
 
 // observing returns a callback that remembers the very first message of a queue, and then calls next. Otherwise
@@ -218,7 +219,7 @@ func (m *monitor) observing(next Callback) Callback {
 func (m *monitor) storeMoves(ctx context.Context) {
 	for q, move := range m.queues.pending() {
 		last := !move.released.IsZero() && time.Since(move.released) > releaseTime
-		err := m.brokers.commit(ctx, move.set, q.QueueId, move.to)
+		err := m.brokers.Commit(ctx, move.set, q.QueueId, move.to)
 		if err == nil && last { // after an error the next poll tries again, and reports the broker
 			m.remember(ctx, q, move.storeTime)
 			m.queues.moved(q)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -89,7 +90,7 @@ func (o Options) application(s store.Store) string {
 	if sharesWithJava(s) {
 		return o.Application
 	}
-	return inNamespace(o.Namespace, o.Application)
+	return rmq.InNamespace(o.Namespace, o.Application)
 }
 
 func sharesWithJava(s store.Store) bool {

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
-	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // DefaultKey makes a key from the place where the broker first stored the message, and
@@ -21,33 +21,9 @@ func DefaultKey() key.Func { return placeKey }
 // placeKey is not a closure, so that it can be recognised by its address.
 func placeKey(m *key.Message) (string, error) {
 	if source, ok := m.Source.(*primitive.MessageExt); ok {
-		return defaultKey(source)
+		return rmq.OriginOf(source)
 	}
 	return "", errors.New("listener: default key: this is no message of RocketMQ")
-}
-
-// originProperty has the default key of a copy that a client has published. The broker
-// tells the first place of those only that it made itself.
-const originProperty = "DEDUP_ORIGIN"
-
-func defaultKey(m *primitive.MessageExt) (string, error) {
-	first, unique := m.OffsetMsgId, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
-	if sentBack(m) {
-		if origin := m.GetProperty(originProperty); origin != "" {
-			return origin, nil
-		}
-		// A client that could not have the broker send m back puts UNIQ_KEY here, which
-		// all messages of a batch may share.
-		if id := m.GetProperty(primitive.PropertyOriginMessageId); id != "" && id != unique {
-			first = id
-		}
-	}
-	if first == "" {
-		return "", errors.New("listener: default key: the message has no offset id; every broker sets one")
-	}
-	// A broker that lost its disk gives the same places again; and who sends a message
-	// again with all its properties gives it the place and the id of the old one.
-	return first + ":" + unique + ":" + strconv.FormatInt(m.BornTimestamp, 36), nil
 }
 
 // sending is a number that all deliveries of one sent message share, and no others, as
@@ -67,8 +43,8 @@ func direct(m *primitive.MessageExt) bool { return m.Queue != nil && m.Queue.Top
 
 // storedNumber is the number by which a replay finds m at the broker.
 func storedNumber(m *primitive.MessageExt) uint64 {
-	if sentBack(m) {
-		origin, _ := defaultKey(m) // without a place it is "", and MaxAttempts counts for the key
+	if rmq.IsSentBack(m) {
+		origin, _ := rmq.OriginOf(m) // without a place it is "", and MaxAttempts counts for the key
 		return hashed(offset, origin)
 	}
 	var born [16]byte
@@ -86,18 +62,4 @@ func hashed[T string | []byte](hash uint64, text T) uint64 {
 		hash = (hash ^ uint64(text[i])) * 1099511628211
 	}
 	return hash
-}
-
-// sentBack reports whether m is a copy that a consumer has sent back. Otherwise its
-// properties tell nothing: a producer may have copied them from what it consumed.
-func sentBack(m *primitive.MessageExt) bool {
-	return m.ReconsumeTimes > 0 ||
-		m.Queue != nil && (strings.HasPrefix(m.Queue.Topic, retryPrefix) || strings.HasPrefix(m.Queue.Topic, deadPrefix))
-}
-
-// keepOrigin has copies of m that a client publishes share the default key of m.
-func keepOrigin(m *primitive.MessageExt) {
-	if origin, err := defaultKey(m); err == nil {
-		m.WithProperty(originProperty, origin)
-	}
 }

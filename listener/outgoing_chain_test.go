@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -88,11 +89,11 @@ func (c *chain) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) (
 
 // books adds a member that runs h as the first step. If it is mute it tells the
 // broker nothing before that asks.
-func (c *chain) books(h listener.StepHandler, mute bool) {
+func (c *chain) books(h txmsg.Handler, mute bool) {
 	c.t.Helper()
 	c.scene.records = c.records
 	c.joinWith(listener.Options{}, func(m *member) error {
-		out, err := m.Outgoing()
+		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
@@ -107,7 +108,7 @@ func (c *chain) books(h listener.StepHandler, mute bool) {
 		if !raceDetector { // its Shutdown races with its own answer to a broker that asks
 			c.t.Cleanup(func() { _ = p.Shutdown() }) // all is sent
 		}
-		return m.SubscribeTx(m.client, c.Topic, consumer.MessageSelector{}, out.Step(p, h))
+		return m.SubscribeTx(m.client, c.Topic, consumer.MessageSelector{}, out.Wrap(p, h))
 	})
 }
 

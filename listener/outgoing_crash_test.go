@@ -12,6 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -67,7 +68,7 @@ func (d *dangerousStep) join() error {
 	c := &chain{shop: &shop{db: db, orders: d.Orders}, next: d.Next}
 	s := brittle{records, at(beforeCommit), at(afterCommit)}
 	_, err = newMember(d.Place, "victim", s, listener.Options{}, func(m *member) error {
-		out, err := m.Outgoing()
+		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
@@ -78,7 +79,7 @@ func (d *dangerousStep) join() error {
 		if err != nil {
 			return err
 		}
-		return m.SubscribeTx(m.client, d.Place.Topic, consumer.MessageSelector{}, out.Step(p, c.book))
+		return m.SubscribeTx(m.client, d.Place.Topic, consumer.MessageSelector{}, out.Wrap(p, c.book))
 	})
 	return err
 }

@@ -14,20 +14,26 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// LevelFatal is the level of the client's fatal messages. The client's own logger ends the
+// levelFatal is the level of the client's fatal messages. The client's own logger ends the
 // process after one; this one only logs it.
-const LevelFatal = slog.LevelError + 4
+const levelFatal = slog.LevelError + 4
 
 // LogTo sends the log of the RocketMQ client to l, or to slog.Default() if l is nil. Call it
 // once, before you make the first consumer, producer or admin: it sets unguarded globals of
 // the client.
 //
-// It uses [ClientLogger]. It also logs panics inside the client's goroutines, which the
-// client swallows, unless you have set primitive.DefaultPanicHandler.
+// Fields become attributes. Levels stay, except that the harmless errors caused by txmsg.Publisher.Start become
+// debug messages. A fatal message is logged at slog.LevelError+4 and does not end the process. Message bodies and
+// properties stay out of the log. Set level and output in the handler of l; rlog.SetLogLevel does nothing.
+//
+// LogTo also logs panics inside the client's goroutines, which the client swallows, unless you have set
+// primitive.DefaultPanicHandler.
 func LogTo(l *slog.Logger) {
-	logger := ClientLogger(l)
+	logger := clientLogger(l)
 	rlog.SetLogger(logger)
 	if primitive.DefaultPanicHandler == nil {
 		primitive.DefaultPanicHandler = func(cause any) {
@@ -36,14 +42,8 @@ func LogTo(l *slog.Logger) {
 	}
 }
 
-// ClientLogger returns a logger for the RocketMQ client that writes to l, or to
-// slog.Default() if l is nil. Fields become attributes. Levels stay, except for the errors
-// that [Outgoing.Start] causes.
-//
-// Message bodies and properties stay out of the log: of a message only topic, ids and count
-// are logged, of a value of an unknown type only the type. Set level and output in l's
-// handler; the logger's Level and OutputPath do nothing.
-func ClientLogger(l *slog.Logger) rlog.Logger {
+// clientLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
+func clientLogger(l *slog.Logger) rlog.Logger {
 	if l == nil {
 		l = slog.Default()
 	}
@@ -57,13 +57,13 @@ var _ rlog.Logger = bridge{}
 func (b bridge) Debug(msg string, fields map[string]any)   { b.log(slog.LevelDebug, msg, fields) }
 func (b bridge) Info(msg string, fields map[string]any)    { b.log(slog.LevelInfo, msg, fields) }
 func (b bridge) Warning(msg string, fields map[string]any) { b.log(slog.LevelWarn, msg, fields) }
-func (b bridge) Fatal(msg string, fields map[string]any)   { b.log(LevelFatal, msg, fields) }
+func (b bridge) Fatal(msg string, fields map[string]any)   { b.log(levelFatal, msg, fields) }
 func (b bridge) Level(string)                              {}
 func (b bridge) OutputPath(string) error                   { return nil }
 
 func (b bridge) Error(msg string, fields map[string]any) {
 	level := slog.LevelError
-	if m, ok := fields["message"].(*primitive.Message); ok && m.GetProperty(markProperty) == greeting {
+	if m, ok := fields["message"].(*primitive.Message); ok && m.GetProperty(rmq.TxProperty) == rmq.TxProbe {
 		level = slog.LevelDebug // it was sent to be taken back
 	}
 	b.log(level, msg, fields)

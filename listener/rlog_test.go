@@ -20,6 +20,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 const secret = "s3cr3t"
@@ -192,18 +193,11 @@ func TestLogTo(t *testing.T) {
 	}
 }
 
-func ExampleClientLogger() {
-	handler := slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{ReplaceAttr: withoutTime})
-	l := listener.ClientLogger(slog.New(handler))
-	m := &primitive.MessageExt{MsgId: "7F01"}
-	m.Topic, m.Body = "orders", []byte("card 4711")
-	l.Warning("consume failed", map[string]any{"message": m, rlog.LogKeyConsumerGroup: "g"})
-	// Output: level=WARN msg="consume failed" consumerGroup=g message.count=1 message.topic=orders message.msgId=[7F01]
-}
-
-func withoutTime(_ []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.TimeKey {
-		return slog.Attr{}
+func TestClientLoggerLogsTheRollbackOfAProbeAsDebug(t *testing.T) {
+	probe := primitive.NewMessage("next", nil)
+	probe.WithProperty(rmq.TxProperty, rmq.TxProbe)
+	line, _ := logged(t, func(l rlog.Logger) { l.Error("state unexpected", map[string]any{"message": probe}) })
+	if line["level"] != "DEBUG" {
+		t.Errorf("the client's error is logged as %v, want DEBUG", line)
 	}
-	return a
 }

@@ -1,10 +1,11 @@
 package listener
 
 import (
-	"strings"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // route is one callback of a listener: runAll and runOne for Wrap, runOne for
@@ -63,17 +64,7 @@ func (s *routes) find(topic string) *route {
 	return s.only
 }
 
-// topicOf is the topic a message was first sent to, without namespace. The
-// client restores it on retries unless it lacks the subscription at that moment.
+// topicOf returns the topic that m was first sent to, without the namespace.
 func (l *DedupConcurrentListener) topicOf(m *primitive.MessageExt) string {
-	topic := m.Topic
-	if strings.HasPrefix(topic, retryPrefix) {
-		if first := m.GetProperty(primitive.PropertyRetryTopic); first != "" {
-			topic = first
-		}
-	}
-	if l.options.Namespace == "" {
-		return topic
-	}
-	return strings.TrimPrefix(topic, l.options.Namespace+"%")
+	return rmq.OriginalTopic(m, l.options.Namespace)
 }

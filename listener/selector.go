@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 var (
@@ -18,9 +20,6 @@ var (
 	errBroadcasting = errors.New("a broadcasting consumer drops the messages that it cannot finish, and its instances " +
 		"would skip each other's: use clustering, with one consumer group for each instance")
 )
-
-// hashTagPrefix begins the tags that brokerSelector adds.
-const hashTagPrefix = "dedup-hash-"
 
 // brokerSelector returns a selector with which the broker delivers what s means. It can be applied twice.
 //
@@ -32,7 +31,7 @@ func brokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error
 		return s, nil
 	}
 	s.Type = consumer.TAG // behind a proxy, tags without a type match nothing
-	tags := splitTags(s.Expression)
+	tags := rmq.SplitTags(s.Expression)
 	if len(tags) == 0 || slices.Contains(tags, "*") { // the client takes " * " for a tag
 		s.Expression = "*"
 		return s, nil
@@ -52,16 +51,6 @@ func brokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error
 	return s, nil
 }
 
-// splitTags returns the tags of an expression, without those that brokerSelector has added.
-func splitTags(expression string) (tags []string) {
-	for tag := range strings.SplitSeq(expression, "||") {
-		if tag = strings.TrimSpace(tag); tag != "" && !strings.HasPrefix(tag, hashTagPrefix) {
-			tags = append(tags, tag)
-		}
-	}
-	return tags
-}
-
 // javaHash is Java's String.hashCode.
 func javaHash(text string) (hash uint32) {
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -73,7 +62,7 @@ func javaHash(text string) (hash uint32) {
 // tagWithHash returns an ASCII tag with this hash. The hash reads a string as a number in base 31, and seven
 // digits are enough for every 32-bit value.
 func tagWithHash(hash uint32) string {
-	tag := []byte(hashTagPrefix + "0000000")
+	tag := []byte(rmq.HashTagPrefix + "0000000")
 	rest := hash - javaHash(string(tag))
 	for i := len(tag) - 1; rest > 0; i-- {
 		tag[i] += byte(rest % 31)

@@ -9,12 +9,9 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-)
 
-// sentBackProperty is set on a message before the client sends it back for a retry. It holds the message's
-// OffsetMsgId and the delay level. The broker gives a retry a new OffsetMsgId, so if a message is delivered with
-// its own OffsetMsgId in this property, sending it back has failed.
-const sentBackProperty = "DEDUP_SENT_BACK"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
 
 // blockedTime is longer than the client takes to fail a send and to call the callback again.
 const blockedTime = 15 * time.Second
@@ -46,7 +43,7 @@ func (l *DedupConcurrentListener) repeatingSends(next Callback) Callback {
 			return consumer.ConsumeSuccess, err
 		}
 		for _, m := range msgs {
-			m.WithProperty(sentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", c.DelayLevelWhenNextConsume))
+			m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", c.DelayLevelWhenNextConsume))
 		}
 		return result, err
 	}
@@ -56,7 +53,7 @@ func (l *DedupConcurrentListener) repeatingSends(next Callback) Callback {
 // may have been. The broker would keep that topic in a retry of m, and the client would find no callback for it.
 func hasForeignRetryTopic(m *primitive.MessageExt) bool {
 	topic := m.GetProperty(primitive.PropertyRetryTopic)
-	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, retryPrefix)
+	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, rmq.RetryPrefix)
 }
 
 // refusedLevel reports whether the broker has refused to take m back, and with which delay level.
@@ -65,7 +62,7 @@ func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 		return 0, false
 	}
 	var id string
-	n, _ := fmt.Sscan(m.GetProperty(sentBackProperty), &id, &level) // fewer than two values: it is not set
+	n, _ := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level) // fewer than two values: it is not set
 	return level, n == 2 && id == m.OffsetMsgId
 }
 
@@ -83,14 +80,14 @@ func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primi
 // sendBack does for one message what the broker does when the client sends it back with this delay level.
 func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
 	if level == deadLetter || m.ReconsumeTimes >= l.options.MaxReconsumeTimes {
-		return l.publish(ctx, m, l.copyOf(m, deadPrefix), m.ReconsumeTimes+1)
+		return l.publish(ctx, m, l.copyOf(m, rmq.DeadLetterPrefix), m.ReconsumeTimes+1)
 	}
 	if level == 0 {
 		level = levels(l.options.DelayLevels).usual(m.ReconsumeTimes)
 	}
-	retry := l.copyOf(m, retryPrefix).WithDelayTimeLevel(level)
+	retry := l.copyOf(m, rmq.RetryPrefix).WithDelayTimeLevel(level)
 	if copies(m) > 0 {
-		retry.WithProperty(copiesProperty, m.GetProperty(copiesProperty))
+		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
 	}
 	return l.publish(ctx, m, retry, m.ReconsumeTimes+1)
 }
@@ -109,4 +106,16 @@ func (l *DedupConcurrentListener) publish(
 			"topic", c.Topic, "msgId", m.MsgId, "error", err)
 	}
 	return err == nil
+}
+
+// sendFunc publishes m to the retry topic or the dead-letter queue of the group, whichever m.Topic names. The
+// message arrives with this number of retries behind it.
+type sendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error
+
+// sendWith lets the listener send single messages from now on.
+func (l *DedupConcurrentListener) sendWith(send sendFunc) { l.send.Store(&send) }
+
+// copyOf returns m as a message to the group's retry topic or dead-letter queue, whichever prefix names.
+func (l *DedupConcurrentListener) copyOf(m *primitive.MessageExt, prefix string) *primitive.Message {
+	return rmq.CopyTo(prefix+rmq.InNamespace(l.options.Namespace, l.group), m)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // clientSettings are the fields of the client's options that the listener needs, under the client's names.
@@ -105,12 +106,12 @@ func hasSubscription(c Subscriber, topic string) bool {
 }
 
 // admin returns a client for the servers that the client uses.
-func (s *clientSettings) admin() topicAdmin {
+func (s *clientSettings) admin() rmq.Client {
 	caller := remoting.Caller{Credentials: s.Credentials}
 	if s.useTLS {
 		caller.TLS = &tls.Config{InsecureSkipVerify: true} // as the client does
 	}
-	return newTopicAdmin(caller, cached(s.Resolver))
+	return rmq.NewClient(caller, cached(s.Resolver))
 }
 
 // resolveInterval is how often the client asks its resolver, which may make an HTTP request.

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // deadLetter is the delay level that sends a message straight to the
@@ -30,7 +31,7 @@ func (l *DedupConcurrentListener) verdict(ctx context.Context, items []*item) co
 		return l.suspend(orderly)
 	}
 	for _, it := range items {
-		keepOrigin(it.msg)
+		rmq.SetOrigin(it.msg)
 	}
 	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil {
 		if level := l.level(items, open); level != 0 {

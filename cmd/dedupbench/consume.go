@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -26,7 +27,7 @@ func consume(ctx context.Context, args []string, out, log io.Writer) int {
 		fmt.Fprintf(log, "dedupbench consume:\n%v\n", err)
 		return 2
 	}
-	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: listener.LevelFatal})))
+	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError + 4})))
 	if err := measure(ctx, s, out, log); err != nil {
 		fmt.Fprintln(log, "dedupbench consume:", err)
 		return 1
@@ -104,7 +105,7 @@ func (b *bench) play(ctx context.Context, who *contender) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.Timeout)
 	defer cancel()
-	if err := listener.EnsureRetryTopic(ctx, s.Group, []string{s.NameServer}, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(ctx, s.Group, []string{s.NameServer}, rmqadmin.Options{}); err != nil {
 		return err
 	}
 	defer b.removeTopic("%RETRY%" + s.Group)

@@ -13,7 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
 // queues is the number of queues that get messages.
@@ -77,7 +77,7 @@ func (s *settings) removeTopic(name string) {
 // returns the number of keys. Nothing is sent twice: a doubled message would be a copy that
 // nobody expects.
 func (s *settings) fill(ctx context.Context, topic string, messages, percent int) (distinct int, err error) {
-	if err := listener.CreateTopic(ctx, topic, queues, []string{s.NameServer}, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.CreateTopic(ctx, topic, queues, []string{s.NameServer}, rmqadmin.Options{}); err != nil {
 		return 0, err
 	}
 	queue := new(oneQueue)

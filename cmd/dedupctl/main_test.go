@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -169,7 +169,7 @@ func newScene(t *testing.T, changes ...string) scene {
 		"READ", "1s", "LEASE", "15s",
 	)...).Replace(sceneFile)
 	s.file = s.write(t, "consumer.yaml", text)
-	err := listener.CreateTopic(t.Context(), own, 2, []string{namesrv}, listener.TopicOptions{})
+	err := rmqadmin.CreateTopic(t.Context(), own, 2, []string{namesrv}, rmqadmin.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

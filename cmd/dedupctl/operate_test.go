@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -42,7 +42,7 @@ func onKafka(t *testing.T, s scene) scene {
 
 func inNamespace(t *testing.T, s scene) scene {
 	servers := []string{storetest.Server(t, "DEDUP_TEST_NAMESRV")}
-	if err := listener.CreateTopic(t.Context(), s.topic, 2, servers, listener.TopicOptions{Namespace: "ns"}); err != nil {
+	if err := rmqadmin.CreateTopic(t.Context(), s.topic, 2, servers, rmqadmin.Options{Namespace: "ns"}); err != nil {
 		t.Fatal(err)
 	}
 	return s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  namespace: ns")

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -93,8 +93,8 @@ func must(t *testing.T, err error) {
 func produce(t *testing.T, c config.Config, messages [][3]string) {
 	t.Helper()
 	for _, topic := range c.Topics {
-		must(t, listener.CreateTopic(t.Context(), topic.Name, 2, c.RocketMQ.NameServers,
-			listener.TopicOptions{Namespace: c.RocketMQ.Namespace}))
+		must(t, rmqadmin.CreateTopic(t.Context(), topic.Name, 2, c.RocketMQ.NameServers,
+			rmqadmin.Options{Namespace: c.RocketMQ.Namespace}))
 	}
 	p, err := open.Producer(c)
 	must(t, err)
@@ -167,7 +167,7 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 			if err == nil || !strings.HasPrefix(err.Error(), row.setting+": ") {
 				t.Errorf("got %v, want an error that begins with %s", err, row.setting)
 			}
-			if row.setting == "topics" && !strings.Contains(err.Error(), "listener.CreateTopic") {
+			if row.setting == "topics" && !strings.Contains(err.Error(), "rmqadmin.CreateTopic") {
 				t.Errorf("got %v, want it to say how to create a topic", err)
 			}
 		})

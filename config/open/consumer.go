@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
 // PushConsumer returns the consumer that c describes, for the listener of the same configuration;
@@ -91,7 +92,7 @@ func Selector(t config.Topic) consumer.MessageSelector {
 	return consumer.MessageSelector{Type: consumer.TAG, Expression: t.Tags}
 }
 
-// NameServers returns nil if a name server of c answers; see [listener.CheckNameServers].
+// NameServers returns nil if a name server of c answers; see [rmqadmin.CheckNameServers].
 // Call it before a producer starts: its errors would only say that a topic has no
 // route. Without a deadline it gives up after ten seconds.
 func NameServers(ctx context.Context, c config.Config) error {
@@ -100,11 +101,11 @@ func NameServers(ctx context.Context, c config.Config) error {
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	return explained(listener.CheckNameServers(ctx, c.RocketMQ.NameServers, topicOptions(c.RocketMQ)), rocketCauses)
+	return explained(rmqadmin.CheckNameServers(ctx, c.RocketMQ.NameServers, topicOptions(c.RocketMQ)), rocketCauses)
 }
 
-func topicOptions(m config.RocketMQ) listener.TopicOptions {
-	o := listener.TopicOptions{Namespace: m.Namespace, Credentials: credentials(m)}
+func topicOptions(m config.RocketMQ) rmqadmin.Options {
+	o := rmqadmin.Options{Namespace: m.Namespace, Credentials: credentials(m)}
 	if m.TLS {
 		o.TLS = &tls.Config{InsecureSkipVerify: true} // as the client does
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -31,7 +32,7 @@ func (a absent) SharesWithJava() bool { return a.is.SharesWithJava() }
 
 // Broker returns the brokers of c for package admin. With the store of c it also finds masters that the name
 // servers have forgotten; s may be nil. Of o, only Decompress counts. It connects to nothing.
-func Broker(c config.Config, s store.Store, o Options) (*listener.Broker, error) {
+func Broker(c config.Config, s store.Store, o Options) (*rmqadmin.Broker, error) {
 	l, err := keysOnly(c, s, o)
 	if err != nil {
 		return nil, err
@@ -40,7 +41,7 @@ func Broker(c config.Config, s store.Store, o Options) (*listener.Broker, error)
 	if len(addresses) == 0 {
 		addresses = c.RocketMQ.NameServers
 	}
-	return l.Broker(addresses, topicOptions(c.RocketMQ)), nil
+	return rmqadmin.NewBroker(l, addresses, topicOptions(c.RocketMQ)), nil
 }
 
 // keysOnly returns a listener that computes keys and never consumes. s may be nil.

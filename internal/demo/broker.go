@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -44,10 +44,10 @@ func (b *broker) close() {
 // without it the first retry of a new group takes 40 seconds on a real broker.
 func (b *broker) createTopic(ctx context.Context, name string, queues int) error {
 	servers := []string{b.nameServer}
-	if err := listener.CreateTopic(ctx, name, queues, servers, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.CreateTopic(ctx, name, queues, servers, rmqadmin.Options{}); err != nil {
 		return err
 	}
-	return listener.EnsureRetryTopic(ctx, name, servers, listener.TopicOptions{})
+	return rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{})
 }
 
 // cut breaks the connections of a client. Those to a real broker end with the

@@ -14,11 +14,11 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -34,7 +34,7 @@ const (
 // delivery, and on two retries.
 func TestMessagesLookAsOnARealBroker(t *testing.T) {
 	server := storetest.Server(t, "DEDUP_TEST_NAMESRV")
-	rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
+	listener.LogTo(slog.New(slog.DiscardHandler))
 	name := "listenertest-" + store.NewOwner().String()[:12]
 	createTopics(t, server, name)
 
@@ -81,11 +81,11 @@ func face(m, first *primitive.MessageExt) string {
 
 func createTopics(t *testing.T, server, name string) {
 	t.Helper()
-	servers, o := []string{server}, listener.TopicOptions{}
-	if err := listener.CreateTopic(t.Context(), name, 1, servers, o); err != nil {
+	servers, o := []string{server}, rmqadmin.Options{}
+	if err := rmqadmin.CreateTopic(t.Context(), name, 1, servers, o); err != nil {
 		t.Fatal(err)
 	}
-	if err := listener.EnsureRetryTopic(t.Context(), name, servers, o); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), name, servers, o); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

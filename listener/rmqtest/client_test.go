@@ -13,13 +13,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 func TestMain(m *testing.M) {
-	rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
+	listener.LogTo(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -42,9 +42,9 @@ func newStage(t *testing.T, nameServer string, levels []time.Duration, queues in
 	}
 	s.findBroker()
 	servers := []string{nameServer}
-	err := listener.CreateTopic(t.Context(), s.topic, queues, servers, listener.TopicOptions{})
+	err := rmqadmin.CreateTopic(t.Context(), s.topic, queues, servers, rmqadmin.Options{})
 	if err == nil {
-		err = listener.EnsureRetryTopic(t.Context(), s.group, servers, listener.TopicOptions{})
+		err = rmqadmin.EnsureRetryTopic(t.Context(), s.group, servers, rmqadmin.Options{})
 	}
 	if err != nil {
 		t.Fatal(err)

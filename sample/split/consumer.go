@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -41,7 +42,7 @@ func newChain(ctx context.Context, s settings, records store.Store, shop *shop) 
 	if err != nil {
 		return nil, err
 	}
-	out, err := booking.Outgoing()
+	out, err := txmsg.New(booking.DedupConcurrentListener)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func newChain(ctx context.Context, s settings, records store.Store, shop *shop) 
 	}
 	all := consumer.MessageSelector{}
 	return &chain{[]step{booking, shipping}, p}, errors.Join(
-		booking.SubscribeTx(booking.client, s.Name, all, out.Step(p, shop.book)),
+		booking.SubscribeTx(booking.client, s.Name, all, out.Wrap(p, shop.book)),
 		shipping.SubscribeTx(shipping.client, s.next(), all, shop.ship),
 		booking.client.Start(), shipping.client.Start())
 }

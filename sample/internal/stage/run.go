@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -62,11 +63,11 @@ func DSN(name, about, variable string) *string {
 func (r Run) CreateTopics(ctx context.Context, names ...string) error {
 	servers := []string{r.NameServer}
 	for _, name := range names {
-		if err := listener.CreateTopic(ctx, name, 8, servers, listener.TopicOptions{}); err != nil {
+		if err := rmqadmin.CreateTopic(ctx, name, 8, servers, rmqadmin.Options{}); err != nil {
 			return err
 		}
 		// Without it the first retry of a new group takes 40 seconds.
-		if err := listener.EnsureRetryTopic(ctx, name, servers, listener.TopicOptions{}); err != nil {
+		if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{}); err != nil {
 			return err
 		}
 	}

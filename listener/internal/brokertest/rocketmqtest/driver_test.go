@@ -26,6 +26,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -371,5 +372,5 @@ func (m member) Stop() error { return m.Shutdown(context.Background(), m.client)
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)
 	d.must(err)
-	return l.Broker([]string{d.endpoint}, listener.TopicOptions{Credentials: d.credentials})
+	return rmqadmin.NewBroker(l, []string{d.endpoint}, rmqadmin.Options{Credentials: d.credentials})
 }

@@ -1,4 +1,4 @@
-package listener_test
+package txmsg_test
 
 import (
 	"context"
@@ -16,6 +16,8 @@ import (
 
 // deaf is a producer whose broker never answers.
 type deaf struct{}
+
+func (deaf) Shutdown() error { return nil }
 
 func (deaf) Start() error { return nil }
 
@@ -49,12 +51,12 @@ func TestStepsThatFailLeaveNothingBehind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := newOutgoingBench(t)
-				cb := b.l.Tx(b.Step(c.send, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+				b := newFixture(t)
+				cb := b.l.Tx(b.Wrap(c.send, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 					return c.next, c.result
 				}))
 				for range 200 {
-					if result, _ := consume(t, cb, orderMessage("a")); result != retry {
+					if result := consume(t, cb, orderMessage("a")); result != retry {
 						t.Fatalf("got %v, want the message back", result)
 					}
 				}
@@ -69,14 +71,14 @@ func TestAMessageThatTheBrokerWouldDropFailsTheStepBeforeItsCommit(t *testing.T)
 		"DELAY": "3", "TIMER_DELIVER_MS": "1900000000000", "TIMER_DELAY_SEC": "60", "TIMER_DELAY_MS": "60000",
 		"__STARTDELIVERTIME": "1900000000000", "separator": "a\x02b", "large": strings.Repeat("x", 32<<10-100),
 	} {
-		b := newOutgoingBench(t)
+		b := newFixture(t)
 		p := &local{listener: b}
-		cb := b.l.Tx(b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			m := primitive.NewMessage("next", []byte("cancel if unpaid"))
 			m.WithProperty(name, value)
 			return []*primitive.Message{primitive.NewMessage("next", []byte("fine")), m}, nil
 		}))
-		if result, _ := consume(t, cb, orderMessage("a")); result != retry || len(p.halves) > 0 {
+		if result := consume(t, cb, orderMessage("a")); result != retry || len(p.halves) > 0 {
 			t.Errorf("%s: got %v and %d halves, want the message back and none", name, result, len(p.halves))
 		}
 	}
@@ -86,9 +88,9 @@ func TestAMessageThatTheBrokerWouldDropFailsTheStepBeforeItsCommit(t *testing.T)
 func TestMessagesBesideAnErrorAreNotSent(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []error{errBoom, dedup.AlreadyDone(errBoom), dedup.Permanent(errBoom)} {
-		b := newOutgoingBench(t)
+		b := newFixture(t)
 		p := &local{listener: b}
-		cb := b.l.Tx(b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, failure
 		}))
 		if consume(t, cb, orderMessage("a")); len(p.halves) > 0 {
@@ -111,9 +113,9 @@ func TestAHandlerMayTakeSeveralStepsAndFailAfterThem(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newOutgoingBench(t)
+			b := newFixture(t)
 			p := &local{listener: b}
-			step := b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+			step := b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 				return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 			})
 			consume(t, b.l.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
@@ -137,8 +139,8 @@ func TestAHandlerMayTakeSeveralStepsAndFailAfterThem(t *testing.T) {
 func TestAStepThatWaitsForTheBrokerEndsWithItsDelivery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newOutgoingBench(t)
-		cb := b.l.Tx(b.Step(deaf{}, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+		b := newFixture(t)
+		cb := b.l.Tx(b.Wrap(deaf{}, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 		}))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -1,9 +1,10 @@
-package listener_test
+package txmsg_test
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,15 +14,17 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 // A step books an order and hands it over to the next. The message of the run that
 // failed is never seen, and a copy of the order sends none.
-func ExampleOutgoing() {
+func ExamplePublisher() {
 	ctx := context.Background()
 	broker, err := rmqtest.New(rmqtest.Options{})
 	check(err)
@@ -39,10 +42,10 @@ func ExampleOutgoing() {
 	check(err)
 
 	l, err := listener.NewDedupConcurrentListener("booking", records, listener.Options{
-		Key: key.Keys(), Guard: quiet(),
+		Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	})
 	check(err)
-	out, err := l.Outgoing()
+	out, err := txmsg.New(l)
 	check(err)
 	p, err := rocketmq.NewTransactionProducer(out,
 		clientproducer.WithNameServer(primitive.NamesrvAddr{broker.NameServer()}),
@@ -63,7 +66,7 @@ func ExampleOutgoing() {
 		next := primitive.NewMessage("shipments", []byte("ship it")).WithKeys([]string{m.GetKeys()})
 		return []*primitive.Message{next}, nil
 	}
-	callback := l.Tx(out.Step(p, book)) // or l.SubscribeTx(pushConsumer, "orders", selector, out.Step(p, book))
+	callback := l.Tx(out.Wrap(p, book)) // or l.SubscribeTx(pushConsumer, "orders", selector, out.Wrap(p, book))
 
 	// The broker delivers the message, again because it failed, and a copy of it.
 	for range 3 {

@@ -1,4 +1,4 @@
-package listener_test
+package rmqadmin_test
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
@@ -159,8 +159,8 @@ func (c *cluster) requests() []string {
 func TestRetryTopicIsCreatedOnEveryMaster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
-	o := listener.TopicOptions{Namespace: "shop", Credentials: primitive.Credentials{AccessKey: "ak", SecretKey: "sk"}}
-	if err := listener.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, o); err != nil {
+	o := rmqadmin.Options{Namespace: "shop", Credentials: primitive.Credentials{AccessKey: "ak", SecretKey: "sk"}}
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, o); err != nil {
 		t.Fatal(err)
 	}
 	c.have(t, "a", "%RETRY%shop%g", "1/1")
@@ -177,7 +177,7 @@ func TestTopicThatExistsIsLeftAsItIs(t *testing.T) {
 	c := newCluster(t, "a", "b")
 	c.topics["a"]["%RETRY%g"] = "4/4"
 	for range 2 {
-		if err := listener.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, listener.TopicOptions{}); err != nil {
+		if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -192,15 +192,15 @@ func TestTopicIsCreatedOnlyWhereItsModelIs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
 	c.topics["b"]["orders"] = "8/8"
-	o := listener.TopicOptions{Like: []string{"orders"}}
-	if err := listener.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o); err != nil {
+	o := rmqadmin.Options{Like: []string{"orders"}}
+	if err := rmqadmin.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o); err != nil {
 		t.Fatal(err)
 	}
 	c.have(t, "a", "refunds", "")
 	c.have(t, "b", "refunds", "3/3")
 
 	o.Like = []string{"nowhere"}
-	err := listener.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o)
+	err := rmqadmin.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o)
 	if err == nil || !strings.Contains(err.Error(), "brokers of nowhere: name server "+c.nameServer+": code 17") {
 		t.Errorf("got %v, want the model reported as missing", err)
 	}
@@ -210,8 +210,8 @@ func TestTopicIsCreatedOnTheGivenBrokers(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
 	c.topics["b"]["orders"] = "8/8" // a route alone does not prove that a has it
-	o := listener.TopicOptions{Brokers: []string{c.brokers["a"], c.brokers["b"]}}
-	if err := listener.CreateTopic(t.Context(), "orders", 2, []string{c.nameServer}, o); err != nil {
+	o := rmqadmin.Options{Brokers: []string{c.brokers["a"], c.brokers["b"]}}
+	if err := rmqadmin.CreateTopic(t.Context(), "orders", 2, []string{c.nameServer}, o); err != nil {
 		t.Fatal(err)
 	}
 	c.have(t, "a", "orders", "2/2")
@@ -222,8 +222,8 @@ func TestRefusalOfABrokerIsReported(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
 	c.refuse = "a"
-	err := listener.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, listener.TopicOptions{})
-	want := "listener: topic %RETRY%g: broker " + c.brokers["a"] + ": code 16: no permission"
+	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{})
+	want := "rmqadmin: topic %RETRY%g: broker " + c.brokers["a"] + ": code 16: no permission"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -234,7 +234,7 @@ func TestCreationWaitsForTheRoute(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a")
 	c.hidden = 4
-	if err := listener.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	c.mu.Lock()
@@ -250,7 +250,7 @@ func TestCreationEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	c.hidden, c.vain = 1<<30, cancel
-	err := listener.EnsureRetryTopic(ctx, "g", []string{c.nameServer}, listener.TopicOptions{})
+	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{c.nameServer}, rmqadmin.Options{})
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "created, but the name servers do not know it yet") {
 		t.Errorf("got %v, want its end and what is missing", err)
 	}
@@ -272,8 +272,8 @@ func TestTopicThatNoNameServerConfirmsIsAnError(t *testing.T) {
 			cancel()
 		}
 	})
-	o := listener.TopicOptions{Brokers: []string{c.brokers["a"]}}
-	err := listener.EnsureRetryTopic(ctx, "g", []string{mute}, o)
+	o := rmqadmin.Options{Brokers: []string{c.brokers["a"]}}
+	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{mute}, o)
 	if err == nil || !strings.Contains(err.Error(), "name server "+mute+": ") {
 		t.Errorf("got %v, want the name server that does not answer", err)
 	}
@@ -284,10 +284,10 @@ func TestOneNameServerIsEnough(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a")
 	nameServers := []string{"127.0.0.1:1", c.nameServer}
-	if err := listener.EnsureRetryTopic(t.Context(), "g", nameServers, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers, rmqadmin.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	err := listener.EnsureRetryTopic(t.Context(), "g", nameServers[:1], listener.TopicOptions{})
+	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers[:1], rmqadmin.Options{})
 	if err == nil || !strings.Contains(err.Error(), "name server 127.0.0.1:1: ") {
 		t.Errorf("got %v, want the name server that does not answer", err)
 	}
@@ -296,7 +296,7 @@ func TestOneNameServerIsEnough(t *testing.T) {
 func TestNameServersThatDoNotAnswerAreNamed(t *testing.T) {
 	t.Parallel()
 	check := func(servers ...string) error {
-		return listener.CheckNameServers(t.Context(), servers, listener.TopicOptions{})
+		return rmqadmin.CheckNameServers(t.Context(), servers, rmqadmin.Options{})
 	}
 	if err := check("127.0.0.1:1", newCluster(t).nameServer); err != nil {
 		t.Errorf("got %v, although one answers", err)
@@ -313,13 +313,13 @@ func TestNameServersThatDoNotAnswerAreNamed(t *testing.T) {
 func TestCreationRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	servers, o := []string{c.nameServer}, listener.TopicOptions{}
+	servers, o := []string{c.nameServer}, rmqadmin.Options{}
 	for want, err := range map[string]error{
-		"the group is empty":           listener.EnsureRetryTopic(t.Context(), "", servers, o),
-		"no name servers":              listener.EnsureRetryTopic(t.Context(), "g", nil, o),
-		"want a name":                  listener.CreateTopic(t.Context(), "", 1, servers, o),
-		"want a name and at least one": listener.CreateTopic(t.Context(), "t", 0, servers, o),
-		"no master broker":             listener.EnsureRetryTopic(t.Context(), "g", servers, o),
+		"the group is empty":           rmqadmin.EnsureRetryTopic(t.Context(), "", servers, o),
+		"no name servers":              rmqadmin.EnsureRetryTopic(t.Context(), "g", nil, o),
+		"want a name":                  rmqadmin.CreateTopic(t.Context(), "", 1, servers, o),
+		"want a name and at least one": rmqadmin.CreateTopic(t.Context(), "t", 0, servers, o),
+		"no master broker":             rmqadmin.EnsureRetryTopic(t.Context(), "g", servers, o),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
@@ -333,22 +333,22 @@ func TestTopicsOnARealBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	name := fmt.Sprintf("topics-%d", time.Now().UnixNano())
-	if err := listener.CreateTopic(ctx, name, 5, servers, listener.TopicOptions{}); err != nil {
+	if err := rmqadmin.CreateTopic(ctx, name, 5, servers, rmqadmin.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := listener.EnsureRetryTopic(ctx, name, servers, listener.TopicOptions{Like: []string{name}}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{Like: []string{name}}); err != nil {
 		t.Fatal(err)
 	}
 	for topic, want := range map[string]int{name: 5, "%RETRY%" + name: 1} {
 		brokers := wantQueues(ctx, t, servers[0], topic, want)
-		for _, o := range []listener.TopicOptions{{Like: []string{name}}, {Brokers: brokers}} {
-			if err := listener.CreateTopic(ctx, topic, 3, servers, o); err != nil {
+		for _, o := range []rmqadmin.Options{{Like: []string{name}}, {Brokers: brokers}} {
+			if err := rmqadmin.CreateTopic(ctx, topic, 3, servers, o); err != nil {
 				t.Fatal(err)
 			}
 		}
 		wantQueues(ctx, t, servers[0], topic, want)
 	}
-	err := listener.CreateTopic(ctx, "no blanks", 1, servers, listener.TopicOptions{})
+	err := rmqadmin.CreateTopic(ctx, "no blanks", 1, servers, rmqadmin.Options{})
 	if err == nil || !strings.Contains(err.Error(), "code 29: The specified topic contains illegal characters") {
 		t.Errorf("got %v, want the broker's refusal", err)
 	}

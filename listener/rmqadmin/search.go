@@ -1,4 +1,4 @@
-package listener
+package rmqadmin
 
 import (
 	"cmp"
@@ -15,28 +15,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// Broker is what operators need of RocketMQ for one consumer group. It is safe for concurrent use and
-// keeps no connection.
-type Broker struct {
-	listener *DedupConcurrentListener
-	servers  groupAdmin
-}
-
-var _ admin.Broker = (*Broker)(nil)
-
-// Broker returns the brokers of l for package admin. Of o, only TLS and Credentials count.
-func (l *DedupConcurrentListener) Broker(nameServers []string, o TopicOptions) *Broker {
-	return &Broker{l, l.groupAdmin(o.admin(nameServers))}
-}
-
-func (b *Broker) named(resource string) string {
-	return inNamespace(b.listener.options.Namespace, resource)
-}
-
 // errEnough ends a search whose caller has all that it wants.
-var errEnough = errors.New("listener: enough")
+var errEnough = errors.New("rmqadmin: enough")
 
 // search is one call of Search.
 type search struct {
@@ -58,21 +42,21 @@ func (b *Broker) Search(ctx context.Context, wanted admin.Search, found func(adm
 	if err == nil || errors.Is(err, errEnough) {
 		return nil
 	}
-	return fmt.Errorf("listener: search: %w", err)
+	return fmt.Errorf("rmqadmin: search: %w", err)
 }
 
 func (s search) run(ctx context.Context) error {
 	for _, topic := range s.wanted.Topics() {
-		if err := s.lookUp(ctx, topic); err != nil && !missing(err) {
+		if err := s.lookUp(ctx, topic); err != nil && !rmq.IsTopicMissing(err) {
 			return err
 		}
 	}
 	// The dead-letter queue may be missing, or closed to this account, as it is to all before RocketMQ 4.9.
-	if err := s.read(ctx, deadPrefix+s.servers.group); err != nil && !refused(err) {
+	if err := s.read(ctx, rmq.DeadLetterPrefix+s.servers.Group); err != nil && !rmq.IsRefused(err) {
 		return err
 	}
 	for _, topic := range s.wanted.Topics() {
-		if err := s.read(ctx, s.named(topic)); err != nil && !missing(err) {
+		if err := s.read(ctx, s.named(topic)); err != nil && !rmq.IsTopicMissing(err) {
 			return err
 		}
 	}
@@ -80,24 +64,24 @@ func (s search) run(ctx context.Context) error {
 }
 
 // skipIfDown returns nil for the error of a broker that does not answer, and leaves that broker out from now on.
-func (s search) skipIfDown(ctx context.Context, set queueSet, err error) error {
-	if err == nil || refused(err) || errors.Is(err, errEnough) || ctx.Err() != nil {
+func (s search) skipIfDown(ctx context.Context, set rmq.QueueSet, err error) error {
+	if err == nil || rmq.IsRefused(err) || errors.Is(err, errEnough) || ctx.Err() != nil {
 		return err
 	}
-	s.down[set.broker] = fmt.Errorf("the master of %s does not answer: %w", set.broker, err)
+	s.down[set.Broker] = fmt.Errorf("the master of %s does not answer: %w", set.Broker, err)
 	return nil
 }
 
 // lookUp asks the index about the wanted keys of a topic.
 func (s search) lookUp(ctx context.Context, topic string) error {
-	sets, err := s.servers.queueSets(ctx, s.named(topic))
-	known, _ := s.servers.loadHistory(ctx, s.named(topic)) // it only improves the error
-	for _, p := range s.servers.vanished(ctx, s.named(topic), known.masters, sets) {
+	sets, err := s.servers.QueueSets(ctx, s.named(topic))
+	known, _ := s.servers.LoadHistory(ctx, s.named(topic)) // it only improves the error
+	for _, p := range s.servers.UnlistedMasters(ctx, s.named(topic), known.Masters, sets) {
 		s.down[p.What] = p
 	}
 	for _, set := range sets {
 		for _, k := range s.wanted.Keys {
-			if err == nil && k.Topic == topic && s.down[set.broker] == nil {
+			if err == nil && k.Topic == topic && s.down[set.Broker] == nil {
 				err = s.skipIfDown(ctx, set, s.query(ctx, set, cmp.Or(s.wanted.MessageID, k.ID)))
 			}
 		}
@@ -105,12 +89,12 @@ func (s search) lookUp(ctx context.Context, topic string) error {
 	return err
 }
 
-func (s search) query(ctx context.Context, set queueSet, key string) error {
-	answer, err := s.servers.request(ctx, queryMessage, set, 0, map[string]string{
+func (s search) query(ctx context.Context, set rmq.QueueSet, key string) error {
+	answer, err := s.servers.Request(ctx, remoting.QueryMessage, set, 0, map[string]string{
 		"key": key, "maxNum": "32", "beginTimestamp": "0", "endTimestamp": strconv.FormatInt(math.MaxInt64, 10),
 	}, nil)
 	switch {
-	case refused(err): // the index does not have the key, or this is a proxy
+	case rmq.IsRefused(err): // the index does not have the key, or this is a proxy
 		return nil
 	case err != nil:
 		return err
@@ -120,7 +104,7 @@ func (s search) query(ctx context.Context, set queueSet, key string) error {
 
 // unread is the part of a queue that a search has not read yet.
 type unread struct {
-	set      queueSet
+	set      rmq.QueueSet
 	id       int
 	from, to int64
 }
@@ -134,7 +118,7 @@ func (s search) read(ctx context.Context, topic string) error {
 	for err == nil && len(queues) > 0 {
 		q, last := queues[0], queues[0]
 		last.from = max(q.from, q.to-stride)
-		if s.down[q.set.broker] == nil {
+		if s.down[q.set.Broker] == nil {
 			err = s.skipIfDown(ctx, q.set, s.pull(ctx, last))
 		}
 		if q.to, queues = last.from, queues[1:]; q.to > q.from {
@@ -145,10 +129,10 @@ func (s search) read(ctx context.Context, topic string) error {
 }
 
 func (s search) queues(ctx context.Context, topic string) (all []unread, _ error) {
-	sets, err := s.servers.queueSets(ctx, topic)
+	sets, err := s.servers.QueueSets(ctx, topic)
 	for _, set := range sets {
-		for id := 0; id < set.read && set.readable && err == nil && s.down[set.broker] == nil; id++ {
-			p, _, failure := s.servers.position(ctx, set, id)
+		for id := 0; id < set.Read && set.Readable && err == nil && s.down[set.Broker] == nil; id++ {
+			p, _, failure := s.servers.Position(ctx, set, id)
 			all = append(all, unread{set, id, max(p.Oldest, p.End-int64(s.wanted.Depth)), p.End})
 			err = s.skipIfDown(ctx, set, failure)
 		}
@@ -158,7 +142,7 @@ func (s search) queues(ctx context.Context, topic string) (all []unread, _ error
 
 func (s search) pull(ctx context.Context, q unread) error {
 	for q.from < q.to {
-		body, next, err := s.servers.read(ctx, q.set, q.id, q.from, q.to-q.from)
+		body, next, err := s.servers.Read(ctx, q.set, q.id, q.from, q.to-q.from)
 		if err == nil {
 			err = s.offer(body)
 		}
@@ -172,14 +156,15 @@ func (s search) pull(ctx context.Context, q unread) error {
 
 // offer passes on the messages of an answer that have a key.
 func (s search) offer(body []byte) error {
-	l := s.listener
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
-		if strings.HasPrefix(m.Topic, deadPrefix) {
+		if strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix) {
 			m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
 		}
-		d, err := l.Delivery(m)
-		send := func(ctx context.Context) error { return s.servers.send(ctx, l.copyOf(m, retryPrefix), 0) }
+		d, err := s.listener.Delivery(m)
+		send := func(ctx context.Context) error {
+			return s.servers.Send(ctx, rmq.CopyTo(rmq.RetryPrefix+s.servers.Group, m), 0)
+		}
 		if err == nil && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
 		}) {

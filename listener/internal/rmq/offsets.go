@@ -1,4 +1,4 @@
-package listener
+package rmq
 
 import (
 	"context"
@@ -26,13 +26,13 @@ const (
 	markerUnsupported = -2 // the broker does not keep one
 	markerAbsent      = -1
 	markerAbsentV4    = 0 // the answer of RocketMQ 4, which cannot tell an offset of 0 from none
-	markerStarting    = 1 // a first start is storing its offsets
+	MarkerStarting    = 1 // a first start is storing its offsets
 )
 
-func (g groupAdmin) marker(ctx context.Context, s queueSet) (int64, error) {
+func (g GroupClient) Marker(ctx context.Context, s QueueSet) (int64, error) {
 	marker, found, err := g.committed(ctx, s, markerQueue)
 	switch {
-	case refused(err):
+	case IsRefused(err):
 		return markerUnsupported, nil
 	case !found:
 		return markerAbsent, err
@@ -40,47 +40,47 @@ func (g groupAdmin) marker(ctx context.Context, s queueSet) (int64, error) {
 	return marker, nil
 }
 
-// setMarkers sets the marker on those brokers where it does not say yet that the group has started.
-func (g groupAdmin) setMarkers(ctx context.Context, sets []queueSet, markers map[string]int64, to int64) error {
+// SetMarkers sets the marker on those brokers where it does not say yet that the group has started.
+func (g GroupClient) SetMarkers(ctx context.Context, sets []QueueSet, markers map[string]int64, to int64) error {
 	for _, s := range sets {
-		if marker := markers[s.broker]; marker == markerUnsupported || marker > markerStarting || marker == to {
+		if marker := markers[s.Broker]; marker == markerUnsupported || marker > MarkerStarting || marker == to {
 			continue
 		}
-		if err := g.commit(ctx, s, markerQueue, to); unlessRefused(err) != nil {
+		if err := g.Commit(ctx, s, markerQueue, to); unlessRefused(err) != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// startingQueue is a queue as a start finds it.
-type startingQueue struct {
+// QueueState is a queue as a start finds it.
+type QueueState struct {
 	health.Position
-	set       queueSet
-	id        int
+	Set       QueueSet
+	ID        int
 	committed bool  // the group has an offset
 	seen      int64 // the store time in the history, or 0
-	storeTime int64 // the one to remember from now on
+	StoreTime int64 // the one to remember from now on
 	recreated bool
 }
 
-// preparation is the result of prepare.
-type preparation struct {
-	masters map[string]string // addresses by broker name
-	resets  []report.Reset
-	moves   []startingQueue // recreated queues whose offsets other members may still overwrite
+// Prepared is the result of prepare.
+type Prepared struct {
+	Masters map[string]string // addresses by broker name
+	Resets  []report.Reset
+	Moves   []QueueState // recreated queues whose offsets other members may still overwrite
 }
 
-// prepare gives the group a valid offset in every queue of a topic. The result has the offsets that were out of
+// PrepareOffsets gives the group a valid offset in every queue of a topic. The result has the offsets that were out of
 // range, also with an error. Brokers that are down are left out, unless a first start needs them.
-func (g groupAdmin) prepare(ctx context.Context, topic string, fromLast bool) (done preparation, _ error) {
+func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast bool) (done Prepared, _ error) {
 	// The history is read first: if it says that the group has started, the offsets are there, too.
-	before, errHistory := g.loadHistory(ctx, topic)
-	sets, down, err := g.reachable(ctx, topic, before.masters)
+	before, errHistory := g.LoadHistory(ctx, topic)
+	sets, down, err := g.reachable(ctx, topic, before.Masters)
 	if err != nil {
 		return done, err
 	}
-	markers, noOffsets, err := g.lacksOffsets(ctx, sets)
+	markers, noOffsets, err := g.LacksOffsets(ctx, sets)
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
@@ -88,66 +88,66 @@ func (g groupAdmin) prepare(ctx context.Context, topic string, fromLast bool) (d
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
-	first := noOffsets && !strings.HasPrefix(topic, retryPrefix)
+	first := noOffsets && !strings.HasPrefix(topic, RetryPrefix)
 	if first && fromLast {
 		if err := errors.Join(down, errHistory); err != nil {
 			return done, fmt.Errorf("%w; without it, a first start cannot be told from a later one", err)
 		}
-		if slices.ContainsFunc(queues, func(q startingQueue) bool { return q.seen > 0 && !q.recreated }) {
+		if slices.ContainsFunc(queues, func(q QueueState) bool { return q.seen > 0 && !q.recreated }) {
 			return done, fmt.Errorf("the offsets of %s for %s were deleted: say where to go on with mqadmin "+
-				"resetOffsetByTime, or read from the first offset", g.group, topic)
+				"resetOffsetByTime, or read from the first offset", g.Group, topic)
 		}
-		first = before.masters == nil
+		first = before.Masters == nil
 	}
 	if first {
-		err = g.setMarkers(ctx, sets, markers, markerStarting)
+		err = g.SetMarkers(ctx, sets, markers, MarkerStarting)
 	}
 	if err == nil {
 		done, err = g.storeOffsets(ctx, queues, first, fromLast)
 	}
 	if err == nil {
-		err = g.setMarkers(ctx, sets, markers, time.Now().UnixMilli())
+		err = g.SetMarkers(ctx, sets, markers, time.Now().UnixMilli())
 	}
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
-	now := history{masters: map[string]string{}, storeTimes: map[string]int64{}}
+	now := History{Masters: map[string]string{}, StoreTimes: map[string]int64{}}
 	for _, q := range queues {
-		now.masters[q.set.broker] = q.set.master
-		if errHistory == nil && q.storeTime != q.seen && !slices.Contains(done.moves, q) {
-			now.storeTimes[q.Queue] = q.storeTime
+		now.Masters[q.Set.Broker] = q.Set.Master
+		if errHistory == nil && q.StoreTime != q.seen && !slices.Contains(done.Moves, q) {
+			now.StoreTimes[q.Queue] = q.StoreTime
 		}
 	}
-	g.saveHistory(ctx, topic, now)
-	done.masters = now.masters
+	g.SaveHistory(ctx, topic, now)
+	done.Masters = now.Masters
 	return done, nil
 }
 
 // reachable returns the queues of a topic that the group can pull from. down names the brokers that do not
 // answer. It is an error if a broker refuses, or if none answers. known has the masters of earlier starts.
-func (g groupAdmin) reachable(
+func (g GroupClient) reachable(
 	ctx context.Context, topic string, known map[string]string,
-) (sets []queueSet, down, _ error) {
-	all, err := g.queueSets(ctx, topic)
+) (sets []QueueSet, down, _ error) {
+	all, err := g.QueueSets(ctx, topic)
 	if err != nil {
-		return nil, nil, g.routeProblems(ctx, topic, maps.Clone(known), nil, err)[0]
+		return nil, nil, g.RouteProblems(ctx, topic, maps.Clone(known), nil, err)[0]
 	}
 	var unusable error
 	for _, s := range all {
-		if !s.readable { // an operator is taking this broker out of service
-			unusable = fmt.Errorf("%s does not let consumers read %s: set perm to 6 with mqadmin updateTopic", s.broker, topic)
+		if !s.Readable { // an operator is taking this broker out of service
+			unusable = fmt.Errorf("%s does not let consumers read %s: set perm to 6 with mqadmin updateTopic", s.Broker, topic)
 			continue
 		}
 		err := g.checkPull(ctx, s)
 		switch {
 		case err == nil:
 			sets = append(sets, s)
-		case missing(err): // the name servers still list a broker on which the topic was deleted
-			unusable = g.brokerProblem(s, err)
-		case refused(err):
-			return nil, nil, g.brokerProblem(s, err)
+		case IsTopicMissing(err): // the name servers still list a broker on which the topic was deleted
+			unusable = g.BrokerProblem(s, err)
+		case IsRefused(err):
+			return nil, nil, g.BrokerProblem(s, err)
 		default:
-			down = errors.Join(down, g.brokerProblem(s, err))
+			down = errors.Join(down, g.BrokerProblem(s, err))
 		}
 	}
 	if len(sets) == 0 {
@@ -156,40 +156,40 @@ func (g groupAdmin) reachable(
 	return sets, down, nil
 }
 
-// lacksOffsets reports whether the brokers know of no completed start of the group. It reads the offsets before
+// LacksOffsets reports whether the brokers know of no completed start of the group. It reads the offsets before
 // the markers: if another consumer has stored some of its first offsets, its marker is then seen, too. A group
 // with offsets and no marker was started by another client.
-func (g groupAdmin) lacksOffsets(ctx context.Context, sets []queueSet) (markers map[string]int64, _ bool, _ error) {
+func (g GroupClient) LacksOffsets(ctx context.Context, sets []QueueSet) (markers map[string]int64, _ bool, _ error) {
 	markers = map[string]int64{}
 	hasOffsets := false
 	for _, s := range sets {
 		zero, positive := false, false
-		for id := 0; id < s.read && !positive; id++ {
+		for id := 0; id < s.Read && !positive; id++ {
 			offset, found, err := g.committed(ctx, s, id)
 			if err != nil {
 				return nil, false, err
 			}
 			zero, positive = zero || found, offset > 0
 		}
-		marker, err := g.marker(ctx, s)
+		marker, err := g.Marker(ctx, s)
 		if err != nil {
 			return nil, false, err
 		}
-		markers[s.broker] = marker
+		markers[s.Broker] = marker
 		hasOffsets = hasOffsets || positive || zero && marker != markerAbsentV4
 	}
 	values := slices.Collect(maps.Values(markers))
-	started := slices.ContainsFunc(values, func(marker int64) bool { return marker > markerStarting })
-	return markers, !started && (!hasOffsets || slices.Contains(values, markerStarting)), nil
+	started := slices.ContainsFunc(values, func(marker int64) bool { return marker > MarkerStarting })
+	return markers, !started && (!hasOffsets || slices.Contains(values, MarkerStarting)), nil
 }
 
-func (g groupAdmin) startingQueues(ctx context.Context, sets []queueSet, h history) (all []startingQueue, err error) {
+func (g GroupClient) startingQueues(ctx context.Context, sets []QueueSet, h History) (all []QueueState, err error) {
 	for _, s := range sets {
-		for id := range s.read {
-			q := startingQueue{set: s, id: id, seen: h.storeTimes[queueName(s.queue(id))]}
-			q.Position, q.committed, err = g.exactPosition(ctx, s, id)
+		for id := range s.Read {
+			q := QueueState{Set: s, ID: id, seen: h.StoreTimes[QueueName(s.Queue(id))]}
+			q.Position, q.committed, err = g.ExactPosition(ctx, s, id)
 			if err == nil {
-				q.recreated, q.storeTime, err = g.recreated(ctx, s, id, q.Position, q.seen, true)
+				q.recreated, q.StoreTime, err = g.Recreated(ctx, s, id, q.Position, q.seen, true)
 			}
 			if err != nil {
 				return nil, err
@@ -201,17 +201,17 @@ func (g groupAdmin) startingQueues(ctx context.Context, sets []queueSet, h histo
 }
 
 // storeOffsets stores where the group goes on. After the first start, a queue without an offset is read from 0.
-func (g groupAdmin) storeOffsets(
-	ctx context.Context, queues []startingQueue, first, fromLast bool,
-) (done preparation, _ error) {
+func (g GroupClient) storeOffsets(
+	ctx context.Context, queues []QueueState, first, fromLast bool,
+) (done Prepared, _ error) {
 	for _, q := range queues {
 		offset := q.Offset
 		reset, out := q.OutOfRange()
 		switch {
 		case q.recreated:
-			offset, done.resets = 0, append(done.resets, q.Recreated())
-			if g.hasMembers(ctx, q.set) {
-				done.moves = append(done.moves, q)
+			offset, done.Resets = 0, append(done.Resets, q.Recreated())
+			if g.hasMembers(ctx, q.Set) {
+				done.Moves = append(done.Moves, q)
 			}
 		case first && q.Offset == 0 && (!q.committed || out):
 			offset = q.Oldest
@@ -219,11 +219,11 @@ func (g groupAdmin) storeOffsets(
 				offset = q.End
 			}
 		case out:
-			offset, done.resets = reset.To, append(done.resets, reset)
+			offset, done.Resets = reset.To, append(done.Resets, reset)
 		case q.committed && q.Offset > 0: // RocketMQ 4 also answers 0 if it has no offset
 			continue
 		}
-		if err := g.commit(ctx, q.set, q.id, offset); err != nil {
+		if err := g.Commit(ctx, q.Set, q.ID, offset); err != nil {
 			return done, err
 		}
 	}
@@ -232,16 +232,16 @@ func (g groupAdmin) storeOffsets(
 
 // readsAll reports whether the broker has a new group read the whole queue even with ConsumeFromLastOffset.
 // Brokers do that while nothing was deleted from the queue and its first message is in memory.
-func (g groupAdmin) readsAll(ctx context.Context, q startingQueue) bool {
-	_, err := g.offset(ctx, queryConsumerOffset, q.set, q.id, nil)
-	return q.Oldest == 0 && !answered(err, remoting.OffsetNotFound)
+func (g GroupClient) readsAll(ctx context.Context, q QueueState) bool {
+	_, err := g.offset(ctx, remoting.QueryOffset, q.Set, q.ID, nil)
+	return q.Oldest == 0 && !HasCode(err, remoting.OffsetNotFound)
 }
 
 // hasMembers reports whether a consumer of the group is running, or may be.
-func (g groupAdmin) hasMembers(ctx context.Context, s queueSet) bool {
-	answer, err := g.request(ctx, getConsumerIDs, s, 0, nil, nil)
+func (g GroupClient) hasMembers(ctx context.Context, s QueueSet) bool {
+	answer, err := g.Request(ctx, remoting.ConsumerIDs, s, 0, nil, nil)
 	if err != nil {
-		return !refused(err) // a broker refuses to list a group without members
+		return !IsRefused(err) // a broker refuses to list a group without members
 	}
 	return gjson.GetBytes(answer.Body, "consumerIdList.#").Int() > 0
 }

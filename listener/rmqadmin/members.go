@@ -1,4 +1,4 @@
-package listener
+package rmqadmin
 
 import (
 	"context"
@@ -7,21 +7,22 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 var _ admin.Broker = (*Broker)(nil)
 
 // CheckGroup returns an error if all brokers say that no member of the group would get a replayed message of topic.
 func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {
-	sets, err := b.servers.queueSets(ctx, retryPrefix+b.servers.group)
-	if missing(err) {
-		sets, _ = b.servers.queueSets(ctx, b.named(topic)) // without an answer nothing is known
+	sets, err := b.servers.QueueSets(ctx, rmq.RetryPrefix+b.servers.Group)
+	if rmq.IsTopicMissing(err) {
+		sets, _ = b.servers.QueueSets(ctx, b.named(topic)) // without an answer nothing is known
 	}
 	for _, s := range sets {
-		if s.master == "" {
+		if s.Master == "" {
 			continue
 		}
-		if refusal = b.checkMembers(ctx, s.master, b.named(topic)); refusal == nil {
+		if refusal = b.checkMembers(ctx, s.Master, b.named(topic)); refusal == nil {
 			break
 		}
 	}
@@ -30,13 +31,13 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal 
 
 // checkMembers asks one broker. It returns nil if that does not tell.
 func (b *Broker) checkMembers(ctx context.Context, master, topic string) error {
-	group := b.servers.group
+	group := b.servers.Group
 	var members struct {
 		ConsumeType       string
 		SubscriptionTable map[string]struct{}
 	}
-	body, err := b.servers.Call(ctx, master, getConnections, map[string]string{"consumerGroup": group})
-	if answered(err, remoting.NotOnline) {
+	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
+	if rmq.HasCode(err, remoting.NotOnline) {
 		return fmt.Errorf("the group %s has no members: start a consumer", group)
 	}
 	if err != nil || json.Unmarshal(body, &members) != nil {

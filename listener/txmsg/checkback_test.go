@@ -1,4 +1,4 @@
-package listener_test
+package txmsg_test
 
 import (
 	"bytes"
@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -42,27 +42,27 @@ func (o *oracle) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	return o.get(ctx, k)
 }
 
-// outgoingBench is an Outgoing without a broker.
-type outgoingBench struct {
-	*listener.Outgoing
+// fixture is a Publisher without a broker.
+type fixture struct {
+	*txmsg.Publisher
 	l       *listener.DedupConcurrentListener
 	records *oracle
 	log     bytes.Buffer
 }
 
-func newOutgoingBench(t *testing.T) *outgoingBench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	mem, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &outgoingBench{records: &oracle{Store: mem}}
+	b := &fixture{records: &oracle{Store: mem}}
 	b.l, err = listener.NewDedupConcurrentListener("shop", b.records, listener.Options{
 		Key:   key.Keys(),
 		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&b.log, nil))},
 	})
 	if err == nil {
-		b.Outgoing, err = b.l.Outgoing()
+		b.Publisher, err = txmsg.New(b.l)
 	}
 	if err == nil {
 		err = b.Start(t.Context(), &local{listener: b}, "next")
@@ -86,6 +86,8 @@ type local struct {
 	ends   []primitive.LocalTransactionState
 }
 
+func (p *local) Shutdown() error { return nil }
+
 func (p *local) Start() error {
 	p.started = true
 	return p.startErr
@@ -108,13 +110,13 @@ func (p *local) SendMessageInTransaction(
 }
 
 // half has a step send one message and returns what the broker would ask about.
-func (b *outgoingBench) half(t *testing.T, key string) *primitive.MessageExt {
+func (b *fixture) half(t *testing.T, key string) *primitive.MessageExt {
 	t.Helper()
 	p := &local{listener: b}
-	cb := b.l.Tx(b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{primitive.NewMessage("next", []byte("body"))}, nil
 	}))
-	if result, _ := consume(t, cb, orderMessage(key)); result != success || len(p.halves) != 1 {
+	if result := consume(t, cb, orderMessage(key)); result != success || len(p.halves) != 1 {
 		t.Fatalf("got %v and %d halves, want success and one", result, len(p.halves))
 	}
 	m := &primitive.MessageExt{MsgId: "id-1"}
@@ -148,7 +150,7 @@ func TestTheRecordTellsHowATransactionEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newOutgoingBench(t)
+			b := newFixture(t)
 			half := b.half(t, "a.b\x00ü")
 			b.records.get = func(context.Context, store.Key) (store.Record, error) {
 				r := store.Record{Status: c.status, Owner: b.records.token}
@@ -174,7 +176,7 @@ func TestTheRecordTellsHowATransactionEnded(t *testing.T) {
 func TestAStoreThatHangsOrPanicsLeavesATransactionUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newOutgoingBench(t)
+		b := newFixture(t)
 		half := b.half(t, "a")
 		for name, get := range map[string]func(context.Context, store.Key) (store.Record, error){
 			"hangs": func(ctx context.Context, _ store.Key) (store.Record, error) {
@@ -200,11 +202,11 @@ func TestMessagesOfOthersAreLeftToThem(t *testing.T) {
 	const own = "c2hvcA.b3JkZXJz..YQ." // shop, orders, no tag, a
 	const token = "000102030405060708090a0b0c0d0e0f"
 	for name, c := range map[string]struct{ mark, warns string }{
-		"no property":         {"", "was not sent by a Step"},
+		"no property":         {"", "was not sent by a Publisher"},
 		"another application": {"b3RoZXI.b3JkZXJz..YQ." + token, `application \"other\", not \"shop\"`},
-		"a word":              {"orders", "was not written by a Step"},
-		"too few parts":       {"c2hvcA.b3JkZXJz.YQ." + token, "was not written by a Step"},
-		"too many parts":      {own + token + ".", "was not written by a Step"},
+		"a word":              {"orders", "was not written by a Publisher"},
+		"too few parts":       {"c2hvcA.b3JkZXJz.YQ." + token, "was not written by a Publisher"},
+		"too many parts":      {own + token + ".", "was not written by a Publisher"},
 		"no token":            {own, "token"},
 		"a token of zeros":    {own + strings.Repeat("0", 32), "token"},
 		"a token in capitals": {own + strings.ToUpper(token), "token"},
@@ -214,11 +216,11 @@ func TestMessagesOfOthersAreLeftToThem(t *testing.T) {
 		"not base64":          {"c2hvcA.b3JkZXJz..Y!." + token, "illegal base64"},
 		"padded":              {"c2hvcA.b3JkZXJz..YQ==." + token, "illegal base64"},
 		"loose bits":          {"c2hvcA.b3JkZXJz..YR." + token, "illegal base64"},
-		"a megabyte":          {"c2hvcA.b3JkZXJz.." + strings.Repeat("A", 1<<20) + "." + token, "was not written by a Step"},
+		"a megabyte":          {"c2hvcA.b3JkZXJz.." + strings.Repeat("A", 1<<20) + "." + token, "was not written by a Publisher"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newOutgoingBench(t)
+			b := newFixture(t)
 			m := &primitive.MessageExt{MsgId: "id-1"}
 			m.WithProperty("DEDUP_TX", c.mark)
 			if got := b.CheckLocalTransaction(m); got != primitive.UnkonwnState || len(b.records.asked) > 0 {
@@ -233,7 +235,7 @@ func TestMessagesOfOthersAreLeftToThem(t *testing.T) {
 
 func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 	t.Parallel()
-	b := newOutgoingBench(t)
+	b := newFixture(t)
 	p := &local{listener: b}
 	if err := b.Start(t.Context(), p, "next", "other"); err != nil || !p.started {
 		t.Fatalf("got %v, started %v", err, p.started)
@@ -246,10 +248,6 @@ func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 		m.WithProperties(half.GetProperties())
 		if got := b.CheckLocalTransaction(m); p.ends[i] != primitive.RollbackMessageState || got != p.ends[i] {
 			t.Errorf("got %v, and %v when asked, want it taken back", p.ends[i], got)
-		}
-		line, _ := logged(t, func(l rlog.Logger) { l.Error("state unexpected", map[string]any{"message": half}) })
-		if line["level"] != "DEBUG" {
-			t.Errorf("the client's error is logged as %v, want DEBUG", line)
 		}
 	}
 	if b.log.Len() > 0 || len(b.records.asked) > 0 {
@@ -266,7 +264,7 @@ func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 
 func TestAStartThatCannotBeRightIsRefused(t *testing.T) {
 	t.Parallel()
-	b, other := newOutgoingBench(t), newOutgoingBench(t)
+	b, other := newFixture(t), newFixture(t)
 	for want, err := range map[string]error{
 		"the producer is nil": b.Start(t.Context(), nil, "next"),
 		"no topics":           b.Start(t.Context(), &local{listener: b}),
@@ -280,55 +278,55 @@ func TestAStartThatCannotBeRightIsRefused(t *testing.T) {
 
 func TestATopicThatStartWasNotGivenIsWarnedOfOnce(t *testing.T) {
 	t.Parallel()
-	b := newOutgoingBench(t)
+	b := newFixture(t)
 	p := sender(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
 		b.ExecuteLocalTransaction(m)
 		return &primitive.TransactionSendResult{}, nil
 	})
-	cb := b.l.Tx(b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{order("next", "a"), order("elsewhere", "a")}, nil
 	}))
 	for _, key := range []string{"a", "b"} {
 		consume(t, cb, orderMessage(key))
 	}
 	log := b.log.String()
-	if strings.Count(log, "not passed to Outgoing.Start") != 1 || !strings.Contains(log, "topic=elsewhere") {
+	if strings.Count(log, "not passed to Publisher.Start") != 1 || !strings.Contains(log, "topic=elsewhere") {
 		t.Errorf("got the log %q, want one warning about elsewhere", log)
 	}
 }
 
 // Whatever is read as a mark is what a step would have written.
-func FuzzMark(f *testing.F) {
+func FuzzTxID(f *testing.F) {
 	f.Add("shop", "orders", "paid", "A-1", "c2hvcA.b3JkZXJz..YQ.000102030405060708090a0b0c0d0e0f")
 	f.Add("a.b", "\x00\x01\x02", "", "ü=", "....")
 	f.Fuzz(func(t *testing.T, application, topic, tag, id, text string) {
 		k := store.Key{Application: application, Topic: topic, Tag: tag, ID: id}
 		token := store.NewOwner()
-		written := listener.WriteMark(k, token)
+		written := txmsg.FormatTxID(k, token)
 		if strings.ContainsAny(written, "\x01\x02") {
 			t.Errorf("%q cannot be a property", written)
 		}
-		got, gotToken, err := listener.ParseMark(written)
+		got, gotToken, err := txmsg.ParseTxID(written)
 		if valid := k.Validate() == nil && len(written) <= 24<<10; valid != (err == nil) {
 			t.Errorf("%q: got %v", k, err)
 		}
 		if err == nil && (got != k || gotToken != token) {
 			t.Errorf("got %q and %v back, want %q and %v", got, gotToken, k, token)
 		}
-		if k, token, err := listener.ParseMark(text); err == nil && listener.WriteMark(k, token) != text {
-			t.Errorf("%q is read, but written as %q", text, listener.WriteMark(k, token))
+		if k, token, err := txmsg.ParseTxID(text); err == nil && txmsg.FormatTxID(k, token) != text {
+			t.Errorf("%q is read, but written as %q", text, txmsg.FormatTxID(k, token))
 		}
 	})
 }
 
 func TestAKeyThatFitsIntoNoPropertySendsNothing(t *testing.T) {
 	t.Parallel()
-	b := newOutgoingBench(t)
+	b := newFixture(t)
 	p := &local{listener: b}
-	cb := b.l.Tx(b.Step(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 	}))
-	if result, _ := consume(t, cb, orderMessage(strings.Repeat("a", 20_000))); result != retry || len(p.halves) > 0 {
+	if result := consume(t, cb, orderMessage(strings.Repeat("a", 20_000))); result != retry || len(p.halves) > 0 {
 		t.Errorf("got %v and %d halves, want the message back and none", result, len(p.halves))
 	}
 	if !strings.Contains(b.log.String(), "does not fit into a property") {
@@ -352,11 +350,11 @@ func TestOnlyAStoreThatTransactsAndReadsHandsOver(t *testing.T) {
 			store.Transactor
 		}{mem, &oracle{}}, nil},
 	} {
-		l, err := listener.NewDedupConcurrentListener("shop", c.records, listener.Options{Guard: noLog})
+		l, err := listener.NewDedupConcurrentListener("shop", c.records, listener.Options{Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := l.Outgoing(); out != nil || err == nil || c.want != nil && !errors.Is(err, c.want) {
+		if out, err := txmsg.New(l); out != nil || err == nil || c.want != nil && !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, %v, want an error", name, out, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package listener
+package rmqadmin
 
 import (
 	"cmp"
@@ -11,18 +11,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // Examine checks that the group can read the topics of Options.Topics and its retry topic on every broker, that
 // its offsets are in range, and that its members have different client ids and equal subscriptions. It changes
 // nothing, except that a broker which creates groups automatically creates this one.
 func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
-	var working []queueSet
-	for _, t := range b.listener.options.Topics {
-		findings, sets := b.examineTopic(ctx, b.named(t.Name))
+	var working []rmq.QueueSet
+	for _, topic := range b.settings.Topics {
+		findings, sets := b.examineTopic(ctx, b.named(topic))
 		all, working = append(all, findings...), append(working, sets...)
 	}
-	findings, sets := b.examineTopic(ctx, retryPrefix+b.servers.group)
+	findings, sets := b.examineTopic(ctx, rmq.RetryPrefix+b.servers.Group)
 	for _, f := range findings {
 		if !slices.Contains(all, f) {
 			all = append(all, f)
@@ -35,66 +36,66 @@ func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
 }
 
 // examineTopic also returns the queues that the group can read.
-func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Finding, working []queueSet) {
+func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Finding, working []rmq.QueueSet) {
 	check := "topic"
-	if strings.HasPrefix(topic, retryPrefix) {
+	if strings.HasPrefix(topic, rmq.RetryPrefix) {
 		check = "retry topic"
 	}
-	sets, err := b.servers.queueSets(ctx, topic)
-	if missing(err) && check == "retry topic" {
+	sets, err := b.servers.QueueSets(ctx, topic)
+	if rmq.IsTopicMissing(err) && check == "retry topic" {
 		return []admin.Finding{admin.Found(check, "%s does not exist", topic).
 			If(true, admin.Warning, "failed messages need it", "start a consumer")}, nil
 	}
 	if err == nil {
 		all = append(all, admin.Found(check, "%s exists", topic))
 	}
-	known, _ := b.servers.loadHistory(ctx, topic) // the doctor reports a store that does not answer
-	for _, p := range b.servers.routeProblems(ctx, topic, known.masters, sets, err) {
+	known, _ := b.servers.LoadHistory(ctx, topic) // the doctor reports a store that does not answer
+	for _, p := range b.servers.RouteProblems(ctx, topic, known.Masters, sets, err) {
 		all = append(all, p.Finding)
 	}
 	for _, s := range sets {
-		if p := b.servers.check(ctx, s); p != nil {
+		if p := b.servers.CheckQueues(ctx, s); p != nil {
 			all = append(all, p.Finding)
 			continue
 		}
 		all, working = append(all, b.examineOffsets(ctx, s)...), append(working, s)
 	}
-	if len(known.storeTimes) > 0 && len(working) == len(sets) && len(sets) > 0 && check == "topic" {
-		_, noOffsets, _ := b.servers.lacksOffsets(ctx, sets) // examineOffsets has reported a broker that fails
+	if len(known.StoreTimes) > 0 && len(working) == len(sets) && len(sets) > 0 && check == "topic" {
+		_, noOffsets, _ := b.servers.LacksOffsets(ctx, sets) // examineOffsets has reported a broker that fails
 		if noOffsets {
-			all = append(all, health.MissingOffsets(b.listener.group, topic, "mqadmin resetOffsetByTime"))
+			all = append(all, health.MissingOffsets(b.settings.Group, topic, "mqadmin resetOffsetByTime"))
 		}
 	}
 	return all, working
 }
 
-func (b *Broker) examineOffsets(ctx context.Context, s queueSet) []admin.Finding {
-	marker, err := b.servers.marker(ctx, s)
+func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []admin.Finding {
+	marker, err := b.servers.Marker(ctx, s)
 	var positions []health.Position
-	for id := 0; id < s.read && err == nil; id++ {
+	for id := 0; id < s.Read && err == nil; id++ {
 		var p health.Position
-		p, _, err = b.servers.exactPosition(ctx, s, id)
-		if p.Offset > 0 || marker > markerStarting { // otherwise the group may be new
+		p, _, err = b.servers.ExactPosition(ctx, s, id)
+		if p.Offset > 0 || marker > rmq.MarkerStarting { // otherwise the group may be new
 			positions = append(positions, p)
 		}
 	}
 	if err != nil {
-		return []admin.Finding{b.servers.brokerProblem(s, err).Finding}
+		return []admin.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
-	return health.Findings(b.listener.group, positions)
+	return health.Findings(b.settings.Group, positions)
 }
 
-func (b *Broker) members(ctx context.Context, s queueSet) []admin.Finding {
-	group, master := b.servers.group, s.master
+func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
+	group, master := b.servers.Group, s.Master
 	var list struct{ ConnectionSet []struct{ ClientID string } }
-	body, err := b.servers.Call(ctx, master, getConnections, map[string]string{"consumerGroup": group})
-	if err != nil && !refused(err) {
-		return []admin.Finding{b.servers.brokerProblem(s, err).Finding}
+	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
+	if err != nil && !rmq.IsRefused(err) {
+		return []admin.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &list)
 	}
-	if err != nil && !answered(err, remoting.NotOnline) {
+	if err != nil && !rmq.HasCode(err, remoting.NotOnline) {
 		return []admin.Finding{admin.Unchecked("group", err)}
 	}
 	ids := map[string]bool{}
@@ -117,7 +118,7 @@ func (b *Broker) members(ctx context.Context, s queueSet) []admin.Finding {
 
 // subscriptions has the broker ask a member for its topics and tags.
 func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (all []string, _ error) {
-	body, err := b.servers.Call(ctx, master, getRunningInfo,
+	body, err := b.servers.Call(ctx, master, remoting.GetRunningInfo,
 		map[string]string{"consumerGroup": group, "clientId": id, "jstackEnable": "false"})
 	if err != nil {
 		return nil, err
@@ -132,8 +133,8 @@ func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (a
 		return nil, fmt.Errorf("answer of %s: %w", id, err)
 	}
 	for _, s := range set {
-		tags := splitTags(cmp.Or(s.SubString, "*"))
-		if slices.Sort(tags); !strings.HasPrefix(s.Topic, retryPrefix) {
+		tags := rmq.SplitTags(cmp.Or(s.SubString, "*"))
+		if slices.Sort(tags); !strings.HasPrefix(s.Topic, rmq.RetryPrefix) {
 			all = append(all, s.Topic+":"+strings.Join(tags, "||"))
 		}
 	}

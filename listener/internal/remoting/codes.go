@@ -1,0 +1,33 @@
+package remoting
+
+// The codes of the requests that clients send to brokers and name servers.
+const (
+	SendMessage      = 10
+	PullMessage      = 11
+	QueryMessage     = 12
+	QueryOffset      = 14
+	UpdateOffset     = 15
+	CreateTopic      = 17
+	SearchOffset     = 29
+	MaxOffset        = 30
+	MinOffset        = 31
+	OldestStoreTime  = 32
+	Heartbeat        = 34
+	UnregisterClient = 35
+	SendBack         = 36
+	EndTransaction   = 37
+	ConsumerIDs      = 38
+	LockQueues       = 41
+	UnlockQueues     = 42
+	GetRoute         = 105
+	GetCluster       = 106
+	GetTopicStats    = 202
+	GetConnections   = 203
+	ListTopics       = 206
+	DeleteTopic      = 215
+	DeleteRoute      = 216
+	GetRunningInfo   = 307
+	SendMessageV2    = 310
+	SendBatch        = 320
+	LitePullMessage  = 361
+)

@@ -1,0 +1,128 @@
+package rmq
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// History is what a group has seen of a topic. It is kept in the store, because the brokers forget a topic that
+// is deleted and a master that is down. If the store loses it, such events go unnoticed, and nothing else happens.
+type History struct {
+	Masters    map[string]string // addresses by broker name; nil before the group's first start
+	StoreTimes map[string]int64  // by queue name: when the broker stored the oldest message seen there, in Unix ms
+}
+
+const mastersEntry = "masters"
+
+// metadataGroup returns the key under which the store keeps the history of a topic. It includes the name servers, because
+// groups on different clusters may have the same name and use the same store.
+func (g GroupClient) metadataGroup(topic string) string {
+	return fmt.Sprintf("rocketmq topic %q %q %q", slices.Sorted(slices.Values(g.nameServers())), g.Group, topic)
+}
+
+// storeTimeEntry names the note with the store time of a queue.
+func storeTimeEntry(queue string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(queue))) }
+
+func (g GroupClient) LoadHistory(ctx context.Context, topic string) (History, error) {
+	h := History{StoreTimes: map[string]int64{}}
+	texts, err := g.Health.LoadHistory(ctx, g.metadataGroup(topic))
+	for name, text := range texts { // a damaged note counts as a missing one
+		if name == mastersEntry {
+			_ = json.Unmarshal([]byte(text), &h.Masters)
+		} else {
+			_ = json.Unmarshal([]byte(text), &h.StoreTimes)
+		}
+	}
+	return h, err
+}
+
+// SaveHistory saves the parts that h has, and leaves the others as they are.
+func (g GroupClient) SaveHistory(ctx context.Context, topic string, h History) {
+	texts := map[string]string{}
+	add := func(name string, value any) {
+		text, _ := json.Marshal(value) // strings and numbers never fail
+		texts[name] = string(text)
+	}
+	if h.Masters != nil {
+		add(mastersEntry, h.Masters)
+	}
+	for queue, storeTime := range h.StoreTimes {
+		add(storeTimeEntry(queue), map[string]int64{queue: storeTime})
+	}
+	g.Health.SaveHistory(ctx, g.metadataGroup(topic), texts)
+}
+
+// Recreated reports whether a queue was deleted and created again. seen is the store timestamp that the history
+// has for the queue's oldest message, or 0 if it has none. A queue with such a timestamp is new if its end offset
+// is now 0, or if its message at offset 0 was stored later. storeTime is the timestamp to save in the history.
+//
+// Through a proxy, the timestamp can be found only by pulling the message. That is done only if seen is 0 or
+// suspect is true.
+func (g GroupClient) Recreated(
+	ctx context.Context, s QueueSet, id int, p health.Position, seen int64, suspect bool,
+) (_ bool, storeTime int64, _ error) {
+	switch {
+	case p.End == 0:
+		return seen > 0, 0, nil
+	case seen > 0 && p.Oldest > 0:
+		return false, seen, nil
+	}
+	oldest, err := g.oldestStoreTime(ctx, s, id, p, seen == 0 || suspect)
+	return seen > 0 && oldest > seen, max(oldest, seen), unlessRefused(err)
+}
+
+// oldestStoreTime returns 0 or less if it cannot tell.
+func (g GroupClient) oldestStoreTime(
+	ctx context.Context, s QueueSet, id int, p health.Position, mayRead bool,
+) (int64, error) {
+	if !g.behindProxy.Load() {
+		answer, err := g.Request(ctx, remoting.OldestStoreTime, s, id, nil, nil)
+		if err == nil {
+			return strconv.ParseInt(answer.ExtFields["timestamp"], 10, 64)
+		}
+		g.behindProxy.Store(HasCode(err, remoting.NotSupported))
+	}
+	if p.Oldest > 0 {
+		return 1, nil // any message at offset 0 would be a later one
+	}
+	if !mayRead {
+		return 0, nil
+	}
+	body, _, err := g.Read(ctx, s, id, 0, 1)
+	for _, m := range primitive.DecodeMessage(body) {
+		return m.StoreTimestamp, nil
+	}
+	return 0, err
+}
+
+// UnlistedMasters returns a problem for each known master of a topic that the name servers no longer list and that does
+// not answer. It removes the masters that do answer from the map: the topic was deleted there.
+func (g GroupClient) UnlistedMasters(
+	ctx context.Context, topic string, masters map[string]string, listed []QueueSet,
+) (all []*Problem) {
+	for _, broker := range slices.Sorted(maps.Keys(masters)) {
+		if slices.ContainsFunc(listed, func(s QueueSet) bool { return s.Broker == broker }) {
+			continue
+		}
+		s := QueueSet{Topic: topic, Broker: broker, Master: masters[broker]}
+		err := g.checkPull(ctx, s)
+		if err == nil || IsRefused(err) {
+			delete(masters, broker)
+			continue
+		}
+		p := g.BrokerProblem(s, err)
+		p.Fix += "; if it was removed on purpose, restart the consumers"
+		all = append(all, p)
+	}
+	return all
+}

@@ -1,0 +1,49 @@
+package rmq
+
+import (
+	"strings"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// A group's retry topic and dead-letter queue are named by a prefix and the name of the group.
+const (
+	RetryPrefix      = "%RETRY%"
+	DeadLetterPrefix = "%DLQ%"
+)
+
+// InNamespace returns the name under which brokers know a group or topic of a namespace.
+func InNamespace(namespace, resource string) string {
+	if namespace == "" {
+		return resource
+	}
+	return namespace + "%" + resource
+}
+
+// OriginalTopic returns the topic that m was first sent to, without the namespace. The client restores the topic
+// of a retry itself, unless it has no subscription to that topic at the moment.
+func OriginalTopic(m *primitive.MessageExt, namespace string) string {
+	topic := m.Topic
+	if strings.HasPrefix(topic, RetryPrefix) {
+		if first := m.GetProperty(primitive.PropertyRetryTopic); first != "" {
+			topic = first
+		}
+	}
+	if namespace == "" {
+		return topic
+	}
+	return strings.TrimPrefix(topic, namespace+"%")
+}
+
+// HashTagPrefix begins the ASCII tags that the listener adds to a subscription so that non-ASCII tags match.
+const HashTagPrefix = "dedup-hash-"
+
+// SplitTags returns the tags of a subscription expression, without those that begin with HashTagPrefix.
+func SplitTags(expression string) (tags []string) {
+	for tag := range strings.SplitSeq(expression, "||") {
+		if tag = strings.TrimSpace(tag); tag != "" && !strings.HasPrefix(tag, HashTagPrefix) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}

@@ -1,0 +1,131 @@
+package rmq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// Problem is a reason why a consumer cannot get messages. The same text is the error of Start, a line in the
+// log of a running consumer, and a finding of dedupctl doctor.
+type Problem struct {
+	health.Finding
+	Cause error // nil if no request has failed
+}
+
+func newProblem(cause error, check, why, fix, format string, args ...any) *Problem {
+	return &Problem{health.Problem(check, fmt.Sprintf(format, args...), why, fix), cause}
+}
+
+func (p *Problem) Error() string { return p.What + ": " + p.Fix }
+func (p *Problem) Unwrap() error { return p.Cause }
+
+const (
+	noMessages = "consumers get none of its messages"
+	fixAccount = "check the access key and the secret key, and give the account the rights in docs/brokers.md"
+)
+
+// RouteProblems returns what is wrong with the route of a topic, given the masters that were known before and
+// the result of queueSets. A topic also seems not to exist while all its masters are down.
+func (g GroupClient) RouteProblems(
+	ctx context.Context, topic string, masters map[string]string, listed []QueueSet, err error,
+) (all []*Problem) {
+	if err == nil || IsTopicMissing(err) {
+		all = g.UnlistedMasters(ctx, topic, masters, listed)
+	}
+	if err != nil && len(all) == 0 {
+		all = append(all, routeProblem(topic, err))
+	}
+	return all
+}
+
+// routeProblem explains why the name servers gave no route for a topic.
+func routeProblem(topic string, err error) *Problem {
+	switch {
+	case IsTopicMissing(err):
+		return newProblem(err, "topic", noMessages,
+			"create it with mqadmin updateTopic, in the RocketMQ dashboard or by rmqadmin.CreateTopic",
+			"the topic %s does not exist", topic)
+	case IsRefused(err):
+		return newProblem(err, "topic", noMessages, fixAccount, "the route of %s is refused: %v", topic, err)
+	}
+	return newProblem(err, "topic", "consumers cannot find their brokers", "check the addresses of the name servers",
+		"no route for %s: %v", topic, err)
+}
+
+// BrokerProblem explains why a request about some queues has failed.
+func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
+	switch {
+	case HasCode(err, remoting.GroupNotExist):
+		return newProblem(err, "group", noMessages, "create it with mqadmin updateSubGroup or in the console",
+			"the consumer group %s does not exist on %s", g.Group, s.Broker)
+	case IsTopicMissing(err):
+		return newProblem(err, "topic", noMessages, "create it there, or delete its route with mqadmin deleteTopic",
+			"the topic %s does not exist on %s", s.Topic, s.Broker)
+	case IsRefused(err):
+		return newProblem(err, "rights", noMessages, fixAccount,
+			"%s refuses to let %s read %s: %v", s.Broker, g.Group, s.Topic, err)
+	}
+	return newProblem(err, "broker", "its messages of "+s.Topic+" wait, or cannot be acknowledged",
+		"check its process and the network", "the master of %s does not answer: %v", s.Broker, err)
+}
+
+// emptyQueues is how many empty queues in a row end the search for queues that a topic has lost.
+const emptyQueues = 8
+
+// CheckQueues returns the reason why the group cannot read all messages of some queues, or nil.
+func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
+	if !s.Readable {
+		s.Read = 0
+	} else if err := g.checkPull(ctx, s); err != nil {
+		return g.BrokerProblem(s, err)
+	}
+	var unread int64
+	var queues []string
+	for id, last := s.Read, max(s.Read, s.Write)+emptyQueues; id < last; id++ {
+		p, found, err := g.Position(ctx, s, id)
+		if IsRefused(err) {
+			break // the broker tells nothing about queues that the topic does not have
+		}
+		if err != nil {
+			return g.BrokerProblem(s, err)
+		}
+		if p.End > 0 {
+			last = max(last, id+1+emptyQueues)
+		}
+		if n := p.End - max(p.Offset, p.Oldest); n > 0 && (found || id < s.Write) {
+			unread, queues = unread+n, append(queues, p.Queue)
+		}
+	}
+	if unread == 0 {
+		return nil
+	}
+	return newProblem(nil, "topic", "they are lost when retention removes them",
+		"raise readQueueNums, or allow reading, with mqadmin updateTopic until they are consumed",
+		"%d messages of %s are in queues that consumers may not read: %s", unread, s.Topic, strings.Join(queues, ", "))
+}
+
+// IsRefused reports whether a server has answered with an error, as opposed to not answering.
+func IsRefused(err error) bool {
+	_, ok := errors.AsType[*remoting.CodeError](err)
+	return ok
+}
+
+// unlessRefused drops the refusal of a request that a consumer can do without.
+func unlessRefused(err error) error {
+	if IsRefused(err) {
+		return nil
+	}
+	return err
+}
+
+func IsTopicMissing(err error) bool { return HasCode(err, remoting.TopicNotExist) }
+
+func HasCode(err error, code int) bool {
+	answer, ok := errors.AsType[*remoting.CodeError](err)
+	return ok && answer.Code == code
+}

@@ -1,0 +1,70 @@
+package rmq
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// The message properties that this library sets.
+const (
+	// OriginProperty keeps the result of OriginOf on a message that a client publishes again. A broker records
+	// the original position only for the retries that it creates itself.
+	OriginProperty = "DEDUP_ORIGIN"
+	// RepublishedProperty counts how often a message was published again with a full set of retries.
+	RepublishedProperty = "DEDUP_COPIES"
+	// SentBackProperty is set before the client sends a message back for a retry. It holds the message's
+	// OffsetMsgId and the delay level. The broker gives a retry a new OffsetMsgId, so if a message is delivered
+	// with its own OffsetMsgId in this property, sending it back has failed.
+	SentBackProperty = "DEDUP_SENT_BACK"
+	// TxProperty identifies the database transaction that a transactional message belongs to.
+	TxProperty = "DEDUP_TX"
+	// overflowProperty is the number of bytes at the start of the body that are encoded properties.
+	overflowProperty = "DEDUP_OVERFLOW"
+)
+
+// TxProbe is the value of TxProperty on the message that registers a producer with a broker and is rolled back.
+const TxProbe = "probe"
+
+// DelayProperties make a broker deliver a message later. The last one is used by Alibaba Cloud.
+var DelayProperties = []string{
+	primitive.PropertyDelayTimeLevel, "TIMER_DELIVER_MS", "TIMER_DELAY_MS", "TIMER_DELAY_SEC", "__STARTDELIVERTIME",
+}
+
+// MaxPropertyBytes is the broker's limit in bytes, less what the broker adds to a retry.
+const MaxPropertyBytes = 32767 - 1024
+
+// fitProperties moves the largest properties of m to the start of its body until the others fit into a retry.
+// The broker accepts properties up to a limit, but then adds its own when the message is sent back.
+func fitProperties(m *primitive.Message) {
+	size := len(m.MarshallProperties())
+	if size <= MaxPropertyBytes {
+		return
+	}
+	all, overflow := m.GetProperties(), primitive.NewMessage("", nil)
+	delete(all, primitive.PropertyRetryTopic) // the client and the broker need these two
+	delete(all, primitive.PropertyDelayTimeLevel)
+	bytesOf := func(name string) int { return len(name) + len(all[name]) + 2 }
+	for _, name := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return bytesOf(b) - bytesOf(a) }) {
+		if size > MaxPropertyBytes {
+			overflow.WithProperty(name, m.RemoveProperty(name))
+			size -= bytesOf(name)
+		}
+	}
+	prefix := overflow.MarshallProperties()
+	m.Body = append([]byte(prefix), m.Body...)
+	m.WithProperty(overflowProperty, strconv.Itoa(len(prefix)))
+}
+
+// RestoreProperties undoes fitProperties.
+func RestoreProperties(m *primitive.MessageExt) {
+	n, err := strconv.Atoi(m.GetProperty(overflowProperty))
+	if err != nil || n < 0 || n > len(m.Body) {
+		return
+	}
+	m.RemoveProperty(overflowProperty)
+	m.UnmarshalProperties(m.Body[:n])
+	m.Body = m.Body[n:]
+}

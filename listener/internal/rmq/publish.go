@@ -1,0 +1,136 @@
+package rmq
+
+import (
+	"bytes"
+	"compress/zlib"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// CopyTo returns a copy of m for a retry topic or a dead-letter queue, as the broker would make it. The copy keeps
+// the identity of m and the user's properties, and loses the properties that describe the last delivery.
+func CopyTo(topic string, m *primitive.MessageExt) *primitive.Message {
+	c := primitive.NewMessage(topic, m.Body)
+	c.Flag = m.Flag
+	SetOrigin(m)
+	c.WithProperties(m.GetProperties())
+	for _, name := range slices.Concat(DelayProperties, []string{
+		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
+		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
+		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
+	}) {
+		c.RemoveProperty(name)
+	}
+	if !strings.HasPrefix(m.Topic, RetryPrefix) { // otherwise the property already has the original topic
+		c.WithProperty(primitive.PropertyRetryTopic, m.Topic)
+	}
+	if m.GetProperty(primitive.PropertyOriginMessageId) == "" {
+		c.WithProperty(primitive.PropertyOriginMessageId, m.OffsetMsgId)
+	}
+	return c
+}
+
+// compressFrom is the size from which a body is compressed, as in the client.
+const compressFrom = 4096
+
+// Send is a sendFunc. It does not use the client's producer, which claims that a message has used up its
+// retries: RocketMQ 4.9 then makes a dead letter of everything that is sent to a retry topic.
+//
+// A dead letter goes to the retry topic, too, as a message without retries left. The broker then creates the
+// dead-letter queue if it is missing, and the rights of a consumer are enough.
+func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error {
+	maxReconsumeTimes := int32(math.MaxInt32)
+	if strings.HasPrefix(m.Topic, DeadLetterPrefix) {
+		reconsumeTimes, maxReconsumeTimes = max(reconsumeTimes, 1), 0
+	}
+	fitProperties(m)
+	body, sysFlag := compress(m.Body)
+	fields := map[string]string{
+		"producerGroup": g.Group, "topic": RetryPrefix + g.Group, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1",
+		"sysFlag": strconv.Itoa(sysFlag), "flag": strconv.Itoa(int(m.Flag)), "properties": m.MarshallProperties(),
+		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10), "unitMode": "false", "batch": "false",
+		"reconsumeTimes": strconv.Itoa(int(reconsumeTimes)), "maxReconsumeTimes": strconv.Itoa(int(maxReconsumeTimes)),
+	}
+	sets, err := g.QueueSets(ctx, RetryPrefix+g.Group)
+	if IsTopicMissing(err) { // a broker creates the retry topic when a message is sent to it
+		sets, err = g.QueueSets(ctx, m.GetProperty(primitive.PropertyRetryTopic))
+	}
+	for _, s := range sets {
+		_, failure := g.Request(ctx, remoting.SendMessage, s, 0, fields, body)
+		if stored(failure) {
+			return nil
+		}
+		err = errors.Join(err, failure)
+	}
+	if err == nil {
+		err = errNoMaster
+	}
+	return err
+}
+
+// stored reports whether the broker has stored a message. Like the client, it accepts a message that is not yet
+// on the disk or on a slave: to send it again would only make a duplicate.
+func stored(err error) bool {
+	return err == nil || HasCode(err, remoting.FlushDiskTimeout) ||
+		HasCode(err, remoting.SlaveNotAvailable) || HasCode(err, remoting.FlushSlaveTimeout)
+}
+
+// compress returns the body as it is sent, and the system flag that describes it.
+func compress(body []byte) (_ []byte, sysFlag int) {
+	if len(body) < compressFrom {
+		return body, 0
+	}
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	_, _ = w.Write(body) // a buffer takes everything
+	_ = w.Close()
+	if packed.Len() >= len(body) {
+		return body, 0
+	}
+	return packed.Bytes(), primitive.FlagCompressed
+}
+
+// retryRouteTimeout is how long a start waits for the name servers to learn of a new retry topic.
+const retryRouteTimeout = 5 * time.Second
+
+// CreateRetryTopic has every broker of topics create the retry topic of the group, so that the client finds it
+// at its start. It sends back a message that does not exist: a broker creates the retry topic before it looks for
+// the message. Unlike the request to create a topic, this needs no administrator and works through a proxy.
+func (g GroupClient) CreateRetryTopic(ctx context.Context, topics []string) error {
+	retryTopic, masters := RetryPrefix+g.Group, map[string]string{}
+	have, err := g.QueueSets(ctx, retryTopic)
+	if err != nil && !IsTopicMissing(err) {
+		return err
+	}
+	for _, topic := range topics {
+		sets, err := g.QueueSets(ctx, topic)
+		if err != nil {
+			return err
+		}
+		for _, s := range sets {
+			known := slices.ContainsFunc(have, func(other QueueSet) bool { return other.Broker == s.Broker })
+			if known || masters[s.Broker] != "" {
+				continue
+			}
+			_, err := g.Request(ctx, remoting.SendBack, s, 0, map[string]string{
+				"group": g.Group, "originTopic": topic, "offset": strconv.FormatInt(math.MaxInt64/2, 10),
+				"delayLevel": "0", "originMsgId": "none", "unitMode": "false", "maxReconsumeTimes": "1",
+			}, nil)
+			if err == nil || IsRefused(err) {
+				masters[s.Broker] = s.Master
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, retryRouteTimeout)
+	defer cancel()
+	return g.AwaitRoute(ctx, retryTopic, masters)
+}

@@ -1,0 +1,205 @@
+package rmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// GroupClient sends the requests that concern one consumer group.
+type GroupClient struct {
+	Client
+	Group       string // with its namespace
+	Health      *health.Reporter
+	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
+}
+
+// requestTimeout lets a start or a large message wait for a busy broker.
+const requestTimeout = 10 * time.Second
+
+// NewGroupClient returns a client for the consumer group of a listener.
+func NewGroupClient(c Client, s Settings) GroupClient {
+	c.Timeout = requestTimeout
+	return GroupClient{c, s.QualifiedGroup(), s.Health, new(atomic.Bool)}
+}
+
+// QueueSet is the queues that one broker has of a topic. Their ids count from 0.
+type QueueSet struct {
+	Topic, Broker string
+	Master        string // host:port; "" while the broker has only slaves
+	Read, Write   int    // how many queues consumers and producers use
+	Readable      bool   // the topic's permissions let consumers read it
+}
+
+func (s QueueSet) Queue(id int) primitive.MessageQueue {
+	return primitive.MessageQueue{Topic: s.Topic, BrokerName: s.Broker, QueueId: id}
+}
+
+// QueueName is how logs and findings name a queue of a topic.
+func QueueName(q primitive.MessageQueue) string { return q.BrokerName + "/" + strconv.Itoa(q.QueueId) }
+
+var errNoMaster = errors.New("the name servers know no master of this broker")
+
+// QueueSets returns the queues of a topic on each of its brokers.
+func (a Client) QueueSets(ctx context.Context, topic string) (sets []QueueSet, _ error) {
+	const permRead = 4
+	route, err := a.Route(ctx, topic)
+	for _, q := range route.Queues {
+		sets = append(sets, QueueSet{topic, q.Broker, route.Master(q.Broker), q.Read, q.Write, q.Perm&permRead != 0})
+	}
+	return sets, err
+}
+
+// Request sends a request about one queue to its master. A proxy needs the broker's name in it.
+func (g GroupClient) Request(
+	ctx context.Context, code int, s QueueSet, id int, more map[string]string, body []byte,
+) (*remoting.Command, error) {
+	if s.Master == "" {
+		return nil, errNoMaster
+	}
+	fields := map[string]string{"topic": s.Topic, "queueId": strconv.Itoa(id), "bname": s.Broker, "consumerGroup": g.Group}
+	maps.Copy(fields, more)
+	return g.Ask(ctx, s.Master, &remoting.Command{Code: code, ExtFields: fields, Body: body})
+}
+
+// offset sends a request whose answer is an offset.
+func (g GroupClient) offset(ctx context.Context, code int, s QueueSet, id int, more map[string]string) (int64, error) {
+	answer, err := g.Request(ctx, code, s, id, more, nil)
+	if err != nil {
+		return 0, err
+	}
+	offset, err := strconv.ParseInt(answer.ExtFields["offset"], 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%s: answer to request %d: %w", s.Master, code, err)
+	}
+	return offset, nil
+}
+
+// committed returns the offset that the group has stored, or 0 and false. RocketMQ 4 answers 0 and true for a
+// queue without an offset if nothing was deleted from that queue yet.
+func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64, found bool, _ error) {
+	offset, err := g.offset(ctx, remoting.QueryOffset, s, id, map[string]string{"setZeroIfNotFound": "false"})
+	if HasCode(err, remoting.OffsetNotFound) {
+		return 0, false, nil
+	}
+	return offset, err == nil, err
+}
+
+func (g GroupClient) Commit(ctx context.Context, s QueueSet, id int, offset int64) error {
+	fields := map[string]string{"commitOffset": strconv.FormatInt(offset, 10)}
+	_, err := g.Request(ctx, remoting.UpdateOffset, s, id, fields, nil)
+	return err
+}
+
+// Position returns where the group stands in a queue, and whether it has an offset there. The end is read
+// last, so that an offset which advances meanwhile does not seem to lie past it.
+func (g GroupClient) Position(ctx context.Context, s QueueSet, id int) (p health.Position, found bool, err error) {
+	p = health.Position{Topic: s.Topic, Queue: QueueName(s.Queue(id))}
+	p.Offset, found, err = g.committed(ctx, s, id)
+	if err == nil {
+		p.Oldest, err = g.offset(ctx, remoting.MinOffset, s, id, nil)
+	}
+	if err == nil {
+		p.End, err = g.offset(ctx, remoting.MaxOffset, s, id, nil)
+	}
+	return p, found, err
+}
+
+// ExactPosition is position with the true oldest offset on RocketMQ 4, too. That version does not raise the oldest
+// offset of a queue from which retention has removed everything, so only a pull shows it.
+func (g GroupClient) ExactPosition(ctx context.Context, s QueueSet, id int) (health.Position, bool, error) {
+	p, found, err := g.Position(ctx, s, id)
+	if err != nil || p.Offset >= p.End {
+		return p, found, err
+	}
+	_, v4, err := g.committed(ctx, s, markerQueue+1) // only RocketMQ 4 finds an offset there
+	for from := max(p.Offset, p.Oldest); v4 && from < p.End; from = p.Oldest {
+		body, next, err := g.pull(ctx, s, id, from, 1, consumer.MessageSelector{})
+		if len(body) > 0 {
+			next-- // the offset of the message that came
+		}
+		if next <= from {
+			return p, found, unlessRefused(err)
+		}
+		p.Oldest = min(next, p.End)
+	}
+	return p, found, unlessRefused(err)
+}
+
+// Read pulls messages as the consumer group TOOLS_CONSUMER, which RocketMQ's own tools use. If the broker refuses
+// that, it pulls as the listener's group.
+func (g GroupClient) Read(ctx context.Context, s QueueSet, id int, from, n int64) (body []byte, next int64, err error) {
+	tools := g
+	tools.Group = "TOOLS_CONSUMER"
+	body, next, err = tools.pull(ctx, s, id, from, n, consumer.MessageSelector{})
+	if IsRefused(err) {
+		return g.pull(ctx, s, id, from, n, consumer.MessageSelector{})
+	}
+	return body, next, err
+}
+
+// pull reads up to n messages without committing or waiting. An answer without messages is no error.
+func (g GroupClient) pull(
+	ctx context.Context, s QueueSet, id int, from, n int64, selector consumer.MessageSelector,
+) (body []byte, next int64, _ error) {
+	fields := map[string]string{
+		"queueOffset": strconv.FormatInt(from, 10), "maxMsgNums": strconv.FormatInt(n, 10),
+		"subscription": cmp.Or(selector.Expression, "*"), "expressionType": string(cmp.Or(selector.Type, consumer.TAG)),
+		"sysFlag": "4", "subVersion": "0", "commitOffset": "0", "suspendTimeoutMillis": "0", // 4: with a subscription
+	}
+	answer, err := g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
+	if err != nil && strings.Contains(err.Error(), "OFFSET_RESET") { // the broker tells of an operator's reset once
+		answer, err = g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
+	}
+	if empty, ok := errors.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
+		answer, err = &remoting.Command{ExtFields: empty.Fields}, nil
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	next, _ = strconv.ParseInt(answer.ExtFields["nextBeginOffset"], 10, 64) // 0 means no progress
+	return answer.Body, next, nil
+}
+
+// CheckFilter returns the error with which a broker of the topic refuses an SQL92 filter, or nil. The client would
+// only repeat its pulls.
+func (g GroupClient) CheckFilter(ctx context.Context, topic string, selector consumer.MessageSelector) error {
+	if selector.Type == consumer.TAG {
+		return nil
+	}
+	sets, _ := g.QueueSets(ctx, topic) // prepare has reported a missing route
+	for _, s := range sets {
+		end, err := g.offset(ctx, remoting.MaxOffset, s, 0, nil)
+		if err != nil || !s.Readable || s.Read == 0 {
+			continue
+		}
+		if _, _, err = g.pull(ctx, s, 0, end, 1, selector); IsRefused(err) {
+			return fmt.Errorf("%s refuses the filter for %s: correct it, or set enablePropertyFilter=true on the "+
+				"broker: %w", s.Broker, topic, err)
+		}
+	}
+	return nil
+}
+
+// checkPull returns the error with which the broker would refuse the group's pulls, or nil. It pulls from a queue
+// that does not exist, which the broker checks last: a real pull would use up an offset reset that an operator
+// has ordered. Like any pull, it creates the group if the broker does that automatically.
+func (g GroupClient) checkPull(ctx context.Context, s QueueSet) error {
+	_, _, err := g.pull(ctx, s, markerQueue, 0, 1, consumer.MessageSelector{})
+	if refusal, ok := errors.AsType[*remoting.CodeError](err); ok && strings.Contains(refusal.Remark, "is illegal") {
+		return nil
+	}
+	return err
+}

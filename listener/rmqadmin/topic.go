@@ -1,0 +1,170 @@
+package rmqadmin
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// Options says how topics are created. The zero value creates them on every master
+// broker that the name servers know, without TLS and credentials.
+type Options struct {
+	Brokers     []string              // host:port of the master brokers; empty: ask the name servers
+	Like        []string              // ask only for the brokers that hold one of these topics
+	Namespace   string                // the consumer's, put in front of group, topic and Like
+	Credentials primitive.Credentials // of an account that may create topics, where access control is on
+	TLS         *tls.Config           // nil: no TLS
+}
+
+// EnsureRetryTopic creates the retry topic of group on every broker that lacks it. It needs an
+// administrator. [listener.DedupConcurrentListener.NewPushConsumer] does without it; with the client's own
+// consumer, call it before the start, or the first retry of a new group takes 40 seconds.
+//
+// Any number of processes may call it, at any time; an existing topic is not changed. It
+// returns when the name servers know the topic, and gives up after 30 seconds if ctx has no
+// deadline. The error names every broker that refused, with its reason.
+func EnsureRetryTopic(ctx context.Context, group string, nameServers []string, o Options) error {
+	if group == "" {
+		return errors.New("rmqadmin: retry topic: the group is empty")
+	}
+	return ensureTopic(ctx, rmq.RetryPrefix+o.named(group), 1, nameServers, o)
+}
+
+// CreateTopic creates a topic on every broker that lacks it, with that many queues on each.
+// It works like [EnsureRetryTopic].
+func CreateTopic(ctx context.Context, topic string, queues int, nameServers []string, o Options) error {
+	if topic == "" || queues < 1 {
+		return fmt.Errorf("rmqadmin: topic %q with %d queues: want a name and at least one queue", topic, queues)
+	}
+	return ensureTopic(ctx, o.named(topic), queues, nameServers, o)
+}
+
+// CheckNameServers returns nil as soon as one of nameServers answers. Otherwise the error
+// has the reason for each of them; the client would only say that a topic has no route. Of
+// o, only TLS and Credentials count. It waits three seconds for each server, or until ctx
+// ends.
+func CheckNameServers(ctx context.Context, nameServers []string, o Options) error {
+	if len(nameServers) == 0 {
+		return errors.New("rmqadmin: no name servers")
+	}
+	_, err := o.client(nameServers).AskNameServer(ctx, remoting.GetCluster, nil)
+	if err != nil && !rmq.HasCode(err, remoting.NotSupported) { // a proxy does not list the brokers
+		return fmt.Errorf("rmqadmin: no answer: %w", err)
+	}
+	return nil
+}
+
+func (o Options) client(nameServers []string) rmq.Client {
+	return rmq.NewClient(remoting.Caller{Credentials: o.Credentials, TLS: o.TLS}, func() []string { return nameServers })
+}
+
+func (o Options) named(resource string) string { return rmq.InNamespace(o.Namespace, resource) }
+
+func ensureTopic(ctx context.Context, topic string, queues int, nameServers []string, o Options) error {
+	if len(nameServers) == 0 {
+		return errors.New("rmqadmin: topic " + topic + ": no name servers")
+	}
+	ctx, cancel := rmq.WithDefaultTimeout(ctx)
+	defer cancel()
+	if err := ensure(ctx, o.client(nameServers), topic, queues, o); err != nil {
+		return fmt.Errorf("rmqadmin: topic %s: %w", topic, err)
+	}
+	return nil
+}
+
+func ensure(ctx context.Context, c rmq.Client, topic string, queues int, o Options) error {
+	masters, err := findMasters(ctx, c, o)
+	if err != nil {
+		return err
+	}
+	if len(o.Brokers) == 0 && c.CheckRoute(ctx, topic, masters) == nil {
+		return nil // so that an account that may only consume is enough
+	}
+	if err := createOnMasters(ctx, c, topic, queues, masters); err != nil {
+		return err
+	}
+	return c.AwaitRoute(ctx, topic, masters)
+}
+
+// findMasters returns the addresses of the brokers in question. Their names in the
+// map are those of the name servers, or the addresses when they were given.
+func findMasters(ctx context.Context, c rmq.Client, o Options) (map[string]string, error) {
+	found := map[string]string{}
+	for _, addr := range o.Brokers {
+		found[addr] = addr
+	}
+	if len(found) > 0 {
+		return found, nil
+	}
+	brokers, err := listBrokers(ctx, c, o)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range brokers {
+		if b.Master() != "" {
+			found[b.Name] = b.Master()
+		}
+	}
+	if len(found) == 0 {
+		return nil, errors.New("the name servers know no master broker")
+	}
+	return found, nil
+}
+
+func listBrokers(ctx context.Context, c rmq.Client, o Options) ([]remoting.Broker, error) {
+	if len(o.Like) == 0 {
+		body, err := c.AskNameServer(ctx, remoting.GetCluster, nil)
+		if err != nil {
+			return nil, err
+		}
+		cluster, err := remoting.ParseCluster(body)
+		return slices.Collect(maps.Values(cluster)), err
+	}
+	var all []remoting.Broker
+	for _, topic := range o.Like {
+		route, err := c.Route(ctx, o.named(topic))
+		if err != nil {
+			return nil, fmt.Errorf("brokers of %s: %w", topic, err)
+		}
+		all = append(all, route.Brokers...)
+	}
+	return all, nil
+}
+
+// createOnMasters asks each broker whether it has the topic, because creating it again
+// would reset the number of its queues.
+func createOnMasters(ctx context.Context, c rmq.Client, topic string, queues int, masters map[string]string) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(masters)) {
+		_, err := c.Call(ctx, masters[name], remoting.GetTopicStats, map[string]string{"topic": topic})
+		if rmq.IsTopicMissing(err) {
+			_, err = c.Call(ctx, masters[name], remoting.CreateTopic, topicRequest(topic, queues))
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("broker %w", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func topicRequest(topic string, queues int) map[string]string {
+	return map[string]string{
+		"topic":           topic,
+		"defaultTopic":    "TBW102",
+		"readQueueNums":   strconv.Itoa(queues),
+		"writeQueueNums":  strconv.Itoa(queues),
+		"perm":            "6", // read and write
+		"topicFilterType": "SINGLE_TAG",
+		"topicSysFlag":    "0",
+		"order":           "false",
+	}
+}

@@ -1,0 +1,229 @@
+package txmsg
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Handler is a [listener.TxHandler] that also returns the messages to publish. After an error nothing is sent, even
+// if the error is marked by [dedup.AlreadyDone]: the messages were sent when the work was done.
+type Handler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error)
+
+// Publisher sends the messages of a [Handler] as half messages, which the broker hides from consumers, and then
+// tells the broker whether the handler's transaction was committed. It is safe for concurrent use.
+type Publisher struct {
+	settings rmq.Settings
+	records  store.Getter
+	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
+	topics   sync.Map // the topics that Start has probed or that a warning has named
+}
+
+var _ primitive.TransactionListener = (*Publisher)(nil)
+
+var errNotStored = errors.New(
+	"the broker did not store the message safely, or this is not the listener of the producer")
+
+// New returns a Publisher for the handlers of l. The store of l must support transactions and reading records, as
+// mysqlstore and sqlitestore do.
+func New(l *listener.DedupConcurrentListener) (*Publisher, error) {
+	settings := l.Settings()
+	if _, ok := settings.Store.(store.Transactor); !ok {
+		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
+	}
+	records, ok := store.As[store.Getter](settings.Store)
+	if !ok {
+		return nil, errors.New("txmsg: the store must be a store.Getter, to tell how a transaction ended")
+	}
+	return &Publisher{settings: settings, records: records}, nil
+}
+
+// Start starts producer; call it instead of producer.Start. Name all topics that handlers send to, at least one. A
+// warning is logged if a handler sends to another topic.
+//
+// Start sends a message to each topic and rolls it back at once, so no consumer sees it. From then on the brokers
+// ask this producer about transactions that a dead process has left open. The client logs the rollback as an
+// error; [listener.LogTo] corrects that.
+//
+// It fails if the producer does not start, if a broker refuses the message, or if p is not the producer's listener.
+func (p *Publisher) Start(ctx context.Context, producer rocketmq.TransactionProducer, topics ...string) error {
+	switch {
+	case producer == nil:
+		return errors.New("txmsg: start: the producer is nil, make one with rocketmq.NewTransactionProducer")
+	case len(topics) == 0:
+		return errors.New("txmsg: start: no topics: name those that handlers send to")
+	}
+	if err := producer.Start(); err != nil {
+		return fmt.Errorf("txmsg: start: %w", err)
+	}
+	for _, topic := range topics {
+		if err := p.probe(ctx, producer, topic); err != nil {
+			return fmt.Errorf("txmsg: start: topic %s: %w", topic, err)
+		}
+		p.topics.Store(topic, true)
+	}
+	return nil
+}
+
+// probe registers the producer with a broker of the topic by sending a half message and rolling it back.
+func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProducer, topic string) error {
+	m := primitive.NewMessage(topic, []byte(rmq.TxProbe)) // brokers refuse an empty body
+	m.WithProperty(rmq.TxProperty, rmq.TxProbe)
+	p.sending.Store(m, (*transaction)(nil))
+	_, err := producer.SendMessageInTransaction(ctx, m)
+	_, unconfirmed := p.sending.LoadAndDelete(m)
+	if unconfirmed && err == nil {
+		return errNotStored
+	}
+	return err
+}
+
+// Wrap returns a handler for [listener.DedupConcurrentListener.SubscribeTx] that runs h and sends its messages
+// through producer before the commit. If the broker refuses one of them, nothing is committed and h runs again. A
+// duplicate sends nothing.
+//
+// The transaction stays open while the broker answers, about a millisecond for all messages of h together. With
+// SQLite, other writers wait that long. Messages can arrive in any order. Do not copy properties that the client
+// has set on the incoming message. A message with a delay fails the handler before the commit, because RocketMQ
+// cannot delay a transactional message: have the next stage send it with a plain producer.
+func (p *Publisher) Wrap(producer rocketmq.TransactionProducer, h Handler) listener.TxHandler {
+	return func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+		messages, err := h(ctx, tx, m)
+		if err != nil || len(messages) == 0 {
+			return err
+		}
+		if err := validate(messages); err != nil {
+			return fmt.Errorf("txmsg: %w", err)
+		}
+		return p.send(ctx, producer, messages)
+	}
+}
+
+// validate refuses messages that the broker would drop or change after the commit.
+func validate(messages []*primitive.Message) error {
+	for i, m := range messages {
+		if m == nil {
+			return fmt.Errorf("message %d is nil", i)
+		}
+		for name, value := range m.GetProperties() {
+			if slices.Contains(rmq.DelayProperties, name) && value != "0" {
+				return fmt.Errorf("the message to %s has the property %s, but RocketMQ cannot delay a transactional "+
+					"message: send it without a delay, and have its consumer send the delayed one", m.Topic, name)
+			}
+			if strings.ContainsAny(name+value, "\x01\x02") {
+				return fmt.Errorf("the property %q of the message to %s has the byte 1 or 2, which separate "+
+					"properties: encode it, for example with base64", name, m.Topic)
+			}
+		}
+	}
+	return nil
+}
+
+// transaction connects a database transaction with the goroutines that send its half messages, one for each
+// message. The delivery does not end until these goroutines have told the broker the outcome.
+type transaction struct {
+	stored  chan error    // gets one value for each message: nil once the broker has stored it
+	ended   chan struct{} // closed when the database transaction has ended
+	outcome dedup.TxEnd   // valid once ended is closed
+	senders sync.WaitGroup
+}
+
+// send sends the messages as half messages, and waits until the broker has stored or refused each of them.
+func (p *Publisher) send(
+	ctx context.Context, producer rocketmq.TransactionProducer, messages []*primitive.Message,
+) error {
+	tx := &transaction{stored: make(chan error, len(messages)), ended: make(chan struct{})}
+	owner, err := dedup.AfterTx(ctx, func(outcome dedup.TxEnd) {
+		tx.outcome = outcome
+		close(tx.ended)
+		tx.senders.Wait()
+	})
+	if err != nil {
+		return fmt.Errorf("txmsg: %w", err)
+	}
+	running, _ := dedup.FromContext(ctx)
+	halves, err := txID{running.Key, owner}.label(messages)
+	if err != nil {
+		return fmt.Errorf("txmsg: %w", err)
+	}
+	for _, half := range halves {
+		p.warnIfNotProbed(half.Topic)
+		p.sending.Store(half, tx)
+		tx.senders.Go(func() { p.sendHalf(ctx, producer, half, tx) })
+	}
+	var errs []error
+	for range halves {
+		errs = append(errs, <-tx.stored)
+	}
+	return errors.Join(errs...)
+}
+
+// warnIfNotProbed logs one warning for each topic that was not passed to Start.
+func (p *Publisher) warnIfNotProbed(topic string) {
+	_, known := p.topics.LoadOrStore(topic, true)
+	if !known {
+		p.settings.Log.Warn("dedup: a handler sends to a topic that was not passed to Publisher.Start: add it there, "+
+			"so that after a start the broker asks this process about messages of a dead one",
+			"topic", topic, "consumerGroup", p.settings.Group)
+	}
+}
+
+// sendHalf sends one half message and returns when the broker has been told the outcome of the transaction. It
+// recovers from panics of the RocketMQ client.
+func (p *Publisher) sendHalf(
+	ctx context.Context, producer rocketmq.TransactionProducer, half *primitive.Message, tx *transaction,
+) {
+	err := errNotStored
+	defer func() {
+		v := recover()
+		if v != nil {
+			err = &dedup.PanicError{Value: v}
+		}
+		_, unconfirmed := p.sending.LoadAndDelete(half)
+		if unconfirmed {
+			tx.stored <- fmt.Errorf("txmsg: %w", err)
+		} else if v != nil {
+			p.settings.Log.Error("dedup: could not tell the broker how a transaction ended: it will ask",
+				"topic", half.Topic, "consumerGroup", p.settings.Group, "error", err)
+		}
+	}()
+	if _, errSend := producer.SendMessageInTransaction(ctx, half); errSend != nil {
+		err = errSend
+	}
+}
+
+// ExecuteLocalTransaction waits for the end of the database transaction and returns its outcome. The producer calls
+// it when the broker has stored a half message; you never do. A message that was not sent through
+// [Publisher.Wrap] is rolled back.
+func (p *Publisher) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTransactionState {
+	v, _ := p.sending.LoadAndDelete(m)
+	tx, _ := v.(*transaction)
+	if tx == nil { // a probe, or a message of another sender
+		return primitive.RollbackMessageState
+	}
+	tx.stored <- nil
+	<-tx.ended
+	return stateOf(tx.outcome)
+}
+
+func stateOf(outcome dedup.TxEnd) primitive.LocalTransactionState {
+	switch outcome {
+	case dedup.TxCommitted:
+		return primitive.CommitMessageState
+	case dedup.TxRolledBack:
+		return primitive.RollbackMessageState
+	}
+	return primitive.UnkonwnState
+}

@@ -1,0 +1,153 @@
+package txmsg_test
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func TestTheBrokerIsToldHowATransactionEnded(t *testing.T) {
+	t.Parallel()
+	for class, want := range map[store.ErrorClass]state{
+		0:                  primitive.CommitMessageState,
+		store.NotApplied:   primitive.RollbackMessageState,
+		store.MaybeApplied: primitive.UnkonwnState,
+	} {
+		b := newFixture(t)
+		if class != 0 {
+			b.records.commit = &store.Error{Driver: "test", Op: "transact", Class: class, Err: errBoom}
+		}
+		p := &local{listener: b}
+		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
+		}))
+		consume(t, cb, orderMessage("a"))
+		if len(p.ends) != 1 || p.ends[0] != want {
+			t.Errorf("%v: got %v, want %v", class, p.ends, want)
+		}
+	}
+}
+
+// A message that a step has not sent is nobody's transaction.
+func TestAMessageOfNoStepIsRolledBack(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	if got := b.ExecuteLocalTransaction(primitive.NewMessage("next", nil)); got != primitive.RollbackMessageState {
+		t.Errorf("got %v, want rolled back", got)
+	}
+}
+
+// sender is a producer that does with a half what it is told to.
+type sender func(*primitive.Message) (*primitive.TransactionSendResult, error)
+
+func (s sender) Shutdown() error { return nil }
+
+func (s sender) Start() error { return nil }
+
+func (s sender) SendMessageInTransaction(
+	_ context.Context, m *primitive.Message,
+) (*primitive.TransactionSendResult, error) {
+	return s(m)
+}
+
+func TestAHalfThatGoesWrongFailsItsStep(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		send func(*fixture, *primitive.Message) (*primitive.TransactionSendResult, error)
+		want any
+		log  string
+	}{
+		"refused": {func(*fixture, *primitive.Message) (*primitive.TransactionSendResult, error) {
+			return nil, errBoom
+		}, retry, errBoom.Error()},
+		"the last of several refused": {func(b *fixture, m *primitive.Message) (*primitive.TransactionSendResult, error) {
+			if m.GetKeys() == "last" {
+				time.Sleep(time.Second) // of the bubble: the other is stored by then
+				return nil, errBoom
+			}
+			b.ExecuteLocalTransaction(m)
+			return &primitive.TransactionSendResult{}, nil
+		}, retry, errBoom.Error()},
+		"not stored safely": {func(*fixture, *primitive.Message) (*primitive.TransactionSendResult, error) {
+			return &primitive.TransactionSendResult{State: primitive.RollbackMessageState}, nil
+		}, retry, "did not store the message safely"},
+		"a panic of the client": {func(*fixture, *primitive.Message) (*primitive.TransactionSendResult, error) {
+			panic(errBoom)
+		}, retry, "panic"},
+		"a panic after the commit": {func(b *fixture, m *primitive.Message) (*primitive.TransactionSendResult, error) {
+			b.ExecuteLocalTransaction(m)
+			panic(errBoom)
+		}, success, "could not tell the broker"},
+		"an error after the commit": {func(b *fixture, m *primitive.Message) (*primitive.TransactionSendResult, error) {
+			b.ExecuteLocalTransaction(m)
+			return nil, errBoom
+		}, success, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b := newFixture(t)
+				p := sender(func(m *primitive.Message) (*primitive.TransactionSendResult, error) { return c.send(b, m) })
+				cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+					return []*primitive.Message{primitive.NewMessage("next", nil), order("next", "last")}, nil
+				}))
+				if result := consume(t, cb, orderMessage("a")); result != c.want {
+					t.Errorf("got %v, want %v", result, c.want)
+				}
+				if log := b.log.String(); !strings.Contains(log, c.log) || c.log == "" && log != "" {
+					t.Errorf("got the log %q, want %q", log, c.log)
+				}
+			})
+		})
+	}
+}
+
+func TestAStepOutsideOfATransactionFails(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	var h listener.TxHandler = b.Wrap(&local{listener: b},
+		func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
+		})
+	if err := h(t.Context(), nil, orderMessage("a")); err == nil {
+		t.Error("got no error")
+	}
+}
+
+// A message that a handler returns stays as it is: what the client writes into it
+// would tie the next one to the same transaction.
+func TestTheMessagesOfAStepStayAsTheyAre(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	p := &local{listener: b}
+	kept := primitive.NewMessage("next", []byte("body")).WithKeys([]string{"A-1"}).WithTag("paid")
+	kept.Flag, kept.Queue = 7, &primitive.MessageQueue{QueueId: 3}
+	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+		return []*primitive.Message{kept}, nil
+	}))
+	for _, key := range []string{"a", "b"} {
+		if result := consume(t, cb, orderMessage(key)); result != success {
+			t.Fatalf("got %v, want success", result)
+		}
+	}
+	if got := len(kept.GetProperties()); got != 2 {
+		t.Errorf("got %d properties, want the two that it had: %v", got, kept)
+	}
+	for _, half := range p.halves {
+		if half.Topic != "next" || string(half.Body) != "body" || half.GetKeys() != "A-1" || half.GetTags() != "paid" ||
+			half.Flag != 7 || half.Queue.QueueId != 3 {
+			t.Errorf("got %v, want a copy of %v", half, kept)
+		}
+	}
+	if p.halves[0].GetProperty("DEDUP_TX") == p.halves[1].GetProperty("DEDUP_TX") {
+		t.Error("two transactions have the same mark")
+	}
+}

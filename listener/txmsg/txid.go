@@ -1,0 +1,88 @@
+package txmsg
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strings"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// txID identifies a database transaction by the key that it completes and the owner ID that it writes into the
+// key's record. Every half message carries one in the property rmq.TxProperty.
+type txID struct {
+	key   store.Key
+	owner store.Owner
+}
+
+const (
+	// topicProperty keeps the destination topic of a half message, because the broker overwrites the topic when it
+	// gives up on the message.
+	topicProperty = "DEDUP_TOPIC"
+	// maxTxIDBytes limits an encoded transaction ID, because all properties together must fit into 32 KB.
+	maxTxIDBytes = 24 << 10
+)
+
+// encoding never writes a dot, which separates the parts of a transaction ID, or a byte that separates properties.
+var encoding = base64.RawURLEncoding.Strict()
+
+func (id txID) String() string {
+	var b strings.Builder
+	for _, part := range [...]string{id.key.Application, id.key.Topic, id.key.Tag, id.key.ID} {
+		b.WriteString(encoding.EncodeToString([]byte(part)))
+		b.WriteByte('.')
+	}
+	b.WriteString(id.owner.String())
+	return b.String()
+}
+
+// label returns copies of the messages that carry the transaction ID. The originals are not sent, because the
+// client writes a message ID and other properties into a message, and the handler may return the same one again.
+func (id txID) label(messages []*primitive.Message) ([]*primitive.Message, error) {
+	text := id.String()
+	if len(text) > maxTxIDBytes {
+		return nil, fmt.Errorf("the key has %d bytes and does not fit into a property: use a shorter one", len(id.key.ID))
+	}
+	labeled := make([]*primitive.Message, len(messages))
+	for i, m := range messages {
+		c := primitive.NewMessage(m.Topic, m.Body)
+		c.Flag, c.Queue = m.Flag, m.Queue
+		c.WithProperties(m.GetProperties())
+		c.WithProperty(rmq.TxProperty, text)
+		c.WithProperty(topicProperty, m.Topic)
+		if size := len(c.MarshallProperties()); size > rmq.MaxPropertyBytes { // the broker adds more at the commit
+			return nil, fmt.Errorf("the properties of the message to %s have %d bytes with the key, "+
+				"want up to %d: move some into the body", m.Topic, size, rmq.MaxPropertyBytes)
+		}
+		labeled[i] = c
+	}
+	return labeled, nil
+}
+
+func parseTxID(text string) (id txID, err error) {
+	if text == "" {
+		return txID{}, fmt.Errorf("%w: it has no property %s, so it was not sent by a Publisher", errForeign, rmq.TxProperty)
+	}
+	parts := strings.Split(text, ".")
+	if len(text) > maxTxIDBytes || len(parts) != 5 {
+		return txID{}, fmt.Errorf("its property %s was not written by a Publisher", rmq.TxProperty)
+	}
+	for i, field := range []*string{&id.key.Application, &id.key.Topic, &id.key.Tag, &id.key.ID} {
+		part, err := encoding.DecodeString(parts[i])
+		if err != nil {
+			return txID{}, fmt.Errorf("its property %s: %w", rmq.TxProperty, err)
+		}
+		*field = string(part)
+	}
+	id.owner, err = store.ParseOwner(parts[4])
+	if err == nil {
+		err = id.key.Validate()
+	}
+	if err != nil {
+		return txID{}, fmt.Errorf("its property %s: %w", rmq.TxProperty, err)
+	}
+	return id, nil
+}
