@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -29,29 +30,27 @@ type Options struct {
 
 // Admin reads and changes the records of one store. It is safe for concurrent use.
 type Admin struct {
-	store   store.Store
-	getter  store.Getter
-	scanner store.Scanner
-	noter   store.Noter
-	options Options
+	store     store.Store
+	inspector store.Inspector
+	noter     store.Monitor
+	options   Options
 }
 
 // callTime bounds one call to the store.
 const callTime = 20 * time.Second
 
-// New returns an Admin for s, which must be a [store.Getter], [store.Scanner] and [store.Noter], as all
+// New returns an Admin for s, which must be a [store.Inspector] and a [store.Monitor], as all
 // stores of this module are. It does no I/O.
 func New(s store.Store, o Options) (*Admin, error) {
 	if o.Audit == nil {
 		o.Audit = slog.Default()
 	}
-	getter, gets := store.As[store.Getter](s)
-	scanner, scans := store.As[store.Scanner](s)
-	noter, notes := store.As[store.Noter](s)
-	if !gets || !scans || !notes {
-		return nil, fmt.Errorf("admin: the store must be a Getter, a Scanner and a Noter: %w", errors.ErrUnsupported)
+	inspector, inspects := store.As[store.Inspector](s)
+	noter, monitors := store.As[store.Monitor](s)
+	if !inspects || !monitors {
+		return nil, fmt.Errorf("admin: the store must be an Inspector and a Monitor: %w", errors.ErrUnsupported)
 	}
-	return &Admin{s, getter, scanner, noter, o}, nil
+	return &Admin{s, inspector, noter, o}, nil
 }
 
 // Application returns Options.Application.
@@ -81,15 +80,15 @@ func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
 	if !a.covers(k.Application) {
 		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, a.Application())
 	}
-	if java, ok := store.As[store.JavaSharer](a.store); ok && java.SharesWithJava() {
-		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= store.MaxPart {
+	if java, ok := store.As[interface{ SharesWithJava() bool }](a.store); ok && java.SharesWithJava() {
+		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= limits.MaxPart {
 			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
 				"whole id: the Java library stores records under it")
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	r, err := a.getter.Get(ctx, k)
+	r, err := a.inspector.Get(ctx, k)
 	if errors.Is(err, store.ErrNoRecord) {
 		return store.Record{}, nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -134,7 +135,7 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 		s.deliver("new", 2, dedup.Permanent(errBug))
 		s.deliver("failed", 3, errors.New("secret"))
 		s.deliver("done", 4, nil)
-		store.One(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
+		single.Of(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
 		for want, selection := range map[string]admin.Selection{
 			"done failed hangs new old ": {}, "new old ": {Error: "bug"}, "hangs old ": {OlderThan: 5 * time.Minute},
 			"new ": {Status: admin.Dead, NewerThan: time.Minute}, "done ": {ID: "done"}, "": {Topic: "refunds"},
@@ -338,7 +339,7 @@ func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
 		"nobody gets it":    {func(*shop) {}, admin.ErrNotRun, "sent, not yet run"},
 		"it is rolled back": {func(s *shop) {
 			note := store.Metadata{Group: report.KeyBoard(key("1")), Name: report.NoteError, Text: "bug", Retention: time.Hour}
-			s.records.(store.Noter).PutMetadata(s.Context(), []store.Metadata{note})
+			s.records.(store.Monitor).PutMetadata(s.Context(), []store.Metadata{note})
 		}, admin.ErrRunFailed, "retried"},
 	} {
 		inShop(t, func(s *shop) {

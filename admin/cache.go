@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -52,7 +53,7 @@ type layered interface {
 func (a *Admin) index() store.Store {
 	type index interface {
 		store.Store
-		store.Forgetter
+		store.Inspector
 	}
 	type layers interface {
 		report.Cacher
@@ -153,7 +154,7 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 // noteMemories saves which consumers may remember a done key that is about to be forgotten.
 func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
-	if len(text) > store.MaxMetadata {
+	if len(text) > limits.MaxMetadata {
 		text = anyMemory
 	}
 	note := store.Metadata{Group: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Retention: f.keep + cacheTime}

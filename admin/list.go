@@ -95,7 +95,7 @@ func (a *Admin) page(
 ) (entries []Entry, next string, _ error) {
 	call, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	page, err := a.scanner.Scan(call, q)
+	page, err := a.inspector.Scan(call, q)
 	if err != nil {
 		return nil, "", err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -73,7 +74,7 @@ const lease = callTime + 10*time.Second
 
 // lock keeps other operators away from k, by a claim on a record beside it.
 func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
-	one := store.One(a.index())
+	one := single.Of(a.index())
 	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State != store.Claimed {
@@ -83,7 +84,7 @@ func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 }
 
 func (a *Admin) act(ctx context.Context, c Change, s *step) error {
-	one, k, owner := store.One(a.store), s.Entry.Key, s.Entry.Record.Owner
+	one, k, owner := single.Of(a.store), s.Entry.Key, s.Entry.Record.Owner
 	switch c.Action {
 	case Release:
 		if owner.IsZero() {
@@ -160,7 +161,7 @@ func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	var err error
 	switch e.Status {
 	case Done:
-		_, err = store.One(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
+		_, err = single.Of(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
 	case Dead:
 		_, err = a.touch(ctx, e.Key, store.NewOwner().For(token.Message()).AsDead(), left)
 	default:
@@ -178,7 +179,7 @@ func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 }
 
 func forget(ctx context.Context, s store.Store, k store.Key) error {
-	f, ok := s.(store.Forgetter)
+	f, ok := store.As[store.Inspector](s)
 	if !ok {
 		return fmt.Errorf("this store cannot forget records: %w", errors.ErrUnsupported)
 	}
@@ -187,11 +188,8 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 
 // resetRuns gives a message all its attempts again, or MaxAttempts would park it without a run.
 func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
-	f, ok := a.getter.(store.Forgetter) // behind all layers: they never know of this record
-	if !ok {
-		return nil
-	}
-	if err := f.Forget(ctx, k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
+	// The cache never has this record.
+	if err := forget(ctx, a.index(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
 	return nil
@@ -223,7 +221,7 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 
 // touch claims a key and gives it back. It returns how many runs of the key have failed.
 func (a *Admin) touch(ctx context.Context, k store.Key, t store.Owner, horizon time.Duration) (runs int, _ error) {
-	one := store.One(a.index())
+	one := single.Of(a.index())
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: horizon})
 	switch {
 	case err != nil:

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -75,7 +76,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		a.machine.Terms.Grace, a.machine.GraceEnds = g.grace(), d.graceEnds
 	}
 	if t := &a.machine.Terms; d.MaxWait > 0 {
-		t.Hold = min(t.Hold, max(store.MinDuration, d.MaxWait-d.since(g.now())))
+		t.Hold = min(t.Hold, max(limits.MinDuration, d.MaxWait-d.since(g.now())))
 	}
 	if err := admit(ctx, outer, &a.key, &p); err != nil {
 		a.act = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})

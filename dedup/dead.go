@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,7 +29,7 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	p := d.Policy.WithDefaults()
 	claim := store.Claim{
 		Key: d.Key, Owner: g.node.Plus(g.tokens.Add(1)).For(d.Message).AsDead(),
-		Lease: store.MinDuration, AttemptRetention: max(p.Retention, p.AttemptRetention), NoTakeOver: true,
+		Lease: limits.MinDuration, AttemptRetention: max(p.Retention, p.AttemptRetention), NoTakeOver: true,
 	}
 	err := g.markDead(ctx, claim)
 	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
@@ -47,7 +49,7 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 // markDead claims a key and gives it back, which leaves the token in its record. The lease is over at once, so
 // the key is free even if the release fails.
 func (g *Guard) markDead(ctx context.Context, c store.Claim) error {
-	one := store.One(g.store)
+	one := single.Of(g.store)
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State == store.Claimed {
 		err = one.Release(ctx, c.Key, c.Owner, false)

@@ -36,9 +36,9 @@ const (
 // Options are the settings of a [Guard] that do not depend on the topic. Zero
 // fields take the Default constants.
 type Options struct {
-	Observer Observer       // optional: gets every delivery, and losses if it is a LossObserver
-	Logger   *slog.Logger   // nil means slog.Default()
-	Gaugers  []store.Gauger // optional: your sweeper and reconciler, to show their numbers in metrics and tools
+	Observer Observer     // optional: gets every delivery, and losses if it is a LossObserver
+	Logger   *slog.Logger // nil means slog.Default()
+	Gaugers  []Gauger     // optional: your sweeper and reconciler, to show their numbers in metrics and tools
 
 	CallTimeout   time.Duration // longest time of one call to the store
 	ClaimTimeout  time.Duration // how long to retry a claim before Policy.OnStoreDown decides
@@ -150,11 +150,11 @@ func New(s store.Store, o Options) (*Guard, error) {
 	}
 	g := &Guard{store: s, options: o, epoch: time.Now(), node: store.NewOwner(), draining: make(chan struct{})}
 	g.runObserver, _ = o.Observer.(RunObserver)
-	if own, ok := store.As[store.Gauger](s); ok {
+	if own, ok := store.As[Gauger](s); ok {
 		g.options.Gaugers = append(slices.Clip(o.Gaugers), own)
 	}
 	g.transactor, _ = s.(store.Transactor)
-	if _, g.instant = s.(store.Instant); g.instant {
+	if _, g.instant = s.(interface{ Instant() }); g.instant {
 		g.options.Linger = 0 // there is nothing to save
 	}
 	g.schedule, g.circuit = newSchedule(g), newCircuit(g.draining)
@@ -286,3 +286,9 @@ func (g *Guard) grace() time.Duration {
 }
 
 func (g *Guard) now() time.Duration { return time.Since(g.epoch) }
+
+// Gauger is a part of a consumer that has gauges: a guard, a layered store, a filter, a sweeper or a reconciler.
+type Gauger interface {
+	// Gauges returns the current numbers, always with the same names. It does no I/O and is safe for concurrent use.
+	Gauges() []store.Gauge
+}

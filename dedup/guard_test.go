@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -32,7 +33,7 @@ func short() dedup.Policy {
 type bench struct {
 	*dedup.Guard
 	store   *memstore.Store
-	one     store.Single // calls it for one key
+	one     single.Caller // calls it for one key
 	events  chan dedup.Event
 	journal int // successes that are to be left at the end
 }
@@ -43,7 +44,7 @@ func newBench(t *testing.T, wrap func(store.Store) store.Store) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &bench{store: mem, one: store.One(mem), events: make(chan dedup.Event, 5000)}
+	b := &bench{store: mem, one: single.Of(mem), events: make(chan dedup.Event, 5000)}
 	var s store.Store = mem
 	if wrap != nil {
 		s = wrap(mem)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -177,8 +178,8 @@ func (p Policy) Validate() error {
 		low  time.Duration
 	}{
 		{"Lease", p.Lease, MinLease}, {"MaxConsumeTime", p.MaxConsumeTime, MinLease},
-		{"Retention", p.Retention, store.MinDuration}, {"AttemptRetention", p.AttemptRetention, store.MinDuration},
-		{"StoreWait", p.StoreWait, store.MinDuration}, {"BusyWait", p.BusyWait, 0},
+		{"Retention", p.Retention, limits.MinDuration}, {"AttemptRetention", p.AttemptRetention, limits.MinDuration},
+		{"StoreWait", p.StoreWait, limits.MinDuration}, {"BusyWait", p.BusyWait, 0},
 	} {
 		if f.got < f.low || f.got > store.MaxDuration {
 			bad(f.name, f.got, "want %v to %v", f.low, store.MaxDuration)
@@ -203,8 +204,8 @@ func (p Policy) Validate() error {
 func (p *Policy) sound() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
 	return within(p.Lease, MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
-		within(p.Retention, store.MinDuration) && within(p.AttemptRetention, store.MinDuration) &&
-		within(p.StoreWait, store.MinDuration) && within(p.BusyWait, 0) && p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected &&
+		within(p.Retention, limits.MinDuration) && within(p.AttemptRetention, limits.MinDuration) &&
+		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) && p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected &&
 		p.Mode >= Enforce && p.Mode <= Shadow
 }
 

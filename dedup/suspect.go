@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -105,7 +106,7 @@ func (g *Guard) count(ctx context.Context, r *run, turn bool) {
 		r.counter = store.NewOwner()
 	}
 	claims := []store.Claim{{
-		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: store.MinDuration, AttemptRetention: r.machine.Terms.AttemptRetention,
+		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: limits.MinDuration, AttemptRetention: r.machine.Terms.AttemptRetention,
 		Err: protocol.ErrNoVerdict,
 	}}
 	call, done := g.deadline(ctx)

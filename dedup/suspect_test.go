@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -486,7 +487,7 @@ type stolenWhenCounted struct {
 
 func (y stolenWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
 	if y.Store.Claim(ctx, claims); claims[0].Key.CountsRuns() {
-		_, _ = store.One(y.Store).Complete(ctx, y.key, store.NewOwner(), time.Hour) // seen by what follows
+		_, _ = single.Of(y.Store).Complete(ctx, y.key, store.NewOwner(), time.Hour) // seen by what follows
 		time.Sleep(2 * time.Second)                                                 // a renewal finds out
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -29,7 +30,7 @@ func (b *database) Transact(ctx context.Context, r store.TxRequest,
 			return store.ClaimResult{}, err
 		}
 	}
-	one := store.One(b)
+	one := single.Of(b)
 	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		return v, err

@@ -165,7 +165,7 @@ const (
 // Watch checks every second whether the store has lost records, and leaves the counts of this
 // process and the classes of its errors there, for dedupctl and the live page. Run it once, beside
 // the deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
-// at once if application is empty or the store is neither a [store.Pulser] nor a [store.Noter]
+// at once if application is empty or the store is not a [store.Monitor]
 // ([errors.ErrUnsupported]). [Guard.Flush] saves what is counted after that.
 //
 // Records get lost in a failover to a replica that lagged, a restart, an eviction or a
@@ -177,18 +177,16 @@ const (
 // A loss is found after a second, or a tenth of a second after an outage. Messages that come
 // before that run. A loss while no process watches is not found.
 func (g *Guard) Watch(ctx context.Context, application string) error {
-	pulser, pulses := store.As[store.Pulser](g.store)
-	noter, notes := store.As[store.Noter](g.store)
+	monitor, ok := store.As[store.Monitor](g.store)
 	switch {
-	case !pulses && !notes:
+	case !ok:
 		return fmt.Errorf("dedup: watch: this store cannot be watched: %w", errors.ErrUnsupported)
 	case application == "":
 		return fmt.Errorf("dedup: watch: %w: the application is empty", store.ErrInvalid)
-	case notes:
-		g.reports.CompareAndSwap(nil, report.NewWriter(noter, application, g.node))
 	}
+	g.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.node))
 	g.watching.Store(true)
-	w := watch{g: g, pulser: pulser, pulse: store.Heartbeat{Application: application, Node: store.NewOwner()}}
+	w := watch{g: g, pulser: monitor, pulse: store.Heartbeat{Application: application, Node: store.NewOwner()}}
 	for ctx.Err() == nil {
 		wait := watchEvery
 		if err := w.look(ctx); err == nil {
@@ -206,21 +204,21 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 
 type watch struct {
 	g      *Guard
-	pulser store.Pulser // nil if the store is none
+	pulser store.Monitor
 	pulse  store.Heartbeat
 	known  lossdetector.Vitals
 }
 
 // look sends one pulse and raises the alarm about every loss that it reveals.
 func (w *watch) look(ctx context.Context) error {
-	if w.pulser == nil {
-		return nil
-	}
 	call, done := w.g.deadline(ctx)
 	defer done()
 	w.pulse.Number++
 	sent := w.g.now()
 	beats, err := w.pulser.Heartbeat(call, w.pulse)
+	if err == nil && len(beats) == 0 {
+		return nil // the store has no heartbeats, so the call proves neither a loss nor that the store is up
+	}
 	now := w.g.now()
 	if ctx.Err() == nil {
 		w.g.reach.note(now, DefaultLease, err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -124,7 +125,7 @@ func TestWhatLosesNothingIsNoLoss(t *testing.T) {
 		}},
 		"a long outage": {one(), func(_ *testing.T, p *post) {
 			p.on("", func(s *server) { s.gone = true })
-			p.after(2 * store.HeartbeatRetention)
+			p.after(2 * limits.HeartbeatRetention)
 			p.on("", func(s *server) { s.gone = false; clear(s.numbers) }) // they have expired
 		}},
 		"replies that are lost": {one(), func(_ *testing.T, p *post) {

@@ -187,7 +187,7 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 			}
 			killtest.Run(t, killtest.Case{
 				Env: reporterTask + "=" + string(task), Group: s.Group, Topic: s.Topic,
-				Records: s.records.(store.Getter), Send: s.send,
+				Records: s.records.(store.Inspector), Send: s.send,
 			})
 		})
 	}

@@ -58,7 +58,7 @@ func TestBrokerOnlyThePoisonOfABatchIsParked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, _ := store.As[store.Getter](s.records)
+	records, _ := store.As[store.Inspector](s.records)
 	parked := func() bool {
 		k := store.Key{Application: s.Group, Topic: s.Topic, ID: "poison"}
 		r, err := records.Get(t.Context(), k)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -95,7 +96,7 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 // abandon is what remains of a process that died, after the effect or before it.
 func (m *market) abandon(no string, after bool) {
 	m.t.Helper()
-	v, err := store.One(m.records).Claim(context.Background(), store.Claim{
+	v, err := single.Of(m.records).Claim(context.Background(), store.Claim{
 		Key: store.Key{Application: "market", Topic: "orders", ID: no}, Owner: store.NewOwner(),
 		Lease: 10 * time.Millisecond, AttemptRetention: time.Hour,
 	})

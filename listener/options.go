@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -94,7 +95,7 @@ func (o Options) application(s store.Store) string {
 }
 
 func sharesWithJava(s store.Store) bool {
-	java, ok := store.As[store.JavaSharer](s)
+	java, ok := store.As[interface{ SharesWithJava() bool }](s)
 	return ok && java.SharesWithJava()
 }
 
@@ -178,7 +179,7 @@ func (o Options) complete(p dedup.Policy) dedup.Policy {
 	p = p.WithDefaults()
 	room := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
 	switch {
-	case room >= store.MinDuration:
+	case room >= limits.MinDuration:
 		p.StoreWait = min(p.StoreWait, room)
 	case p.OnStoreDown == dedup.WaitForStore:
 		p.OnStoreDown = dedup.RetryLater

@@ -69,7 +69,7 @@ func (p *primary) records(t *testing.T) *mysqlstore.Store {
 // a number of pulses that have been answered.
 func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lookout, pulses func() int) {
 	t.Helper()
-	l = &lookout{records: &countedPulses{Store: records}, losses: make(chan seenLoss, 100)}
+	l = &lookout{records: countPulses(records), losses: make(chan seenLoss, 100)}
 	var err error
 	l.DedupConcurrentListener, err = listener.NewDedupConcurrentListener("billing", l.records, listener.Options{
 		Key: key.Keys(), Guard: dedup.Options{Observer: l, Logger: slog.New(slog.DiscardHandler)},
@@ -89,14 +89,19 @@ func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lookout, pulses func
 // countedPulses counts the pulses that have been answered.
 type countedPulses struct {
 	store.Store
+	store.Monitor
 	answered atomic.Int64
+}
+
+func countPulses(s store.Store) *countedPulses {
+	monitor, _ := store.As[store.Monitor](s)
+	return &countedPulses{Store: s, Monitor: monitor}
 }
 
 func (c *countedPulses) Unwrap() store.Store { return c.Store }
 
 func (c *countedPulses) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	pulser, _ := store.As[store.Pulser](c.Store)
-	beats, err := pulser.Heartbeat(ctx, p)
+	beats, err := c.Monitor.Heartbeat(ctx, p)
 	if err == nil {
 		c.answered.Add(1)
 	}

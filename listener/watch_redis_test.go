@@ -47,7 +47,7 @@ func watchedOver(t *testing.T, client redis.UniversalClient) *lookout {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lookout{client: client, records: &countedPulses{Store: records}, losses: make(chan seenLoss, 100)}
+	l := &lookout{client: client, records: countPulses(records), losses: make(chan seenLoss, 100)}
 	l.DedupConcurrentListener, err = listener.NewDedupConcurrentListener("billing", l.records, listener.Options{
 		Key: key.Keys(), Guard: dedup.Options{Observer: l, Logger: slog.New(slog.DiscardHandler)},
 	})

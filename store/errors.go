@@ -23,10 +23,10 @@ const (
 	NotRetryable                       // repeating does not help; alert somebody who can fix the cause
 )
 
-var classNames = [...]string{"invalid", "not applied", "outcome unknown", "permanent"}
+var classNames = [...]string{"invalid", "not applied", "outcome unknown", "not retryable"}
 
 // String is the class in words, "invalid" for the zero Class.
-func (c ErrorClass) String() string { return name(classNames[:], uint8(c), "Class") }
+func (c ErrorClass) String() string { return name(classNames[:], uint8(c), "ErrorClass") }
 
 // Error is a failed call of a store.
 type Error struct {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -58,7 +59,7 @@ func ExampleVerifier() {
 	}
 	order := func(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
 	for _, id := range []string{"A1001", "A1002"} {
-		_, _ = store.One(records).Claim(ctx, store.Claim{ // and no more is heard of them
+		_, _ = single.Of(records).Claim(ctx, store.Claim{ // and no more is heard of them
 			Key: order(id), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
 		})
 	}
@@ -111,7 +112,7 @@ func ExampleAs() {
 		outcome, err := guard.Do(ctx, order, dedup.Policy{}, func(context.Context) error { return nil })
 		fmt.Println(outcome, err)
 	}
-	getter, ok := store.As[store.Getter](c)
+	getter, ok := store.As[store.Inspector](c)
 	if !ok {
 		fmt.Println("the store cannot show records")
 		return
@@ -121,5 +122,5 @@ func ExampleAs() {
 	// Output:
 	// ran <nil>
 	// skipped <nil>
-	// 2 claims, CONSUMED <nil>
+	// 2 claims, done <nil>
 }

@@ -8,11 +8,9 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-)
 
-// MaxPart is the longest part of a [Key], in bytes, that is stored as it is.
-// A longer part is replaced by its SHA-256.
-const MaxPart = 255
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+)
 
 // Key names one unit of work that must take effect once. Two keys are the same
 // only if all four parts are equal byte for byte; any bytes are allowed,
@@ -56,8 +54,8 @@ func (k Key) OfMessage(message uint64) Key {
 // CountsRuns reports whether k was made by OfMessage. No work belongs to such a key.
 func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runs) }
 
-// Bounded returns the key as stores keep it: each part has at most MaxPart+1
-// bytes, and different keys stay different. A part over [MaxPart] becomes "~" and
+// Bounded returns the key as stores keep it: each part has at most 256
+// bytes, and different keys stay different. A part over 255 bytes becomes "~" and
 // its SHA-256 in hex. A part that starts with "~" gets a second "~", so that it
 // cannot be mistaken for a digest. Call it only once.
 func (k Key) Bounded() Key {
@@ -73,7 +71,7 @@ func bounded(part string, digest bool) string {
 	switch {
 	case digest:
 		return part
-	case len(part) > MaxPart:
+	case len(part) > limits.MaxPart:
 		sum := sha256.Sum256([]byte(part))
 		return "~" + hex.EncodeToString(sum[:])
 	case part != "" && part[0] == '~':
@@ -104,7 +102,7 @@ func (k Key) Unbounded() (restored Key, hashed bool) {
 func (k Key) String() string { return string(k.AppendName(nil)) }
 
 // AppendName appends [Key.String] to dst and returns the extended buffer. It
-// allocates only when dst is too small or a part is over [MaxPart].
+// allocates only when dst is too small or a part is over 255 bytes.
 func (k Key) AppendName(dst []byte) []byte {
 	dst = appendPart(dst, k.Application, k.digests[0])
 	dst = append(dst, ':')

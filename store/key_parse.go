@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ParseKey reads a name that [Key.String] wrote. If a part was over [MaxPart], the
+// ParseKey reads a name that [Key.String] wrote. If a part was over 255 bytes, the
 // name has only its digest: the result then differs from the original key, but
 // finds the same record in a store that uses [Key.Bounded] or [Key.AppendName].
 // Any other name returns [ErrInvalid].

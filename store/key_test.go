@@ -8,11 +8,12 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestDistinctKeysHaveDistinctNames(t *testing.T) {
-	long := strings.Repeat("x", store.MaxPart+1)
+	long := strings.Repeat("x", limits.MaxPart+1)
 	sum := sha256.Sum256([]byte(long))
 	digest := hex.EncodeToString(sum[:])
 	parts := [][4]string{
@@ -46,8 +47,8 @@ func TestDistinctKeysHaveDistinctNames(t *testing.T) {
 func FuzzKeyString(f *testing.F) {
 	f.Add("billing", "orders", "paid", "A1001")
 	f.Add("a:b", "%", "", "~")
-	f.Add("{a}", "\x00\x7f ", "订单\xff", strings.Repeat("x", store.MaxPart+1))
-	f.Add("~"+strings.Repeat("x", store.MaxPart), "~"+strings.Repeat("x", store.MaxPart-1), "~~", "%3A")
+	f.Add("{a}", "\x00\x7f ", "订单\xff", strings.Repeat("x", limits.MaxPart+1))
+	f.Add("~"+strings.Repeat("x", limits.MaxPart), "~"+strings.Repeat("x", limits.MaxPart-1), "~~", "%3A")
 	f.Fuzz(func(t *testing.T, application, topic, tag, id string) {
 		k := store.Key{Application: application, Topic: topic, Tag: tag, ID: id}
 		b := k.Bounded()
@@ -79,12 +80,12 @@ func checkBounded(t *testing.T, part, got string) {
 	sum := sha256.Sum256([]byte(part))
 	want := part
 	switch {
-	case len(part) > store.MaxPart:
+	case len(part) > limits.MaxPart:
 		want = "~" + hex.EncodeToString(sum[:])
 	case strings.HasPrefix(part, "~"):
 		want = "~" + part
 	}
-	if got != want || len(got) > store.MaxPart+1 {
+	if got != want || len(got) > limits.MaxPart+1 {
 		t.Errorf("the bounded form of %q is %q, want %q", part, got, want)
 	}
 }
@@ -168,7 +169,7 @@ func wantInvalid(t *testing.T, err error, prefix string, fields ...string) {
 }
 
 func TestUnboundedRestoresWhatIsNotHashed(t *testing.T) {
-	long, most := strings.Repeat("x", store.MaxPart+1), "~"+strings.Repeat("x", store.MaxPart-1)
+	long, most := strings.Repeat("x", limits.MaxPart+1), "~"+strings.Repeat("x", limits.MaxPart-1)
 	for _, k := range []store.Key{
 		{Application: "a", Topic: "t", ID: "1"}, {Application: "~", Topic: "~~", Tag: "~a", ID: "a~"},
 		{Application: most, Topic: most, Tag: most, ID: most}, {Application: "~~~", Topic: long[1:], ID: "\x00"},

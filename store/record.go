@@ -1,9 +1,7 @@
 package store
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"time"
 )
 
@@ -25,16 +23,16 @@ const (
 	StatusCorrupt                    // the store cannot understand the record
 )
 
-var statusNames = [...]string{"invalid", "CONSUMING", "LAPSED", "CONSUMED", "PARKED", "CORRUPT"}
+var statusNames = [...]string{"invalid", "running", "retrying", "done", "dead", "corrupt"}
 
-// String is the status in upper case, "invalid" for the zero Status.
+// String is the status in lower case, "invalid" for the zero Status.
 func (s Status) String() string { return name(statusNames[:], uint8(s), "Status") }
 
 // Record is the state of one key, for people and tools to read. It may have changed
 // since the store answered: only a claim tells who may run. All times are by the
 // store's clock.
 type Record struct {
-	Key    Key    // a part over MaxPart may be known by its digest only, see Hashed
+	Key    Key    // a part over 255 bytes may be known by its digest only, see Hashed
 	Hashed bool   // a part of Key is "~" and a digest: calls find this record by Locator only
 	Status Status // decides which of the fields below are set; unknown ones are zero
 
@@ -70,72 +68,4 @@ func (r Record) Locator() Key {
 		k.digests[i] = r.Hashed && isDigest(part)
 	}
 	return k
-}
-
-// Getter is a Store whose records can be read.
-type Getter interface {
-	// Get returns the record of k, or ErrNoRecord. It changes nothing.
-	Get(ctx context.Context, k Key) (Record, error)
-}
-
-// Forgetter is a Store whose records can be removed by hand.
-type Forgetter interface {
-	// Forget removes the record of k, so that the key can run again. It returns
-	// ErrNoRecord when there is none. While a consumer's lease is running it changes
-	// nothing and returns ErrInFlight. A consumer that has just finished the key may still be
-	// saving that, and undo the Forget: wait a second after its last message.
-	Forget(ctx context.Context, k Key) error
-}
-
-// Scanner is a Store whose records can be listed.
-type Scanner interface {
-	// Scan reads at most q.Limit records after q.After and returns those that match
-	// q. A page may be empty although more follow: the scan ends when Next is "". A
-	// record that does not change during the scan is returned once, or more often if
-	// the driver's documentation says so. One that changes may be missed or repeated.
-	Scan(ctx context.Context, q Query) (Page, error)
-}
-
-// MaxScan is the highest Limit of a [Query].
-const MaxScan = 10000
-
-// Query selects records for a scan. Limit is required.
-type Query struct {
-	Application string        // "" for every application
-	Status      Status        // 0 for every status
-	Overdue     time.Duration // with StatusRetrying: only records whose lease ended at least this long ago
-	After       string        // "" for the first page, then Page.Next; only Limit may change between pages
-	Limit       int           // how many records to read, 1 to MaxScan
-}
-
-// Validate reports every field that is out of bounds. Its errors wrap
-// [ErrInvalid].
-func (q Query) Validate() error {
-	var errs []error
-	if q.Status > StatusCorrupt {
-		errs = append(errs, fmt.Errorf("%w: Query.Status is %v", ErrInvalid, q.Status))
-	}
-	if q.Overdue != 0 && (q.Overdue < 0 || q.Status != StatusRetrying) {
-		errs = append(errs, fmt.Errorf("%w: Query.Overdue is %v with status %v, want 0 or more with %v",
-			ErrInvalid, q.Overdue, q.Status, StatusRetrying))
-	}
-	if q.Limit < 1 || q.Limit > MaxScan {
-		errs = append(errs, fmt.Errorf("%w: Query.Limit is %d, want 1 to %d", ErrInvalid, q.Limit, MaxScan))
-	}
-	return errors.Join(errs...)
-}
-
-// Page is one step of a scan.
-type Page struct {
-	Records []Record
-	Next    string // for Query.After; "" when there are no more
-}
-
-// Sweeper is a Store that keeps expired records until they are removed. Skipping
-// this only costs space: expired records count as absent.
-type Sweeper interface {
-	// Sweep removes up to limit expired records, the oldest of each database first,
-	// and returns how many it removed. Fewer than limit means that there are no more
-	// for now, or that another node is sweeping. A limit below 1 is ErrInvalid.
-	Sweep(ctx context.Context, limit int) (int, error)
 }

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 )
 
 // Store keeps one record per [Key]. Its methods take many keys at once and write each answer
 // into the element that asked. They are safe for concurrent use, act atomically on each
 // record, return within the deadline of ctx and keep no slice afterwards. Failures are
 // reported as [*Error], whose [Class] tells whether to repeat the call.
-//
-// Use [One] to call a Store for a single key.
 type Store interface {
 	// Claim asks for the right to run each key. Run it only if ClaimResult.State is Claimed.
 	// After an error, claim again with the same token: if the first call had succeeded,
@@ -35,11 +35,8 @@ type Store interface {
 	FencingToken(ctx context.Context, k Key, t Owner) (int64, error)
 }
 
-// The bounds of every duration that a record carries.
-const (
-	MinDuration = time.Millisecond
-	MaxDuration = 100 * 365 * 24 * time.Hour
-)
+// MaxDuration is the longest lease or retention that a store accepts. The shortest is 1 ms.
+const MaxDuration = 100 * 365 * 24 * time.Hour
 
 // Claim asks for one key. All fields up to AttemptRetention are required.
 type Claim struct {
@@ -80,7 +77,7 @@ const (
 	DeadLetter
 )
 
-var endNames = [...]string{"invalid", "complete", "release", "park"}
+var endNames = [...]string{"invalid", "complete", "release", "dead letter"}
 
 // String is the end in lower case, "invalid" for the zero End.
 func (e End) String() string { return name(endNames[:], uint8(e), "End") }
@@ -108,7 +105,7 @@ type Renewal struct {
 // Validate reports every field that is missing or out of bounds. Its errors
 // wrap [ErrInvalid]. Stores call it before anything else.
 func (c *Claim) Validate() error {
-	if err := ValidateOwned(c.Key, c.Owner); err != nil {
+	if err := c.Key.ValidateOwned(c.Owner); err != nil {
 		return err
 	}
 	return errors.Join(checkDuration("Lease", c.Lease), checkDuration("AttemptRetention", c.AttemptRetention))
@@ -116,7 +113,7 @@ func (c *Claim) Validate() error {
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [ErrInvalid].
 func (s *Settlement) Validate() error {
-	if err := ValidateOwned(s.Key, s.Owner); err != nil {
+	if err := s.Key.ValidateOwned(s.Owner); err != nil {
 		return err
 	}
 	switch s.End {
@@ -129,11 +126,10 @@ func (s *Settlement) Validate() error {
 }
 
 // Validate reports a field that is missing. Its errors wrap [ErrInvalid].
-func (r *Renewal) Validate() error { return ValidateOwned(r.Key, r.Owner) }
+func (r *Renewal) Validate() error { return r.Key.ValidateOwned(r.Owner) }
 
-// ValidateOwned checks the key and the token of a call about a claim. Its errors
-// wrap [ErrInvalid].
-func ValidateOwned(k Key, t Owner) error {
+// ValidateOwned checks the key and the owner ID of a call about a claim. Its errors wrap [ErrInvalid].
+func (k Key) ValidateOwned(t Owner) error {
 	if err := k.Validate(); err != nil {
 		return err
 	}
@@ -144,8 +140,8 @@ func ValidateOwned(k Key, t Owner) error {
 }
 
 func checkDuration(name string, d time.Duration) error {
-	if d < MinDuration || d > MaxDuration {
-		return fmt.Errorf("%w: %s is %v, want %v to %v", ErrInvalid, name, d, MinDuration, MaxDuration)
+	if d < limits.MinDuration || d > MaxDuration {
+		return fmt.Errorf("%w: %s is %v, want %v to %v", ErrInvalid, name, d, limits.MinDuration, MaxDuration)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ const (
 	Corrupt                       // the record cannot be read; do not run, alert somebody
 )
 
-var stateNames = [...]string{"invalid", "claimed", "busy", "done", "parked", "corrupt"}
+var stateNames = [...]string{"invalid", "claimed", "busy", "done", "dead-lettered", "corrupt"}
 
 // String is the state's name in lower case, "invalid" for the zero State.
 func (s State) String() string { return name(stateNames[:], uint8(s), "State") }
@@ -44,7 +44,7 @@ const (
 	Repaired                                   // the record could not be read
 )
 
-var completionNames = [...]string{"invalid", "completed", "already done", "late", "recreated", "repaired"}
+var completionNames = [...]string{"invalid", "completed", "completed by other", "late", "recreated", "repaired"}
 
 // String is the completion's name in lower case, "invalid" for the zero value.
 func (c CompleteResult) String() string { return name(completionNames[:], uint8(c), "CompleteResult") }

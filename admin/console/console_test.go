@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -49,13 +50,13 @@ type site struct {
 func newSite(t testing.TB, who string) *site {
 	s, ctx, token := &site{}, context.Background(), store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
-	_, errClaim := store.One(s).Claim(ctx, store.Claim{Key: dead, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
+	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", token)
 	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
 	w.Note(dead, report.NoteError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
-	if err = errors.Join(err, errClaim, store.One(s).DeadLetter(ctx, dead, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 )
 
 // What a command says by its exit code, beside 0 and "any other".
@@ -65,7 +65,7 @@ func lateVerdict(state *os.ProcessState, told error) error {
 // hold a NUL, which a key may: it is written as a store's names write it.
 func variables(claim dedup.Running, m message) []string {
 	id := claim.Key.ID
-	if len(id) > store.MaxPart {
+	if len(id) > limits.MaxPart {
 		id = claim.Key.Bounded().ID
 	}
 	variables := []string{

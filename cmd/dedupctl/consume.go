@@ -139,7 +139,7 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 // watched is either listener.
 type watched interface {
 	open.Watcher
-	store.Gauger
+	dedup.Gauger
 }
 
 // watch looks for lost records and reports, also during a drain, until the result is called.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -144,7 +145,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	t.Parallel()
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
 	reads := func(f string, s store.Store, env ...string) {
-		if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
@@ -172,8 +173,8 @@ func withDeadKeys(t *testing.T, n int) string {
 			Key:   store.Key{Application: "g", Topic: "t", ID: strconv.Itoa(i)},
 			Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
 		}
-		_, err := store.One(s).Claim(t.Context(), c)
-		if err = errors.Join(err, store.One(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
+		_, err := single.Of(s).Claim(t.Context(), c)
+		if err = errors.Join(err, single.Of(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}

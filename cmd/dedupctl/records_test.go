@@ -20,6 +20,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -72,7 +74,7 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 			k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A 1:" + store.NewOwner().String()}
 			readAndForget(t, f, s, k)
 			showsDeadLetters(t, f, s)
-			k.ID += strings.Repeat("x", store.MaxPart)
+			k.ID += strings.Repeat("x", limits.MaxPart)
 			if strings.Contains(name, "Java") {
 				if _, stderr := once(t, 1, "get", "-config", f, k.String()); !strings.Contains(stderr, "is a digest") {
 					t.Errorf("got %q, want why a long key cannot be found", stderr)
@@ -111,7 +113,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 // readAndForget follows k from a claim to its end, by the name that logs print.
 func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	t.Helper()
-	one := store.One(s)
+	one := single.Of(s)
 	says := func(code int, want string, args ...string) {
 		t.Helper()
 		stdout, stderr := once(t, code, args...)
@@ -158,7 +160,7 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + storetest.Server(t, "DEDUP_TEST_REDIS") + "']}, " + index
 	f, s := inUse(t, layers)
 	k := store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}
-	if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.(*layeredstore.Store).Wait(t.Context()); err != nil {
@@ -166,7 +168,7 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	}
 	once(t, 0, "forget", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
 	for _, want := range []store.State{store.Done, store.Claimed} {
-		v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+		v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 		if err != nil || v.State != want {
 			t.Errorf("got %v, %v, want %v", v.State, err, want)
 		}
@@ -182,7 +184,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 	f, s := inUse(t, "type: layered, layered: {index: sqlite, recent: memory}, sqlite: {file: '"+
 		filepath.Join(t.TempDir(), "records.db")+"'}")
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
-	if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	once(t, 0, "get", "-config", f, k.String())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -31,14 +32,14 @@ func inLayers(t *testing.T, redis string) config.Config {
 func finish(t *testing.T, s store.Store) store.Key {
 	t.Helper()
 	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
-	_, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Hour)
+	_, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour)
 	must(t, err)
 	return k
 }
 
 func claims(t *testing.T, s store.Store, k store.Key, want store.State) {
 	t.Helper()
-	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+	v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != want {
 		t.Errorf("got %v, %v, want %v", v.State, err, want)
 	}
@@ -63,13 +64,13 @@ func TestTheLayerInFrontKnowsWhatWasDoneBeforeTheStoreWasClosed(t *testing.T) {
 			s, closeStore, err = open.Store(t.Context(), index)
 			must(t, err)
 			claims(t, s, k, store.Done)
-			must(t, s.(store.Forgetter).Forget(t.Context(), k))
+			must(t, s.(store.Inspector).Forget(t.Context(), k))
 			must(t, closeStore())
 
 			s, closeStore, err = open.Store(t.Context(), c)
 			must(t, err)
 			claims(t, s, k, store.Done)
-			must(t, s.(store.Forgetter).Forget(t.Context(), k))
+			must(t, s.(store.Inspector).Forget(t.Context(), k))
 			claims(t, s, k, store.Claimed)
 			must(t, closeStore())
 		})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -146,7 +147,7 @@ func leaveExpired(t *testing.T, c config.Config) {
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
 	k := store.Key{Application: "app", Topic: "orders", ID: "expired"}
-	_, err = store.One(s).Complete(t.Context(), k, store.NewOwner(), time.Millisecond)
+	_, err = single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Millisecond)
 	must(t, err)
 	must(t, closeStore())
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -28,12 +29,12 @@ func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
 	k, token := store.Key{Application: "app", Topic: "orders", ID: "A1"}, store.NewOwner()
-	_, err = store.One(s).Complete(t.Context(), k, token, time.Hour)
+	_, err = single.Of(s).Complete(t.Context(), k, token, time.Hour)
 	must(t, err)
 	must(t, closeStore())
 	s, closeStore, err = open.Store(t.Context(), c)
 	must(t, err)
-	v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+	v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Done {
 		t.Errorf("got %v, %v, want done", v.State, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -37,7 +38,7 @@ func works(t *testing.T, c config.Config) {
 	}
 	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
 	token := store.NewOwner()
-	one := store.One(s)
+	one := single.Of(s)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Errorf("claim: got %v, %v, want claimed", v.State, err)
@@ -48,7 +49,7 @@ func works(t *testing.T, c config.Config) {
 	if err := closeStore(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if _, isRedis := store.As[store.Checker](s); !isRedis {
+	if _, isRedis := store.As[interface{ Check(context.Context) error }](s); !isRedis {
 		return
 	}
 	if _, err := one.Complete(ctx, k, token, time.Minute); err == nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
@@ -21,7 +22,7 @@ type table interface {
 // swept is a table with the gauges of its sweeper.
 type swept struct {
 	table
-	store.Gauger
+	dedup.Gauger
 }
 
 // Unwrap returns the table, for store.As.

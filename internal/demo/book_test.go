@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -26,7 +27,7 @@ func TestABookTellsTheNextProcessWhatWasRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := store.Key{Application: "demo", Topic: "orders", ID: "A"}
-	if _, err := store.One(noted{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
+	if _, err := single.Of(noted{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 

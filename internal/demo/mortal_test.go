@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -17,7 +18,7 @@ func TestADeadConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	var gone atomic.Bool
-	s, ctx := store.One(mortal{records, &gone}), t.Context()
+	s, ctx := single.Of(mortal{records, &gone}), t.Context()
 	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Owner: store.NewOwner()}
 	request := func(id string, token store.Owner) store.Claim {
 		key := store.Key{Application: "demo", Topic: "orders", ID: id}
@@ -42,7 +43,7 @@ func TestADeadConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		}
 	}
 	for id, want := range map[string]store.State{"A": store.Busy, "B": store.Claimed} {
-		if v, err := store.One(records).Claim(ctx, request(id, store.NewOwner())); err != nil || v.State != want {
+		if v, err := single.Of(records).Claim(ctx, request(id, store.NewOwner())); err != nil || v.State != want {
 			t.Errorf("the next consumer finds %s: %v, %v, want %v", id, v, err, want)
 		}
 	}

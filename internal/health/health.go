@@ -66,8 +66,8 @@ const storeTimeout = 3 * time.Second
 // Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.
 type Reporter struct {
 	application, group string
-	notes              store.Noter // nil if the store keeps no notes
-	keys               *keyStore   // nil until ProtectKeys, and if the store keeps no notes
+	notes              store.Monitor // nil if the store keeps no notes
+	keys               *keyStore     // nil until ProtectKeys, and if the store keeps no notes
 	log                *slog.Logger
 
 	saving  sync.Mutex                // guards unsaved, and is held while the store is called
@@ -81,14 +81,12 @@ type Reporter struct {
 	problems  []admin.Finding
 }
 
-var _ store.Gauger = (*Reporter)(nil)
-
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
 func NewReporter(application, group string, s store.Store, log *slog.Logger) *Reporter {
 	r := &Reporter{
 		application: application, group: group, log: log, unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
 	}
-	r.notes, _ = store.As[store.Noter](s)
+	r.notes, _ = store.As[store.Monitor](s)
 	return r
 }
 

@@ -116,7 +116,7 @@ func (k *topicKey) renewedWithin(d time.Duration) bool {
 }
 
 // compare returns an error if the notes name a setting that does not fit.
-func (k *topicKey) compare(ctx context.Context, from store.Noter) error {
+func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 	notes, err := from.GetMetadata(ctx, []string{k.board})
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (k *topicKey) compare(ctx context.Context, from store.Noter) error {
 
 // post saves the note for records that last for keep. Its name depends on keep, so that a consumer with a
 // shorter retention does not shorten the note of older records.
-func (k *topicKey) post(ctx context.Context, to store.Noter, keep time.Duration) error {
+func (k *topicKey) post(ctx context.Context, to store.Monitor, keep time.Duration) error {
 	text, _ := json.Marshal(k.KeySetting) // texts never fail
 	keep = min(keep+k.grace(), store.MaxDuration)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", text, keep))

@@ -17,7 +17,7 @@ const cacheTimeout = 100 * time.Millisecond
 
 // layered is a store with a cache. The cache keeps its records when the database is emptied or replaced.
 type layered interface {
-	CachedMetadata() (store.Noter, time.Duration)
+	CachedMetadata() (store.Monitor, time.Duration)
 }
 
 // keyStore passes calls on only while the store has a note of the topic's key setting, and none that conflicts.
@@ -25,8 +25,8 @@ type layered interface {
 type keyStore struct {
 	store.Store
 	application string
-	notes       store.Noter
-	cache       store.Noter // nil without layers
+	notes       store.Monitor
+	cache       store.Monitor // nil without layers
 	cacheKeep   time.Duration
 	setting     func(topic string) KeySetting
 	topics      sync.Map // of *topicKey, by name
@@ -45,7 +45,7 @@ func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySett
 	switch s := s.(type) {
 	case store.Transactor:
 		return keyTransactor{r.keys, s}
-	case store.Instant:
+	case interface{ Instant() }:
 		return instantKeyStore{r.keys}
 	}
 	return r.keys
@@ -247,5 +247,5 @@ func (s keyTransactor) Transact(
 
 type instantKeyStore struct{ *keyStore }
 
-// Instant implements [store.Instant].
+// Instant implements the marker of stores that answer from memory.
 func (instantKeyStore) Instant() {}

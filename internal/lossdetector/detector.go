@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -114,7 +115,7 @@ func (was *vital) late(number int64) bool {
 // outlived reports whether the store may have forgotten the number by itself: by
 // its own clock or by ours. They differ when one was set, or a machine slept.
 func (was *vital) outlived(b store.HeartbeatReply, c Checkup) bool {
-	return max(c.Answered-was.sent, b.Time.Sub(was.Time)) >= store.HeartbeatRetention
+	return max(c.Answered-was.sent, b.Time.Sub(was.Time)) >= limits.HeartbeatRetention
 }
 
 // jump is by how much the store's clock went on beyond what it can have, or fell

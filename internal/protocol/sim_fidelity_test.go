@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -26,7 +27,7 @@ func TestTheFakeStoreAnswersAsMemstoreDoes(t *testing.T) {
 type pair struct {
 	s       *sim
 	key     *simKey
-	shipped store.Single
+	shipped single.Caller
 	tokens  [5]store.Owner
 }
 
@@ -35,7 +36,7 @@ func newPair(t *testing.T, seed uint64) *pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &pair{s: newSim(seed, simBug{}, nil), key: &simKey{}, shipped: store.One(shipped)}
+	p := &pair{s: newSim(seed, simBug{}, nil), key: &simKey{}, shipped: single.Of(shipped)}
 	for i := range p.tokens {
 		p.tokens[i] = store.NewOwner().For(uint64(i % 3))
 	}

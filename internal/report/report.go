@@ -80,7 +80,7 @@ const (
 func (r *Report) Alive() bool { return !r.Ended && r.Age < silence }
 
 // Read returns the reports of all applications for about the last day, those of the latest hour last.
-func Read(ctx context.Context, s store.Noter) ([]Report, error) {
+func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
 	var boards []string
 	hours, now := map[string]time.Time{}, time.Now().Truncate(time.Hour)
 	for i := -24; i <= 1; i++ { // the clock of a consumer may be ahead

@@ -29,7 +29,7 @@ func Example() {
 
 // unreliable loses requests or replies.
 type unreliable struct {
-	store.Noter
+	store.Monitor
 	request, reply error
 	posts          int
 }
@@ -38,18 +38,18 @@ func (u *unreliable) PutMetadata(ctx context.Context, notes []store.Metadata) er
 	if u.posts++; u.request != nil {
 		return u.request
 	}
-	return errors.Join(u.Noter.PutMetadata(ctx, notes), u.reply)
+	return errors.Join(u.Monitor.PutMetadata(ctx, notes), u.reply)
 }
 
 func bubble(t *testing.T, test func(*testing.T, *unreliable, *report.Writer)) {
 	synctest.Test(t, func(t *testing.T) {
 		records, _ := memstore.New(memstore.Options{})
-		s := &unreliable{Noter: records}
+		s := &unreliable{Monitor: records}
 		test(t, s, report.NewWriter(s, "billing", store.NewOwner()))
 	})
 }
 
-func sum(t *testing.T, s store.Noter) (c report.Counts, latest report.Report) {
+func sum(t *testing.T, s store.Monitor) (c report.Counts, latest report.Report) {
 	t.Helper()
 	all, err := report.Read(t.Context(), s)
 	if err != nil {

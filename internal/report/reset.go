@@ -66,7 +66,7 @@ func (r Reset) Note() store.Metadata {
 }
 
 // Resets returns the resets of all applications for about the last day, the latest first.
-func Resets(ctx context.Context, s store.Noter) ([]Reset, error) {
+func Resets(ctx context.Context, s store.Monitor) ([]Reset, error) {
 	notes, err := s.GetMetadata(ctx, []string{resetBoard})
 	var all []Reset
 	for _, n := range notes {

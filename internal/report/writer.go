@@ -10,10 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Bounds that keep a report below store.MaxMetadata, and memory small while the store is down.
+// Bounds that keep a report below limits.MaxMetadata, and memory small while the store is down.
 const (
 	topicRoom = 5000 // bytes for all topics; each is in a report twice
 	topicSize = 110  // bytes of the counts of one topic
@@ -26,7 +27,7 @@ const OtherTopics = "(others)"
 
 // Writer collects the reports of one process. It is safe for concurrent use.
 type Writer struct {
-	store store.Noter
+	store store.Monitor
 	name  string // of its notes
 
 	mu     sync.Mutex                // guards the next four
@@ -51,7 +52,7 @@ type tick struct {
 }
 
 // NewWriter returns a writer for the process whose tokens follow node. It does no I/O.
-func NewWriter(s store.Noter, application string, node store.Owner) *Writer {
+func NewWriter(s store.Monitor, application string, node store.Owner) *Writer {
 	host, _ := os.Hostname() // the process id alone still helps
 	return &Writer{
 		store: s, name: store.NewOwner().String(),
@@ -148,7 +149,7 @@ func (w *Writer) collect(now time.Time) {
 func (w *Writer) encode(s State) (string, error) {
 	w.report.State = s
 	text, err := json.Marshal(&w.report)
-	if err != nil || len(text) > store.MaxMetadata {
+	if err != nil || len(text) > limits.MaxMetadata {
 		w.report.State = State{Ended: s.Ended, Cache: s.Cache}
 		text, err = json.Marshal(&w.report)
 	}

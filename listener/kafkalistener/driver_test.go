@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -206,7 +207,7 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.L
 
 // consumer is a running Listener or Transform.
 type consumer struct {
-	store.Gauger
+	dedup.Gauger
 	cancel context.CancelFunc
 	ended  chan struct{}
 	err    error

@@ -35,7 +35,7 @@ func TestARetryIsDueInSpiteOfRestarts(t *testing.T) {
 // transacting is a store with transactions that protect nothing. While it is down, it cannot read notes.
 type transacting struct {
 	store.Store
-	store.Noter
+	store.Monitor
 	down atomic.Bool
 }
 
@@ -49,13 +49,13 @@ func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store
 	if s.down.Load() {
 		return nil, errDown
 	}
-	return s.Noter.GetMetadata(ctx, boards)
+	return s.Monitor.GetMetadata(ctx, boards)
 }
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ran := newFakeRig(t, 1), &diary{}
-		records := &transacting{Store: r.store, Noter: r.store.(store.Noter)}
+		records := &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}
 		l, err := kafkalistener.New(r.group, records, kafkalistener.Options{
 			Retries: []time.Duration{}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		})

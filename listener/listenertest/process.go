@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,7 +44,7 @@ func (p *process) lapse() {
 	p.claims = nil
 	p.run.mu.Unlock()
 	for _, c := range claims {
-		err := store.One(p.run.Records).Release(context.Background(), c.Key, c.Owner, true)
+		err := single.Of(p.run.Records).Release(context.Background(), c.Key, c.Owner, true)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) {
 			p.run.fail(fmt.Errorf("ending the claim of %v: %w", c.Key, err))
 		}

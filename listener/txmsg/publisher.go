@@ -26,7 +26,7 @@ type Handler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*
 // tells the broker whether the handler's transaction was committed. It is safe for concurrent use.
 type Publisher struct {
 	settings rmq.Settings
-	records  store.Getter
+	records  store.Inspector
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that a warning has named
 }
@@ -43,9 +43,9 @@ func New(l *listener.DedupConcurrentListener) (*Publisher, error) {
 	if _, ok := settings.Store.(store.Transactor); !ok {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
 	}
-	records, ok := store.As[store.Getter](settings.Store)
+	records, ok := store.As[store.Inspector](settings.Store)
 	if !ok {
-		return nil, errors.New("txmsg: the store must be a store.Getter, to tell how a transaction ended")
+		return nil, errors.New("txmsg: the store must be a store.Inspector, to tell how a transaction ended")
 	}
 	return &Publisher{settings: settings, records: records}, nil
 }

@@ -57,7 +57,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 
 	observer, err := prommetrics.New(registry, "billing", "orders")
 	check(err)
-	options := dedup.Options{Observer: observer, Gaugers: []store.Gauger{sweeper, reconciler}}
+	options := dedup.Options{Observer: observer, Gaugers: []dedup.Gauger{sweeper, reconciler}}
 	l := must(dedup.New(records, options)) // with a broker: a listener with Options{Guard: options}
 	check(observer.Gauges(l))
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

@@ -111,7 +111,7 @@ func lead(ctx context.Context, s settings, shop *shop, records *mysqlstore.Store
 // finish has a consumer process and the reconciler work until every order is
 // applied and marked.
 func finish(
-	ctx context.Context, s settings, shop *shop, records store.Scanner, r *reconcile.Reconciler,
+	ctx context.Context, s settings, shop *shop, records store.Inspector, r *reconcile.Reconciler,
 ) (kills int, err error) {
 	ctx, leave := context.WithTimeout(ctx, 5*time.Minute)
 	var beside sync.WaitGroup

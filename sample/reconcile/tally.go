@@ -17,7 +17,7 @@ type tally struct {
 	marked            int // as done, by the records
 }
 
-func count(ctx context.Context, shop *shop, records store.Scanner) (t tally, err error) {
+func count(ctx context.Context, shop *shop, records store.Inspector) (t tally, err error) {
 	t.orders = shop.orders
 	if t.applied, t.distinct, err = shop.applied(ctx); err != nil {
 		return t, err
@@ -40,7 +40,7 @@ func (t tally) lost() int       { return t.orders - t.distinct }
 func (t tally) unfinished() int { return t.orders - t.marked }
 
 // await waits until every order is applied and marked.
-func await(ctx context.Context, shop *shop, records store.Scanner) error {
+func await(ctx context.Context, shop *shop, records store.Inspector) error {
 	return stage.Await(ctx, func() (bool, error) {
 		t, err := count(ctx, shop, records)
 		return t.lost() <= 0 && t.unfinished() <= 0, err
@@ -48,7 +48,7 @@ func await(ctx context.Context, shop *shop, records store.Scanner) error {
 }
 
 // conclude prints the last line, and tells whether it is what it should be.
-func conclude(ctx context.Context, shop *shop, records store.Scanner, kills int, by reconcile.Stats) error {
+func conclude(ctx context.Context, shop *shop, records store.Inspector, kills int, by reconcile.Stats) error {
 	t, err := count(ctx, shop, records)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
@@ -34,7 +35,7 @@ func (l *load) key() store.Key {
 
 func claims(b *testing.B, s store.Store, _ string, k store.Key) {
 	r, ctx := request(k), context.Background()
-	one := store.One(s)
+	one := single.Of(s)
 	v, err := one.Claim(ctx, r)
 	if err == nil && v.State == store.Claimed {
 		_, err = one.Complete(ctx, k, r.Owner, keepTime)

@@ -30,29 +30,15 @@ var (
 	_ layeredstore.Recent = (*redisstore.Store)(nil)
 )
 
-// whole is a layered store with the abilities that store.As finds in its index, because the
-// suite looks for them in the store itself.
+// whole is a layered store with the Sweeper of its index, because the suite does not use store.As.
 type whole struct {
 	*layeredstore.Store
-	store.Getter
-	store.Scanner
 	store.Sweeper
-	store.Knower
-}
-
-// beating is one whose index is a Pulser.
-type beating struct {
-	whole
-	store.Pulser
-}
-
-func as[T any](s store.Store) T {
-	ability, _ := store.As[T](s)
-	return ability
 }
 
 func wholeOf(s *layeredstore.Store) whole {
-	return whole{s, as[store.Getter](s), as[store.Scanner](s), as[store.Sweeper](s), as[store.Knower](s)}
+	sweeper, _ := store.As[store.Sweeper](s)
+	return whole{s, sweeper}
 }
 
 // badly are layers in front that work, and that misbehave in every way that they may.
@@ -77,7 +63,7 @@ func TestContractInMemory(t *testing.T) {
 		t.Run("recent "+name, func(t *testing.T) {
 			storetest.Run(t, storetest.Harness{FakeTime: true, New: func(t testing.TB) store.Store {
 				s := layered(t, &index{Store: memory(t)}, recent(t), layeredstore.Options{})
-				return beating{wholeOf(s), as[store.Pulser](s)}
+				return wholeOf(s)
 			}})
 		})
 	}
@@ -109,7 +95,10 @@ func TestContractOnSQLite(t *testing.T) {
 			r := all[name](t)
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
-			storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return wholeOf(s) }, Hooks: hooks(db, "dedup_record", s, r)})
+			storetest.Run(t, storetest.Harness{
+				New: func(testing.TB) store.Store { return wholeOf(s) }, NoHeartbeats: true,
+				Hooks: hooks(db, "dedup_record", s, r),
+			})
 		})
 	}
 }
@@ -123,7 +112,7 @@ func TestContractOnMariaDBAndRedis(t *testing.T) {
 			r := recent(t)
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
-			all := beating{wholeOf(s), as[store.Pulser](s)}
+			all := wholeOf(s)
 			storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return all }, Hooks: hooks(db, table, s, r)})
 		})
 	}

@@ -26,26 +26,27 @@ func (d *doubt) within(t time.Duration) bool {
 	return at != nil && time.Since(*at) < t
 }
 
-// watched is an index that is a Pulser. It notes the doubts that a pulse brings or finds.
-type watched struct {
-	store.Store
-	pulser store.Pulser
-	doubt  *doubt
-}
-
-// Unwrap returns the index.
-func (w *watched) Unwrap() store.Store { return w.Store }
-
-// Heartbeat passes the pulse on to the index.
-func (w *watched) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	if p.LossSuspected {
-		w.doubt.note(time.Now())
+// Heartbeat passes the heartbeat on to the index. If the heartbeat or a reply says that the index may have lost
+// records, Transact stops trusting the cache.
+func (s *Store) Heartbeat(ctx context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if h.LossSuspected {
+		s.recent.doubt.note(time.Now())
 	}
-	beats, err := w.pulser.Heartbeat(ctx, p)
-	for _, b := range beats {
-		if b.SinceLossSuspected >= 0 {
-			w.doubt.note(time.Now().Add(-b.SinceLossSuspected))
+	replies, err := s.index.Heartbeat(ctx, h)
+	for _, r := range replies {
+		if r.SinceLossSuspected >= 0 {
+			s.recent.doubt.note(time.Now().Add(-r.SinceLossSuspected))
 		}
 	}
-	return beats, err
+	return replies, err
+}
+
+// PutMetadata saves the entries in the index.
+func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	return s.index.PutMetadata(ctx, entries)
+}
+
+// GetMetadata reads the entries from the index.
+func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	return s.index.GetMetadata(ctx, groups)
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -36,7 +37,7 @@ func Example() {
 		log.Fatal(err)
 	}
 
-	one, key := store.One(records), store.Key{Application: "billing", Topic: "orders", ID: "A1001"}
+	one, key := single.Of(records), store.Key{Application: "billing", Topic: "orders", ID: "A1001"}
 	for range 2 {
 		token := store.NewOwner()
 		verdict, err := one.Claim(ctx, store.Claim{Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour})

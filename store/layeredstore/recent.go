@@ -23,7 +23,7 @@ const (
 // recent is the layer in front, and what the Store knows about it.
 type recent struct {
 	layer   Recent
-	index   store.Knower
+	index   store.Inspector
 	instant bool // the layer answers from memory
 	keep    time.Duration
 	within  time.Duration // recent is told this long after the index has saved a key, or never
@@ -53,8 +53,8 @@ type news struct {
 // hearsay is the news that the index has called k done, which leave open until when.
 func hearsay(k store.Key, t store.Owner) news { return news{key: k, token: t} }
 
-func newRecent(layer Recent, index store.Knower, keep time.Duration) *recent {
-	_, instant := layer.(store.Instant)
+func newRecent(layer Recent, index store.Inspector, keep time.Duration) *recent {
+	_, instant := layer.(interface{ Instant() })
 	return &recent{layer: layer, index: index, instant: instant, keep: keep, within: tellTime, start: time.Now()}
 }
 
@@ -214,7 +214,7 @@ func (r *recent) forget(ctx context.Context, k store.Key) error {
 }
 
 // forgetful is a Recent that remembers nothing.
-type forgetful struct{ store.Store }
+type forgetful struct{ Recent }
 
 func (forgetful) Instant() {}
 

@@ -15,8 +15,8 @@ import (
 // Index is the durable layer: a Store of mysqlstore or sqlitestore.
 type Index interface {
 	store.Store
-	store.Knower
-	store.Forgetter
+	store.Inspector
+	store.Monitor
 	store.Transactor
 }
 
@@ -24,8 +24,7 @@ type Index interface {
 // to the same process.
 type Recent interface {
 	store.Store
-	store.Knower
-	store.Forgetter
+	store.Inspector
 }
 
 // Filter remembers which keys have been begun, so that Transact does not look for the record
@@ -60,7 +59,6 @@ type Store struct {
 	recent *recent
 	filter Filter
 	reads  worth // of reading the index before a transaction
-	outer  store.Store
 	cache  report.Cache
 
 	readFirst, falseAlarms atomic.Uint64 // for Stats
@@ -68,7 +66,8 @@ type Store struct {
 
 var (
 	_ store.Store      = (*Store)(nil)
-	_ store.Forgetter  = (*Store)(nil)
+	_ store.Inspector  = (*Store)(nil)
+	_ store.Monitor    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
 )
 
@@ -88,7 +87,7 @@ func New(index Index, front Recent, o Options) (*Store, error) {
 	}
 	if front == nil {
 		errs = append(errs, errors.New("recent is nil: only with Options.Filter can it be left out"))
-	} else if java, ok := store.As[store.JavaSharer](front); ok && java.SharesWithJava() {
+	} else if java, ok := store.As[interface{ SharesWithJava() bool }](front); ok && java.SharesWithJava() {
 		errs = append(errs, errors.New("recent shares its records with the Java original, whose names of two keys can be"+
 			" the same; make it with redisstore.New"))
 	}
@@ -102,26 +101,23 @@ func New(index Index, front Recent, o Options) (*Store, error) {
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
-	s := &Store{index: index, recent: newRecent(front, index, o.Retention), filter: o.Filter, outer: index}
+	s := &Store{index: index, recent: newRecent(front, index, o.Retention), filter: o.Filter}
 	if _, none := front.(forgetful); !none {
 		s.cache.Retention = o.Retention
 		if s.recent.instant {
 			s.cache.Memory = store.NewOwner().String()[:16]
 		}
 	}
-	if pulser, ok := store.As[store.Pulser](index); ok {
-		s.outer = &watched{index, pulser, &s.recent.doubt}
-	}
 	return s, nil
 }
 
 // Unwrap returns the index, for [store.As].
-func (s *Store) Unwrap() store.Store { return s.outer }
+func (s *Store) Unwrap() store.Store { return s.index }
 
 // CachedMetadata returns the notes of the layer in front, or nil if it has none, and how long that layer remembers
 // a key. Listeners use it to notice a changed key setting after the index was emptied or replaced.
-func (s *Store) CachedMetadata() (store.Noter, time.Duration) {
-	notes, _ := store.As[store.Noter](s.recent.layer)
+func (s *Store) CachedMetadata() (store.Monitor, time.Duration) {
+	notes, _ := store.As[store.Monitor](s.recent.layer)
 	return notes, s.recent.keep
 }
 
@@ -190,6 +186,19 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) { s.index.R
 // FencingToken draws the number at the index.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	return s.index.FencingToken(ctx, k, t)
+}
+
+// Get reads the record from the index.
+func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	return s.index.Get(ctx, k)
+}
+
+// LookUp asks the index.
+func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) { s.index.LookUp(ctx, queries) }
+
+// Scan lists the records of the index.
+func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
+	return s.index.Scan(ctx, q)
 }
 
 // Forget removes the record of k from both layers, so that the key can run again. It takes a

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
@@ -125,7 +126,7 @@ func TestAForgottenKeyRunsAgainAlthoughRecentIsToldLate(t *testing.T) {
 			consumer := layered(t, x, &front{Recent: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
-			if _, err := store.One(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
+			if _, err := single.Of(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
 				t.Fatal(err)
 			}
 			if err := tool.Forget(t.Context(), k); err != nil {
@@ -181,7 +182,7 @@ func TestRecentDoesNotOutliveTheRecord(t *testing.T) {
 			s := layered(t, &index{Store: memory(t)}, &front{Recent: memory(t), late: 100 * time.Millisecond},
 				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
-			if _, err := store.One(s).Complete(t.Context(), k, store.NewOwner(), keep); err != nil {
+			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), keep); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(keep)
@@ -223,7 +224,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 		x := &index{Store: memory(t)}
 		for name, recent := range map[string]layeredstore.Recent{"far away": opaque{memory(t)}, "in memory": memory(t)} {
 			s, k, token := layered(t, x, recent, layeredstore.Options{}), newKey(), store.NewOwner()
-			if _, err := store.One(x).Complete(t.Context(), k, token, keepTime); err != nil {
+			if _, err := single.Of(x).Complete(t.Context(), k, token, keepTime); err != nil {
 				t.Fatal(err)
 			}
 			x.claims.Store(0)
@@ -282,7 +283,7 @@ func TestTransactionsDoNotAskRecentWhileRecordsAreInDoubt(t *testing.T) {
 		transacts(t, s, k, store.Claimed)
 		x.Store = memory(t) // the index is restored from an old backup
 		transacts(t, s, k, store.Done)
-		pulser, ok := store.As[store.Pulser](s)
+		pulser, ok := store.As[store.Monitor](s)
 		if !ok {
 			t.Fatal("the index is a Pulser, which store.As does not find")
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -38,7 +39,7 @@ func (x *index) LookUp(ctx context.Context, questions []store.DoneQuery) {
 func (x *index) Transact(ctx context.Context, r store.TxRequest,
 	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	x.transactions.Add(1)
-	one := store.One(x.Store)
+	one := single.Of(x.Store)
 	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: leaseTime, AttemptRetention: horizonTime})
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -125,10 +126,10 @@ func request(k store.Key) store.Claim {
 func runs(t testing.TB, s *layeredstore.Store, k store.Key) {
 	t.Helper()
 	r := request(k)
-	if v, err := store.One(s).Claim(t.Context(), r); err != nil || v.State != store.Claimed {
+	if v, err := single.Of(s).Claim(t.Context(), r); err != nil || v.State != store.Claimed {
 		t.Fatalf("claim: got %v, %v, want claimed", v.State, err)
 	}
-	if _, err := store.One(s).Complete(t.Context(), k, r.Owner, keepTime); err != nil {
+	if _, err := single.Of(s).Complete(t.Context(), k, r.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Wait(t.Context()); err != nil {
@@ -138,7 +139,7 @@ func runs(t testing.TB, s *layeredstore.Store, k store.Key) {
 
 func answers(t testing.TB, s store.Store, k store.Key, want store.State) {
 	t.Helper()
-	if v, err := store.One(s).Claim(t.Context(), request(k)); err != nil || v.State != want {
+	if v, err := single.Of(s).Claim(t.Context(), request(k)); err != nil || v.State != want {
 		t.Errorf("claim: got %v, %v, want %v", v.State, err, want)
 	}
 }

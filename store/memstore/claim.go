@@ -56,7 +56,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds, by the wall clock at New plus the time since then.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (fence int64, err error) {
-	if err := check(ctx, "fence", store.ValidateOwned(k, t)); err != nil {
+	if err := check(ctx, "fence", k.ValidateOwned(t)); err != nil {
 		return 0, err
 	}
 	s.on(k, func(r *record, now int64) (changed bool) {

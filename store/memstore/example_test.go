@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -17,7 +18,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	one, ctx := store.One(s), context.Background()
+	one, ctx := single.Of(s), context.Background()
 	key := store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: "A1001"}
 	deliver := func(t store.Owner) {
 		v, err := one.Claim(ctx, store.Claim{Key: key, Owner: t, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 type note struct {
@@ -15,7 +16,7 @@ type note struct {
 
 // PutMetadata saves the notes.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := check(ctx, "post", store.ValidateMetadata(notes)); err != nil {
+	if err := check(ctx, "post", rule.ValidateMetadata(notes)); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -42,6 +43,6 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 	}
 	n := node{p.Application, p.Node}
 	b.Before = s.pulses[n].number
-	s.pulses[n] = pulse{p.Number, now + store.HeartbeatRetention.Milliseconds()}
+	s.pulses[n] = pulse{p.Number, now + limits.HeartbeatRetention.Milliseconds()}
 	return []store.HeartbeatReply{b}, nil
 }

@@ -42,14 +42,9 @@ type Store struct {
 
 var (
 	_ store.Store     = (*Store)(nil)
-	_ store.Pulser    = (*Store)(nil)
-	_ store.Noter     = (*Store)(nil)
-	_ store.Getter    = (*Store)(nil)
-	_ store.Knower    = (*Store)(nil)
-	_ store.Forgetter = (*Store)(nil)
-	_ store.Scanner   = (*Store)(nil)
+	_ store.Monitor   = (*Store)(nil)
+	_ store.Inspector = (*Store)(nil)
 	_ store.Sweeper   = (*Store)(nil)
-	_ store.Instant   = (*Store)(nil)
 )
 
 // New returns an empty store, or an error that wraps [store.ErrInvalid] and

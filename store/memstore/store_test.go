@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -27,7 +29,7 @@ func TestAFullStoreRefusesNewKeysUntilOneExpires(t *testing.T) {
 		claim(t, s, request("1"), store.Claimed)
 		claim(t, s, request("2"), store.Claimed)
 
-		v, err := store.One(s).Claim(t.Context(), request("3"))
+		v, err := single.Of(s).Claim(t.Context(), request("3"))
 		var failed *store.Error
 		if v.State != 0 || !errors.As(err, &failed) || failed.Class != store.NotApplied {
 			t.Errorf("claim on a new key: got %v, %v; want an error of class not applied", v.State, err)
@@ -47,7 +49,7 @@ func TestAFullStoreRefusesNewKeysUntilOneExpires(t *testing.T) {
 func TestWritesRemoveWhatExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, memstore.Options{})
-		one, random := store.One(s), rand.New(rand.NewPCG(1, 2))
+		one, random := single.Of(s), rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			r := request(strconv.Itoa(random.IntN(200)))
 			v, err := one.Claim(t.Context(), r)
@@ -100,7 +102,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	s := newStore(t, memstore.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	one, r := store.One(s), request("1")
+	one, r := single.Of(s), request("1")
 	_, claimErr := one.Claim(ctx, r)
 	_, completeErr := one.Complete(ctx, r.Key, r.Owner, keepTime)
 	_, fenceErr := s.FencingToken(ctx, r.Key, r.Owner)
@@ -111,10 +113,10 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	for op, err := range map[string]error{
 		"get": getErr, "scan": scanErr, "sweep": sweepErr, "forget": s.Forget(ctx, r.Key),
 		"claim": claimErr, "complete": completeErr, "fence": fenceErr,
-		"release": one.Release(ctx, r.Key, r.Owner, true),
-		"park":    one.DeadLetter(ctx, r.Key, r.Owner, keepTime),
-		"renew":   one.Renew(ctx, r.Key, r.Owner),
-		"pulse":   pulseErr,
+		"release":     one.Release(ctx, r.Key, r.Owner, true),
+		"dead letter": one.DeadLetter(ctx, r.Key, r.Owner, keepTime),
+		"renew":       one.Renew(ctx, r.Key, r.Owner),
+		"pulse":       pulseErr,
 	} {
 		want := "memstore: " + op + ": context canceled (not applied)"
 		if err == nil || err.Error() != want || !errors.Is(err, context.Canceled) {
@@ -136,7 +138,7 @@ func TestPulsesOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(store.HeartbeatRetention / 2)
+			time.Sleep(limits.HeartbeatRetention / 2)
 		}
 		if got := s.Pulses(); got != 20 {
 			t.Errorf("got the pulses of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)

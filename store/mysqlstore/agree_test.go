@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -132,7 +133,7 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 				return answer{text: fmt.Sprint(err)}
 			}
 	}
-	n, err := store.One(a.s).FencingToken(ctx, a.key, token)
+	n, err := single.Of(a.s).FencingToken(ctx, a.key, token)
 	return fmt.Sprintf("fence %d", i), drawn(n, err),
 		func(r *rule.Record, now int64) answer { return drawn(r.Draw(token, now)) }
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -76,7 +77,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 
 // owns takes the steps that only the owner of a claim or of a pulse can take.
 func owns(t *testing.T, s *mysqlstore.Store) {
-	ctx, one, cs := within(t, ample), store.One(s), requests(newKeys(2))
+	ctx, one, cs := within(t, ample), single.Of(s), requests(newKeys(2))
 	cs[1].Owner = cs[0].Owner
 	claimsAll(t, s, cs)
 	try := func(token store.Owner, want error) {

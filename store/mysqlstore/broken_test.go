@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -47,9 +48,9 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 			err := briefly(t, patience, func(ctx context.Context) (err error) {
 				switch i % 3 {
 				case 0:
-					_, err = store.One(s).Claim(ctx, request(newKey(), store.NewOwner()))
+					_, err = single.Of(s).Claim(ctx, request(newKey(), store.NewOwner()))
 				case 1:
-					_, err = store.One(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
+					_, err = single.Of(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
 				default:
 					err = claimMany(ctx, s, requests(newKeys(3)))[2].Err
 				}
@@ -92,14 +93,14 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 				k := store.Key{Application: "app", Topic: "t", ID: string(rune('a'+c%4)) + string(rune('0'+round))}
 				token := store.NewOwner()
 				if insist(t, func(ctx context.Context) (store.State, error) {
-					v, err := store.One(s).Claim(ctx, request(k, token))
+					v, err := single.Of(s).Claim(ctx, request(k, token))
 					return v.State, err
 				}) != store.Claimed {
 					continue
 				}
 				owners.take(k, token)
 				insist(t, func(ctx context.Context) (store.CompleteResult, error) {
-					return store.One(s).Complete(ctx, k, token, keep)
+					return single.Of(s).Complete(ctx, k, token, keep)
 				})
 				completed.Store(k, true)
 				count.Add(1)

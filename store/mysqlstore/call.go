@@ -17,7 +17,7 @@ const (
 	opComplete = "complete"
 	opRelease  = "release"
 	opRenew    = "renew"
-	opPark     = "park"
+	opPark     = "dead letter" // must equal store.DeadLetter.String()
 	opFence    = "fence"
 	opTransact = "transact" // a record that says done from the start, in a transaction
 )

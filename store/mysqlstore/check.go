@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -136,7 +137,7 @@ func (s *Store) tryStatements(ctx context.Context) error {
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k
 	other.ID += "+"
-	a, b, one := store.NewOwner(), store.NewOwner(), store.One(s)
+	a, b, one := store.NewOwner(), store.NewOwner(), single.Of(s)
 	claim := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
 			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute})

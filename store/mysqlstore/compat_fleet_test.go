@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -34,7 +35,7 @@ func (g *granted) race(t *testing.T, o original, s *mysqlstore.Store, k store.Ke
 			}
 		})
 		all.Go(func() {
-			v, err := store.One(s).Claim(t.Context(), request(k, store.NewOwner()))
+			v, err := single.Of(s).Claim(t.Context(), request(k, store.NewOwner()))
 			if err != nil {
 				t.Error(err)
 			}
@@ -200,7 +201,7 @@ func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 	ctx := l.t.Context()
 	for range fleetTurns {
 		k, a := goldenKey("", strconv.Itoa(random.IntN(fleetKeys))), store.NewOwner()
-		v, err := store.One(s).Claim(ctx, request(k, a))
+		v, err := single.Of(s).Claim(ctx, request(k, a))
 		switch {
 		case err != nil:
 			l.t.Error(err)
@@ -212,11 +213,11 @@ func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 			l.callback(ctx, "we", o, k, random, func(done bool) error {
 				if done {
 					l.count("our success")
-					_, err := store.One(s).Complete(ctx, k, a, time.Hour)
+					_, err := single.Of(s).Complete(ctx, k, a, time.Hour)
 					return err
 				}
 				l.count("our failure")
-				return store.One(s).Release(ctx, k, a, true)
+				return single.Of(s).Release(ctx, k, a, true)
 			})
 		default:
 			l.t.Errorf("claim: got %+v", v)

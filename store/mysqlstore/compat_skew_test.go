@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -35,7 +36,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				o.expire = 500 * time.Millisecond
 				sent = time.Now()
 				o.wantMeets(t, theirs, runs)
-				v, err := store.One(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
+				v, err := single.Of(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
 				if v.State != store.Busy && time.Since(sent) < o.expire/2 || err != nil {
 					t.Errorf("got %+v, %v, want busy", v, err)
 				}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -63,7 +64,7 @@ func ExampleStore_Migrate() {
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
 	token := store.NewOwner()
 	claim := store.Claim{Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}
-	one := store.One(records)
+	one := single.Of(records)
 	first, err := one.Claim(ctx, claim)
 	if err != nil {
 		log.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -22,7 +23,7 @@ import (
 // eachCall has every kind of call. Each returns nil only if a server answers that has the
 // claims of held, which are two, and the done record of done.
 func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[string]func(context.Context) error {
-	one, k, token := store.One(s), held[0].Key, held[0].Owner
+	one, k, token := single.Of(s), held[0].Key, held[0].Owner
 	note := store.Metadata{Group: "board", Name: k.ID, Text: "text", Retention: time.Hour}
 	want := func(ok bool, err error) error {
 		if err == nil && !ok {

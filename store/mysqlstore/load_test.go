@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -130,15 +131,15 @@ func (l *load) request(random *rand.Rand) store.Claim {
 
 func (l *load) single(s *mysqlstore.Store, random *rand.Rand) {
 	r := l.request(random)
-	v, err := store.One(s).Claim(within(l.t, ample), r)
+	v, err := single.Of(s).Claim(within(l.t, ample), r)
 	if !l.grants(r, v, err) {
 		return
 	}
 	l.give(r.Key)
 	if random.IntN(2) == 0 {
-		err = store.One(s).Release(within(l.t, ample), r.Key, r.Owner, true)
+		err = single.Of(s).Release(within(l.t, ample), r.Key, r.Owner, true)
 	} else {
-		_, err = store.One(s).Complete(within(l.t, ample), r.Key, r.Owner, time.Millisecond)
+		_, err = single.Of(s).Complete(within(l.t, ample), r.Key, r.Owner, time.Millisecond)
 	}
 	if err != nil {
 		l.t.Errorf("settle: %v", err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -80,7 +81,7 @@ func overtaken(t *testing.T, s *mysqlstore.Store, k store.Key) {
 	for range 10 {
 		waiting := make(chan error, 1)
 		go func() {
-			_, err := store.One(s).Claim(within(t, ample), request(k, store.NewOwner()))
+			_, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			waiting <- err
 		}()
 		n := 0
@@ -111,10 +112,10 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		claims(t, s, request(k, token), 1)
 		unlock := locked(t, db, s, k)
 
-		_, err := store.One(s).Complete(within(t, ample), k, token, time.Hour)
+		_, err := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
 		fails(t, "complete", err, store.NotApplied)
-		fails(t, "release", store.One(s).Release(within(t, ample), k, token, true), store.NotApplied)
-		fails(t, "renew", store.One(s).Renew(within(t, ample), k, token), store.NotApplied)
+		fails(t, "release", single.Of(s).Release(within(t, ample), k, token, true), store.NotApplied)
+		fails(t, "renew", single.Of(s).Renew(within(t, ample), k, token), store.NotApplied)
 		other, mine := newKey(), store.NewOwner()
 		claims(t, s, request(other, mine), 1)
 		settled := settleMany(within(t, ample), s, []store.Settlement{
@@ -126,7 +127,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 			t.Errorf("complete beside it: got %v, %v, want completed", settled[1].Result, settled[1].Err)
 		}
 		fails(t, "complete with little time", briefly(t, lockWait/8, func(ctx context.Context) error {
-			_, err := store.One(s).Complete(ctx, k, token, time.Hour)
+			_, err := single.Of(s).Complete(ctx, k, token, time.Hour)
 			return err
 		}), store.MaybeApplied)
 		unlock()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -32,7 +33,7 @@ func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 			}
 			late := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 			claims(t, s, request(late.Key, late.Owner), 1)
-			if err := store.One(s).Release(within(t, ample), late.Key, late.Owner, true); err != nil {
+			if err := single.Of(s).Release(within(t, ample), late.Key, late.Owner, true); err != nil {
 				t.Fatal(err)
 			}
 			late.Owner = store.NewOwner()

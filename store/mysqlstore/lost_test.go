@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -40,21 +41,21 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		claims(t, s, request(k, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := store.One(s).Renew(within(t, ample), k, token); err != nil {
+		if err := single.Of(s).Renew(within(t, ample), k, token); err != nil {
 			t.Fatalf("renew: %v", err)
 		}
 		knows(t, s)
 		proxy.CutReplies(1)
-		first, err := store.One(s).FencingToken(within(t, ample), k, token)
+		first, err := single.Of(s).FencingToken(within(t, ample), k, token)
 		if err != nil {
 			t.Fatalf("fence: %v", err)
 		}
-		if next, err := store.One(s).FencingToken(within(t, ample), k, token); err != nil || next <= first {
+		if next, err := single.Of(s).FencingToken(within(t, ample), k, token); err != nil || next <= first {
 			t.Fatalf("fence after %d: got %d, %v, want more", first, next, err)
 		}
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := store.One(s).Release(within(t, ample), k, token, false); err != nil {
+		if err := single.Of(s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatalf("release: %v", err)
 		}
 		token = store.NewOwner()
@@ -67,7 +68,7 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		claims(t, s, request(parked, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := store.One(s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := single.Of(s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatalf("park: %v", err)
 		}
 		answers(t, s, parked, store.DeadLettered)
@@ -134,7 +135,7 @@ func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
 				knows(t, s)
 				lose(proxy)
 				fails(t, "claim", briefly(t, patience, func(ctx context.Context) error {
-					_, err := store.One(s).Claim(ctx, request(k, token))
+					_, err := single.Of(s).Claim(ctx, request(k, token))
 					return err
 				}), store.MaybeApplied)
 				proxy.Heal()
@@ -143,7 +144,7 @@ func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
 				knows(t, s)
 				lose(proxy)
 				fails(t, "complete", briefly(t, patience, func(ctx context.Context) error {
-					_, err := store.One(s).Complete(ctx, k, token, time.Hour)
+					_, err := single.Of(s).Complete(ctx, k, token, time.Hour)
 					return err
 				}), store.MaybeApplied)
 				proxy.Heal()

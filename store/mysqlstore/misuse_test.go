@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -123,7 +124,7 @@ func TestAMissingStepIsToldWithItsRemedy(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		missing := over(t, db, table(t, db))
-		_, err := store.One(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		_, err := single.Of(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 		fails(t, "claim without a table", err, store.NotRetryable)
 		tells(t, err, "call Migrate, or run the statement of Schema")
 		wrong := over(t, opened(t, "root@tcp("+address+")/dedup?innodb_lock_wait_time=1"), "any")

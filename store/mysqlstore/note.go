@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 var (
-	_ store.Noter = (*Store)(nil)
-	_ store.Noter = (*Sharded)(nil)
+	_ store.Monitor = (*Store)(nil)
+	_ store.Monitor = (*Sharded)(nil)
 )
 
 // notesAtOnce keeps a statement below the 4 MB that MySQL 5.6 accepts.
@@ -32,7 +33,7 @@ func (s *Store) noteRow(board, name string) *call {
 
 // PutMetadata saves the notes as rows of the table of records, 64 in one statement. It does not retry.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := store.ValidateMetadata(notes); err != nil {
+	if err := rule.ValidateMetadata(notes); err != nil {
 		return fmt.Errorf("mysqlstore: post: %w", err)
 	}
 	for part := range slices.Chunk(notes, notesAtOnce) {

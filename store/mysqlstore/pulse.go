@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -45,11 +46,11 @@ func (s *Store) beat(ctx context.Context, p store.Heartbeat) (b store.HeartbeatR
 	}
 	own, doubt := s.sign(p.Application, p.Node.String()), s.sign(p.Application, "doubt")
 	if p.LossSuspected {
-		if err := s.note(ctx, tx, doubt, p.Number, store.SuspectedLossRetention); err != nil {
+		if err := s.note(ctx, tx, doubt, p.Number, limits.SuspectedLossRetention); err != nil {
 			return b, err
 		}
 	}
-	if err := s.note(ctx, tx, own, p.Number, store.HeartbeatRetention); err != nil {
+	if err := s.note(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
 		return b, err
 	}
 	if err := s.identify(ctx, tx, own, doubt, &b); err != nil {

@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // pulsed is what the only part of s answers.
-func pulsed(t *testing.T, s store.Pulser, p store.Heartbeat) store.HeartbeatReply {
+func pulsed(t *testing.T, s store.Monitor, p store.Heartbeat) store.HeartbeatReply {
 	t.Helper()
 	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil || len(beats) != 1 {
@@ -65,7 +66,7 @@ func TestAnExpiredPulseAndAnExpiredDoubtAreForgotten(t *testing.T) {
 		if b := pulsed(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
 			t.Fatalf("got %+v, want 7 before and a doubt", b)
 		}
-		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), store.HeartbeatRetention.Milliseconds())
+		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), limits.HeartbeatRetention.Milliseconds())
 		p.Number = 9
 		if b := pulsed(t, s, p); b.Before != 0 || b.SinceLossSuspected < 0 {
 			t.Errorf("after HeartbeatRetention: got %+v, want nothing before and the doubt", b)

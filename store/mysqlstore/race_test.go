@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -95,7 +96,7 @@ func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 				return
 			}
 			for i, k := range keys {
-				v, err := store.One(s).Claim(within(t, ample), lasting(k)[0])
+				v, err := single.Of(s).Claim(within(t, ample), lasting(k)[0])
 				count(i, v, err)
 			}
 		})

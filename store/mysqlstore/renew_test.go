@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -77,7 +78,7 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 		var all sync.WaitGroup
 		for _, c := range held {
 			all.Go(func() {
-				if err := store.One(s).Renew(within(t, ample), c.Key, c.Owner); err != nil {
+				if err := single.Of(s).Renew(within(t, ample), c.Key, c.Owner); err != nil {
 					t.Errorf("renew: %v", err)
 				}
 			})

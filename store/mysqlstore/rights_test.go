@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -82,14 +83,14 @@ func TestAUserWithoutRightsIsTold(t *testing.T) {
 func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words ...string) {
 	t.Helper()
 	k, token := newKey(), store.NewOwner()
-	_, claim := store.One(s).Claim(within(t, ample), request(k, token))
-	_, complete := store.One(s).Complete(within(t, ample), k, token, time.Hour)
-	_, fence := store.One(s).FencingToken(within(t, ample), k, token)
+	_, claim := single.Of(s).Claim(within(t, ample), request(k, token))
+	_, complete := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
+	_, fence := single.Of(s).FencingToken(within(t, ample), k, token)
 	for what, err := range map[string]error{
 		"claim": claim, "complete": complete, "fence": fence,
-		"release":             store.One(s).Release(within(t, ample), k, token, true),
-		"park":                store.One(s).DeadLetter(within(t, ample), k, token, time.Hour),
-		"renew":               store.One(s).Renew(within(t, ample), k, token),
+		"release":             single.Of(s).Release(within(t, ample), k, token, true),
+		"park":                single.Of(s).DeadLetter(within(t, ample), k, token, time.Hour),
+		"renew":               single.Of(s).Renew(within(t, ample), k, token),
 		"claim of a batch":    claimMany(within(t, ample), s, requests(newKeys(3)))[2].Err,
 		"release of a batch":  settleMany(within(t, ample), s, settlements(requests(newKeys(4))))[3].Err,
 		"complete of a batch": settleMany(within(t, ample), s, settlements(requests(newKeys(4))))[2].Err,
@@ -182,10 +183,10 @@ func claimAndComplete(s *mysqlstore.Store, k store.Key) error {
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
 	token := store.NewOwner()
-	if v, err := store.One(s).Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
+	if v, err := single.Of(s).Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
 		return errors.Join(err, errors.New("claim: got "+v.State.String()+", want claimed"))
 	}
-	if c, err := store.One(s).Complete(ctx, k, token, time.Hour); err != nil || c != store.Completed {
+	if c, err := single.Of(s).Complete(ctx, k, token, time.Hour); err != nil || c != store.Completed {
 		return errors.Join(err, errors.New("complete: got "+c.String()+", want completed"))
 	}
 	return nil

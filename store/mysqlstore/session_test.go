@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -102,7 +103,7 @@ func TestAConnectionThatWouldNotCommitIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = store.One(s).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		_, err = single.Of(s).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 		if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "autocommit=1") {
 			t.Errorf("got %v, want an error that says to set autocommit=1", err)
 		}

@@ -27,17 +27,12 @@ type Sharded struct {
 
 var (
 	_ store.Store     = (*Sharded)(nil)
-	_ store.Checker   = (*Sharded)(nil)
-	_ store.Getter    = (*Sharded)(nil)
-	_ store.Knower    = (*Sharded)(nil)
+	_ store.Inspector = (*Sharded)(nil)
 	_ store.Digester  = (*Sharded)(nil)
-	_ store.Scanner   = (*Sharded)(nil)
-	_ store.Forgetter = (*Sharded)(nil)
 	_ store.Sweeper   = (*Sharded)(nil)
-	_ store.Pulser    = (*Sharded)(nil)
+	_ store.Monitor   = (*Sharded)(nil)
 
 	_ store.Transactor = (*Sharded)(nil)
-	_ store.JavaSharer = (*Sharded)(nil)
 )
 
 // NewSharded returns a Store over the shards. pick returns the index of the shard for a

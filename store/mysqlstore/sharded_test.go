@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -137,14 +138,14 @@ func TestAWrongPickIsNeverAnotherShard(t *testing.T) {
 
 // everyCall is the error of each method about one key.
 func everyCall(ctx context.Context, s *mysqlstore.Sharded, k store.Key, a store.Owner) map[string]error {
-	_, claim := store.One(s).Claim(ctx, request(k, a))
-	_, complete := store.One(s).Complete(ctx, k, a, time.Hour)
-	_, fence := store.One(s).FencingToken(ctx, k, a)
+	_, claim := single.Of(s).Claim(ctx, request(k, a))
+	_, complete := single.Of(s).Complete(ctx, k, a, time.Hour)
+	_, fence := single.Of(s).FencingToken(ctx, k, a)
 	_, get := s.Get(ctx, k)
 	return map[string]error{
 		"claim": claim, "complete": complete, "fence": fence, "get": get,
-		"release": store.One(s).Release(ctx, k, a, true), "park": store.One(s).DeadLetter(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
-		"renew":        store.One(s).Renew(ctx, k, a),
+		"release": single.Of(s).Release(ctx, k, a, true), "park": single.Of(s).DeadLetter(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
+		"renew":        single.Of(s).Renew(ctx, k, a),
 		"claim batch":  claimMany(ctx, s, []store.Claim{request(k, a)})[0].Err,
 		"settle batch": settleMany(ctx, s, []store.Settlement{{Key: k, Owner: a, End: store.Complete, Retention: time.Hour}})[0].Err,
 	}

@@ -34,16 +34,11 @@ type Store struct {
 
 var (
 	_ store.Store      = (*Store)(nil)
-	_ store.Checker    = (*Store)(nil)
-	_ store.Getter     = (*Store)(nil)
-	_ store.Knower     = (*Store)(nil)
+	_ store.Inspector  = (*Store)(nil)
 	_ store.Digester   = (*Store)(nil)
-	_ store.Scanner    = (*Store)(nil)
-	_ store.Forgetter  = (*Store)(nil)
 	_ store.Sweeper    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
-	_ store.Pulser     = (*Store)(nil)
-	_ store.JavaSharer = (*Store)(nil)
+	_ store.Monitor    = (*Store)(nil)
 )
 
 // New returns a Store that uses db. Use this pool for nothing else: a callback that
@@ -162,7 +157,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 // time in milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	calls := make([]call, 1)
-	s.ask(&calls[0], opFence, k, t, store.ValidateOwned(k, t))
+	s.ask(&calls[0], opFence, k, t, k.ValidateOwned(t))
 	calls = s.run(ctx, calls)
 	return calls[0].fence, calls[0].failure()
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -94,7 +95,7 @@ func pace(t *testing.T, s *mysqlstore.Store, period time.Duration) []time.Durati
 			token := store.NewOwner()
 			k := store.Key{Application: "pace", Topic: "t", ID: token.String()}
 			began := time.Now()
-			v, err := store.One(s).Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
+			v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 			d := time.Since(began)
 			if err != nil || v.State != store.Claimed {
 				t.Errorf("claim: got %v, %v, want claimed", v, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -137,7 +138,7 @@ func TestATransactionKeepsClearOfClaimsAndTakesLapsedOnesOver(t *testing.T) {
 			claims(t, b.s, request(k, token), 1)
 		}
 		releases(t, b.s, released, token)
-		if err := store.One(b.s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := single.Of(b.s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		executes(t, b.db, "UPDATE %s SET expire_time = expire_time - 100000 WHERE %s", b.s.Table(), b.s.Where(lapsed))
@@ -336,7 +337,7 @@ func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 		b.through.SetMaxOpenConns(1)
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
-		if err := store.One(b.s).Release(within(t, ample), k, token, false); err != nil {
+		if err := single.Of(b.s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatal(err)
 		}
 		b.answersTx(newKey(), store.Claimed)

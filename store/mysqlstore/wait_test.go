@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -25,7 +26,7 @@ func TestNoGoroutineIsLeftAfterWait(t *testing.T) {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 			defer cancel()
-			if _, err := store.One(s).Claim(ctx, request(newKey(), store.NewOwner())); err == nil {
+			if _, err := single.Of(s).Claim(ctx, request(newKey(), store.NewOwner())); err == nil {
 				t.Error("a claim that nobody answers: got no error")
 			}
 		})
@@ -78,7 +79,7 @@ func TestWaitIsForGroupsWhoseCallersHaveGone(t *testing.T) {
 			locked(t, db, s, k)
 		}
 		for _, k := range keys {
-			all.Go(func() { _, _ = store.One(s).Complete(ctx, k, store.NewOwner(), time.Hour) })
+			all.Go(func() { _, _ = single.Of(s).Complete(ctx, k, store.NewOwner(), time.Hour) })
 		}
 		var waited error
 		for began := time.Now(); waited == nil && time.Since(began) < ample; {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -46,7 +47,7 @@ func (c *claim) ask(ctx context.Context) (store.ClaimResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	return c.store.Claim(ctx, store.Claim{
-		Key: c.seen.Key, Owner: c.token, Lease: c.options.Lease, AttemptRetention: max(c.seen.AttemptRetention, store.MinDuration),
+		Key: c.seen.Key, Owner: c.token, Lease: c.options.Lease, AttemptRetention: max(c.seen.AttemptRetention, limits.MinDuration),
 	})
 }
 
@@ -54,7 +55,7 @@ func (c *claim) ask(ctx context.Context) (store.ClaimResult, error) {
 func (c *claim) mark(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
-	now, err := c.getter.Get(ctx, c.seen.Key)
+	now, err := c.inspector.Get(ctx, c.seen.Key)
 	if err != nil {
 		return false, fmt.Errorf("get: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -98,7 +99,7 @@ func (b *business) redeliver(t *testing.T) {
 		default:
 			t.Errorf("%s: got %+v, want a message of what can be claimed", k.ID, v)
 		}
-		if _, err := store.One(b.store).Complete(t.Context(), k, token, time.Hour); err != nil {
+		if _, err := single.Of(b.store).Complete(t.Context(), k, token, time.Hour); err != nil {
 			t.Error(err)
 		}
 	}
@@ -184,7 +185,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify rec
 		time.Sleep(lease + time.Duration(dice.Int64N(int64(5*time.Minute))))
 	}
 	token := store.NewOwner()
-	v, err := store.One(b.store).Claim(t.Context(), store.Claim{
+	v, err := single.Of(b.store).Claim(t.Context(), store.Claim{
 		Key: keyOf(id), Owner: token, Lease: time.Hour, AttemptRetention: horizon, // as if it were renewed
 	})
 	if err != nil || v.State != store.Claimed {
@@ -193,7 +194,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify rec
 	if found, _ := verify(t.Context(), keyOf(id)); found == reconcile.NotHappened {
 		b.do(id)
 	}
-	if _, err := store.One(b.store).Complete(t.Context(), keyOf(id), token, time.Hour*24); err != nil {
+	if _, err := single.Of(b.store).Complete(t.Context(), keyOf(id), token, time.Hour*24); err != nil {
 		t.Error(err)
 	}
 }

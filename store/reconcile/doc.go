@@ -31,7 +31,7 @@
 // Set Options.Overdue to more than any callback can take. A callback that goes on after
 // its lease could do the work after the Verifier has looked, and then it is done twice.
 //
-// A key with a part over [store.MaxPart] is stored as a digest. It cannot be passed to
+// A key with a part over 255 bytes is stored as a digest. It cannot be passed to
 // the Verifier, so it counts as unknown. In a MySQL table that is shared with the Java
 // original, only claims of this library are found. Records that are shared with the
 // original in Redis cannot be listed, so every pass fails.

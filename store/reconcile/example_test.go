@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -21,7 +22,7 @@ func Example() {
 	ctx := context.Background()
 	charged := map[string]bool{"A1001": true}
 	for _, id := range []string{"A1001", "A1002"} {
-		_, _ = store.One(records).Claim(ctx, store.Claim{ // and no more is heard of them
+		_, _ = single.Of(records).Claim(ctx, store.Claim{ // and no more is heard of them
 			Key:   store.Key{Application: "billing", Topic: "orders", ID: id},
 			Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
 		})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -119,18 +121,18 @@ func TestOnlyWhatIsOverdueIsAskedAbout(t *testing.T) {
 		other := store.Key{Application: "shipping", Topic: "orders", ID: "other"}
 		token := store.NewOwner()
 		request := store.Claim{Key: other, Owner: token, Lease: lease, AttemptRetention: horizon}
-		if _, err := store.One(s).Claim(t.Context(), request); err != nil {
+		if _, err := single.Of(s).Claim(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
 		abandon(t, s, "overdue")
 		unran := store.NewOwner()
 		take(t, s, "never begun", unran)
-		if err := store.One(s).Release(t.Context(), keyOf("never begun"), unran, false); err != nil {
+		if err := single.Of(s).Release(t.Context(), keyOf("never begun"), unran, false); err != nil {
 			t.Fatal(err)
 		}
 		done := store.NewOwner()
 		take(t, s, "done", done)
-		if _, err := store.One(s).Complete(t.Context(), keyOf("done"), done, time.Hour); err != nil {
+		if _, err := single.Of(s).Complete(t.Context(), keyOf("done"), done, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(lease + time.Millisecond)
@@ -183,7 +185,7 @@ func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
 		r := reconciler(t, s, w, reconcile.Options{})
-		abandon(t, s, strings.Repeat("x", store.MaxPart+1))
+		abandon(t, s, strings.Repeat("x", limits.MaxPart+1))
 		time.Sleep(lease + time.Hour)
 		got, err := r.Pass(t.Context())
 		if err != nil || got.Found != 1 || got.Unknown != 1 || got.Oldest != time.Hour || len(w.asked) != 0 {
@@ -226,7 +228,7 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 		"after a consumer has completed it": func(t *testing.T, s *memstore.Store, _ *world, _ *reconcile.Reconciler) {
 			token := store.NewOwner()
 			take(t, s, "A1", token)
-			if _, err := store.One(s).Complete(t.Context(), keyOf("A1"), token, reconcile.DefaultRetention); err != nil {
+			if _, err := single.Of(s).Complete(t.Context(), keyOf("A1"), token, reconcile.DefaultRetention); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(reconcile.DefaultRetention)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -73,19 +74,19 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 		"a consumer that runs": func(t *testing.T, s *memstore.Store) { take(t, s, "A1", token) },
 		"a consumer that failed": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if err := store.One(s).Release(ctx, keyOf("A1"), token, true); err != nil {
+			if err := single.Of(s).Release(ctx, keyOf("A1"), token, true); err != nil {
 				t.Error(err)
 			}
 		},
 		"a consumer that succeeded": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if _, err := store.One(s).Complete(ctx, keyOf("A1"), token, time.Hour); err != nil {
+			if _, err := single.Of(s).Complete(ctx, keyOf("A1"), token, time.Hour); err != nil {
 				t.Error(err)
 			}
 		},
 		"a consumer that parked it": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if err := store.One(s).DeadLetter(ctx, keyOf("A1"), token, time.Hour); err != nil {
+			if err := single.Of(s).DeadLetter(ctx, keyOf("A1"), token, time.Hour); err != nil {
 				t.Error(err)
 			}
 		},

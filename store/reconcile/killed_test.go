@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -13,8 +14,7 @@ import (
 // listed is a store whose records can be read.
 type listed interface {
 	store.Store
-	store.Scanner
-	store.Getter
+	store.Inspector
 }
 
 // business has the effects, and consumers that die on the way to them.
@@ -66,7 +66,7 @@ func (b *business) consume(t *testing.T) {
 
 func (b *business) deliver(t *testing.T, k store.Key) store.State {
 	token := store.NewOwner()
-	one := store.One(b.store)
+	one := single.Of(b.store)
 	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err == nil && v.State == store.Claimed {
 		if v.Attempt != 2 {
@@ -97,7 +97,7 @@ func (b *business) die(t *testing.T, n int, lease time.Duration) {
 			b.hidden[id] = true
 		}
 		consumers.Go(func() {
-			v, err := store.One(b.store).Claim(t.Context(), store.Claim{
+			v, err := single.Of(b.store).Claim(t.Context(), store.Claim{
 				Key: keyOf(id), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Hour,
 			})
 			if err != nil || v.State != store.Claimed {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -70,7 +71,7 @@ type Options struct {
 	// of Lease.
 	Timeout time.Duration
 
-	// Retention is how long a key that Verifier found done stays done, store.MinDuration to
+	// Retention is how long a key that Verifier found done stays done, 1 ms to
 	// store.MaxDuration. Use the Retention of the consumers.
 	Retention time.Duration
 
@@ -122,9 +123,9 @@ func (o Options) validate() error {
 		name           string
 		got, low, high time.Duration
 	}{
-		{"Overdue", o.Overdue, store.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, MaxEvery},
+		{"Overdue", o.Overdue, limits.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, MaxEvery},
 		{"Lease", o.Lease, MinLease, MaxLease}, {"Timeout", o.Timeout, time.Millisecond, max(o.Lease, MinLease) / 3},
-		{"Retention", o.Retention, store.MinDuration, store.MaxDuration},
+		{"Retention", o.Retention, limits.MinDuration, store.MaxDuration},
 	} {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %v, want %v to %v (0 takes the default)", f.name, f.got, f.low, f.high)

@@ -43,7 +43,7 @@ func (r *Reconciler) pass(ctx context.Context) Stats {
 func (r *Reconciler) page(ctx context.Context) (store.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
-	page, err := r.scanner.Scan(ctx, store.Query{
+	page, err := r.inspector.Scan(ctx, store.Query{
 		Application: r.options.Application, Status: store.StatusRetrying, Overdue: r.options.Overdue,
 		After: r.after, Limit: r.options.Batch,
 	})

@@ -9,16 +9,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Reconciler handles the overdue claims of one store. Its methods are safe for
 // concurrent use.
 type Reconciler struct {
-	store   store.Single
-	scanner store.Scanner
-	getter  store.Getter
-	options Options
+	store     single.Caller
+	inspector store.Inspector
+	options   Options
 
 	// Only the one who runs uses these.
 	after string // where the next pass goes on
@@ -48,25 +48,24 @@ type Stats struct {
 	Err      error         // its latest failure, nil if there was none
 }
 
-// New returns a reconciler; call Run to start it. The store must be a [store.Scanner] and a
-// [store.Getter], or wrap one: see [store.As]. The error lists every option that is missing or
+// New returns a reconciler; call Run to start it. The store must be a [store.Inspector],
+// or wrap one: see [store.As]. The error lists every option that is missing or
 // out of bounds.
 func New(s store.Store, o Options) (*Reconciler, error) {
 	o = o.withDefaults()
 	err := o.validate()
-	scanner, scans := store.As[store.Scanner](s)
-	getter, gets := store.As[store.Getter](s)
+	inspector, inspects := store.As[store.Inspector](s)
 	switch {
 	case s == nil:
 		err = errors.Join(errors.New("reconcile: the store is nil, want one that lists its records"), err)
-	case !scans || !gets:
+	case !inspects:
 		err = errors.Join(fmt.Errorf("reconcile: the store is a %T, want one that lists its records", s), err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &Reconciler{
-		store: store.One(s), scanner: scanner, getter: getter, options: o, known: newMemory(remembered),
+		store: single.Of(s), inspector: inspector, options: o, known: newMemory(remembered),
 	}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -96,7 +97,7 @@ func abandon(t *testing.T, s store.Store, id string) {
 
 func take(t *testing.T, s store.Store, id string, token store.Owner) store.ClaimResult {
 	t.Helper()
-	v, err := store.One(s).Claim(context.Background(), store.Claim{
+	v, err := single.Of(s).Claim(context.Background(), store.Claim{
 		Key: keyOf(id), Owner: token, Lease: lease, AttemptRetention: horizon,
 	})
 	if err != nil {
@@ -130,7 +131,7 @@ func passed(t *testing.T, r *reconcile.Reconciler) reconcile.Stats {
 	return s
 }
 
-func record(t *testing.T, s store.Getter, id string) store.Record {
+func record(t *testing.T, s store.Inspector, id string) store.Record {
 	t.Helper()
 	r, err := s.Get(context.Background(), keyOf(id))
 	if err != nil {

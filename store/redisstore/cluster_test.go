@@ -88,10 +88,10 @@ func TestCluster(t *testing.T) {
 		if err := s.Check(within(t, ample)); err != nil { // runs every script
 			t.Errorf("check: %v", err)
 		}
-		if beats := doubts(t, single(s)); len(beats) != 2 {
+		if beats := doubts(t, singleOf(s)); len(beats) != 2 {
 			t.Errorf("pulse: got %d beats of two masters", len(beats))
 		}
-		needsRights(t, single(s), func() error {
+		needsRights(t, singleOf(s), func() error {
 			return client.ForEachMaster(t.Context(), func(ctx context.Context, node *redis.Client) error {
 				return node.Do(ctx, setUser(rightsToForget+" "+rightsToScanCluster)...).Err()
 			})

@@ -22,7 +22,7 @@ func openCompat(t testing.TB, client redis.UniversalClient) opened {
 	if err != nil {
 		t.Fatalf("NewJavaCompatible: %v", err)
 	}
-	return single(s)
+	return singleOf(s)
 }
 
 // private returns a client of a server that only this test uses: the names of

@@ -26,7 +26,7 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return []opened{open(t, client), single(java)}
+		return []opened{open(t, client), singleOf(java)}
 	}
 	for _, s := range stores(admin) {
 		completes(t, s, k, store.NewOwner(), store.Recreated)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -42,7 +43,7 @@ func ExampleNewJavaCompatible() {
 	// The application is the name that the original is given: by custom, the consumer group.
 	key := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
 	token := store.NewOwner()
-	verdict, err := store.One(records).Claim(context.Background(), store.Claim{
+	verdict, err := single.Of(records).Claim(context.Background(), store.Claim{
 		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 	})
 	if err != nil || verdict.State != store.Claimed {
@@ -75,7 +76,7 @@ func ExampleStore_Claim() {
 	}
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
 	token := store.NewOwner()
-	one := store.One(records)
+	one := single.Of(records)
 	verdict, err := one.Claim(ctx, store.Claim{
 		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 	})

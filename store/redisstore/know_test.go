@@ -41,7 +41,7 @@ func TestQuestionsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 			t.Fatal(err)
 		}
 		done := newKey()
-		completes(t, single(s), done, store.NewOwner(), store.Recreated)
+		completes(t, singleOf(s), done, store.NewOwner(), store.Recreated)
 		seen := new(pipelines)
 		client.AddHook(seen)
 		for _, c := range []struct {

@@ -22,7 +22,7 @@ func ready(t *testing.T, p *puppet, o redisstore.Options) (opened, *redis.Client
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := single(records)
+	s := singleOf(records)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	p.took()
 	return s, client

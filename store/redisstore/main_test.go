@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -96,13 +97,13 @@ func shared(t testing.TB) *redis.Client {
 
 // opened is a Store whose own methods take one key each. Those of its Store take many.
 type opened struct {
-	store.Single
+	single.Caller
 	records
 }
 
 type records struct{ *redisstore.Store }
 
-func single(s *redisstore.Store) opened { return opened{store.One(s), records{s}} }
+func singleOf(s *redisstore.Store) opened { return opened{single.Of(s), records{s}} }
 
 // open returns a Store over client with the prefix of these tests.
 func open(t testing.TB, client redis.UniversalClient) opened {
@@ -111,7 +112,7 @@ func open(t testing.TB, client redis.UniversalClient) opened {
 	if err != nil {
 		t.Fatalf("New: %v", err)
 	}
-	return single(s)
+	return singleOf(s)
 }
 
 // within is a context for calls that must not hang.

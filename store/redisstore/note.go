@@ -9,9 +9,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var _ store.Noter = (*Store)(nil)
+var _ store.Monitor = (*Store)(nil)
 
 //go:embed lua/post.lua
 var postLua string
@@ -21,7 +22,7 @@ var notesLua string
 
 // PutMetadata saves the notes in one round trip. The Redis user needs the right to HSET.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := store.ValidateMetadata(notes); err != nil {
+	if err := rule.ValidateMetadata(notes); err != nil {
 		return fmt.Errorf("redisstore: post: %w", err)
 	}
 	pipe := s.client.Pipeline()

@@ -25,7 +25,7 @@ func (s *Store) renew(_ context.Context, c *call, r *store.Renewal) error {
 // FencingToken returns a higher number than every one before for k. It uses the clock of
 // the server that has the record.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if err := store.ValidateOwned(k, t); err != nil {
+	if err := k.ValidateOwned(t); err != nil {
 		return 0, fmt.Errorf("redisstore: fence: %w", err)
 	}
 	answer, err := s.run(ctx, "fence", fenceScript, s.name(k), t.String())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	contract "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -117,14 +118,14 @@ func (s *Store) question(ctx context.Context, tag string, p store.Heartbeat) que
 	doubt := name + "doubt"
 	q := question{
 		number: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
-			"px", store.HeartbeatRetention.Milliseconds(), "get"),
+			"px", contract.HeartbeatRetention.Milliseconds(), "get"),
 		left:    redis.NewDurationCmd(ctx, time.Millisecond, "pttl", doubt),
 		clock:   redis.NewTimeCmd(ctx, "time"),
 		process: redis.NewStringCmd(ctx, "info", "server"),
 		counts:  redis.NewStringCmd(ctx, "info", "stats"),
 	}
 	if p.LossSuspected {
-		q.doubt = redis.NewStatusCmd(ctx, "set", doubt, p.Number, "px", store.SuspectedLossRetention.Milliseconds())
+		q.doubt = redis.NewStatusCmd(ctx, "set", doubt, p.Number, "px", contract.SuspectedLossRetention.Milliseconds())
 	}
 	return q
 }
@@ -158,7 +159,7 @@ func (q question) beat(at part) (*store.HeartbeatReply, error) {
 		SinceLossSuspected: -1,
 	}
 	if left := q.left.Val(); left >= 0 {
-		b.SinceLossSuspected = max(0, store.SuspectedLossRetention-left)
+		b.SinceLossSuspected = max(0, contract.SuspectedLossRetention-left)
 	}
 	return b, nil
 }

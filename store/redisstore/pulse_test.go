@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -43,8 +44,8 @@ func TestPulsesEndByThemselvesAndAreNoRecords(t *testing.T) {
 				}
 				lives[client.PTTL(t.Context(), name).Val().Round(time.Minute)]++
 			}
-			if len(lives) != 2 || lives[store.HeartbeatRetention] != 1 || lives[store.SuspectedLossRetention] != 1 {
-				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, store.HeartbeatRetention, store.SuspectedLossRetention)
+			if len(lives) != 2 || lives[limits.HeartbeatRetention] != 1 || lives[limits.SuspectedLossRetention] != 1 {
+				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, limits.HeartbeatRetention, limits.SuspectedLossRetention)
 			}
 		})
 	}

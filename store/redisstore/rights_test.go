@@ -96,8 +96,8 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 	if err := s.Check(within(t, ample)); err != nil { // runs every script
 		t.Errorf("check: %v", err)
 	}
-	doubts(t, single(s))
-	needsRights(t, single(s), func() error {
+	doubts(t, singleOf(s))
+	needsRights(t, singleOf(s), func() error {
 		return connect(t, server.Addr(), nil).Do(t.Context(), setUser(rightsToForget+" "+rightsToScan)...).Err()
 	})
 	for name, err := range map[string]error{

@@ -37,14 +37,8 @@ type Store struct {
 
 var (
 	_ store.Store     = (*Store)(nil)
-	_ store.Pulser    = (*Store)(nil)
-	_ store.Checker   = (*Store)(nil)
-	_ store.Getter    = (*Store)(nil)
-	_ store.Knower    = (*Store)(nil)
-	_ store.Forgetter = (*Store)(nil)
-	_ store.Scanner   = (*Store)(nil)
-
-	_ store.JavaSharer = (*Store)(nil)
+	_ store.Monitor   = (*Store)(nil)
+	_ store.Inspector = (*Store)(nil)
 )
 
 // New returns a Store that uses client. You may share the client, and you close it.

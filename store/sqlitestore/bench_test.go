@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -32,7 +33,7 @@ func BenchmarkClaim(b *testing.B) {
 			b.Run(mode+"/"+name, func(b *testing.B) {
 				s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{Synchronous: mode})
 				inParallel(b, callers, func(i int) {
-					if v, err := store.One(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
+					if v, err := single.Of(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
 						b.Error(v.State, err)
 					}
 				})
@@ -66,7 +67,7 @@ func benchmarkBatch(b *testing.B, mode string) {
 func BenchmarkClaimDone(b *testing.B) {
 	s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
 	r := request("done")
-	if _, err := store.One(s).Complete(b.Context(), r.Key, r.Owner, keepTime); err != nil {
+	if _, err := single.Of(s).Complete(b.Context(), r.Key, r.Owner, keepTime); err != nil {
 		b.Fatal(err)
 	}
 	claims := []store.Claim{r}
@@ -85,10 +86,10 @@ func BenchmarkClaimAndComplete(b *testing.B) {
 	s := open(b, path, sqlitestore.Options{})
 	inParallel(b, 64, func(i int) {
 		r := request("an order number of the usual kind " + strconv.Itoa(1_000_000+i))
-		if _, err := store.One(s).Claim(context.Background(), r); err != nil {
+		if _, err := single.Of(s).Claim(context.Background(), r); err != nil {
 			b.Error(err)
 		}
-		if _, err := store.One(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
+		if _, err := single.Of(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 			b.Error(err)
 		}
 	})

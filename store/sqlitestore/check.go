@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -54,7 +55,7 @@ func (w *writer) scratch(now int64) error {
 		return err
 	}
 	for range 2 {
-		f.row.Settle(&store.Settlement{Owner: t, End: store.Complete, Retention: store.MinDuration}, now)
+		f.row.Settle(&store.Settlement{Owner: t, End: store.Complete, Retention: limits.MinDuration}, now)
 		if err := w.write(f); err != nil {
 			return err
 		}

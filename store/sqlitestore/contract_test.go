@@ -31,8 +31,9 @@ func TestContract(t *testing.T) {
 				table = "dedup_record"
 			}
 			storetest.Run(t, storetest.Harness{
-				New:   func(testing.TB) store.Store { return s },
-				Hooks: hooks(connect(t, path), table),
+				NoHeartbeats: true,
+				New:          func(testing.TB) store.Store { return s },
+				Hooks:        hooks(connect(t, path), table),
 			})
 		})
 	}

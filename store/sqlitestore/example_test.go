@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -27,7 +28,7 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		one, token := store.One(records), store.NewOwner()
+		one, token := single.Of(records), store.NewOwner()
 		verdict, err := one.Claim(ctx, store.Claim{
 			Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
 		})

@@ -7,15 +7,21 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var _ store.Noter = (*Store)(nil)
+var _ store.Monitor = (*Store)(nil)
 
 func (s *Store) notesTable() string { return `"` + s.options.Table + `_notes"` }
 
+// Heartbeat returns no replies: the store does not detect lost records, because a local file has no failover.
+func (s *Store) Heartbeat(_ context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
+	return nil, invalid("heartbeat", h.Validate())
+}
+
 // PutMetadata saves the notes in one transaction, and removes those that have expired.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := invalid("post", store.ValidateMetadata(notes)); err != nil {
+	if err := invalid("post", rule.ValidateMetadata(notes)); err != nil {
 		return err
 	}
 	notes = slices.Clone(notes) // they may still be saved when the caller has gone

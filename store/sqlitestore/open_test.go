@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -162,7 +163,7 @@ func TestARecordStandsBesideTheTablesOfAnApplication(t *testing.T) {
 	if err := errors.Join(s.Close(), s.Close()); err != nil {
 		t.Errorf("close twice: %v", err)
 	}
-	if _, err := store.One(s).Claim(t.Context(), request("2")); store.ErrorClassOf(err) != store.NotRetryable {
+	if _, err := single.Of(s).Claim(t.Context(), request("2")); store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("a claim after close: got %v, want a permanent error", err)
 	}
 	execute(t, db, `INSERT INTO orders VALUES (2)`) // it is the application's, and still open
@@ -224,7 +225,7 @@ func refused(t *testing.T, path string, wants ...string) {
 func claim(t testing.TB, s store.Store, id string, want store.State) store.Claim {
 	t.Helper()
 	r := request(id)
-	if v, err := store.One(s).Claim(t.Context(), r); v.State != want {
+	if v, err := single.Of(s).Claim(t.Context(), r); v.State != want {
 		t.Fatalf("claim %s: got %v, %v; want %v", id, v.State, err, want)
 	}
 	return r

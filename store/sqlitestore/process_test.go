@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -65,11 +66,11 @@ func completeForEver(s *sqlitestore.Store) error {
 		all.Go(func() {
 			for {
 				r := request(strconv.FormatInt(next.Add(1), 10))
-				v, err := store.One(s).Claim(context.Background(), r)
+				v, err := single.Of(s).Claim(context.Background(), r)
 				if err != nil || v.State != store.Claimed {
 					return
 				}
-				if _, err := store.One(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
+				if _, err := single.Of(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 					return
 				}
 				fmt.Println(r.Key.ID)
@@ -118,7 +119,7 @@ func raceOnce(s *sqlitestore.Store) error {
 	}
 	for i := range raceKeys {
 		r := request(strconv.Itoa(i))
-		switch v, err := store.One(s).Claim(context.Background(), r); {
+		switch v, err := single.Of(s).Claim(context.Background(), r); {
 		case err != nil:
 			return err
 		case v.State == store.Claimed:

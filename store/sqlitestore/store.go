@@ -23,12 +23,8 @@ type Store struct {
 
 var (
 	_ store.Store     = (*Store)(nil)
-	_ store.Checker   = (*Store)(nil)
-	_ store.Getter    = (*Store)(nil)
-	_ store.Knower    = (*Store)(nil)
+	_ store.Inspector = (*Store)(nil)
 	_ store.Digester  = (*Store)(nil)
-	_ store.Forgetter = (*Store)(nil)
-	_ store.Scanner   = (*Store)(nil)
 	_ store.Sweeper   = (*Store)(nil)
 )
 
@@ -93,7 +89,7 @@ func each[E any](ctx context.Context, l *line, elements []E, about func(*E) (op 
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if err := invalid("fence", store.ValidateOwned(k, t)); err != nil {
+	if err := invalid("fence", k.ValidateOwned(t)); err != nil {
 		return 0, err
 	}
 	drawn := new(int64) // which is still written when the caller has gone

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -30,7 +31,7 @@ func TestGetTellsWhatThereIs(t *testing.T) {
 		t.Errorf("got %+v, %v; want the claim %+v", got, err, r)
 	}
 	long := request(strings.Repeat("x", 300))
-	if _, err := store.One(s).Complete(t.Context(), long.Key, long.Owner, keepTime); err != nil {
+	if _, err := single.Of(s).Complete(t.Context(), long.Key, long.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	got, err = s.Get(t.Context(), long.Key)
@@ -47,7 +48,7 @@ func TestForgetRemovesWhatIsNotRunning(t *testing.T) {
 	if err := s.Forget(t.Context(), r.Key); !errors.Is(err, store.ErrInFlight) {
 		t.Errorf("in flight: got %v, want that it is", err)
 	}
-	if _, err := store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime); err != nil {
+	if _, err := single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Forget(t.Context(), r.Key); err != nil || count(t, path) != 0 {
@@ -107,17 +108,17 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 		if status == store.StatusRetrying && i%3 == 0 {
 			r.Lease = time.Millisecond
 		}
-		if v, err := store.One(s).Claim(t.Context(), r); v.State != store.Claimed {
+		if v, err := single.Of(s).Claim(t.Context(), r); v.State != store.Claimed {
 			t.Fatal(err)
 		}
 		var err error
 		switch {
 		case status == store.StatusDone:
-			_, err = store.One(s).Complete(t.Context(), r.Key, r.Owner, keepTime)
+			_, err = single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime)
 		case status == store.StatusDead:
-			err = store.One(s).DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
+			err = single.Of(s).DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
 		case status == store.StatusRetrying && i%3 != 0:
-			err = store.One(s).Release(t.Context(), r.Key, r.Owner, true)
+			err = single.Of(s).Release(t.Context(), r.Key, r.Owner, true)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -188,7 +189,7 @@ func TestAScanRefusesACursorThatIsNoneOfItsOwn(t *testing.T) {
 }
 
 // scanned are the application and id of all records of a query, sorted.
-func scanned(t *testing.T, s store.Scanner, q store.Query) (ids []string) {
+func scanned(t *testing.T, s store.Inspector, q store.Query) (ids []string) {
 	t.Helper()
 	for pages := 0; ; pages++ {
 		page, err := s.Scan(t.Context(), q)

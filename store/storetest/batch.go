@@ -3,6 +3,7 @@ package storetest
 import (
 	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -130,7 +131,7 @@ var batchCases = []Case{{
 			x.claimed(x.request(x.key(id), a))
 		}
 		invalid := x.done("invalid", a)
-		invalid.Retention = store.MinDuration - 1
+		invalid.Retention = limits.MinDuration - 1
 		got := x.settleAll(x.done("before", a), invalid, x.done("after", a))
 		x.wantCompletions(got, store.Completed, 0, store.Completed)
 		x.wantError("an invalid settlement", got[1].Err, store.ErrInvalid)

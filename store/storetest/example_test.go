@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -18,7 +19,7 @@ func ExampleFlaky() {
 		return
 	}
 	faults := &storetest.Faults{}
-	s := store.One(storetest.Flaky(inner, faults))
+	s := single.Of(storetest.Flaky(inner, faults))
 	faults.Next(storetest.Claim, storetest.CutAfter)
 
 	r := store.Claim{

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,7 +88,7 @@ var failureCases = []Case{{
 	},
 }}
 
-var invalidDurations = []time.Duration{0, -1, -time.Hour, store.MinDuration - 1, store.MaxDuration + 1}
+var invalidDurations = []time.Duration{0, -1, -time.Hour, limits.MinDuration - 1, store.MaxDuration + 1}
 
 func invalidClaims() map[string]func(*store.Claim) {
 	claims := map[string]func(*store.Claim){
@@ -116,7 +118,7 @@ func (x *trial) refusesInvalid(what string, k store.Key, t store.Owner) {
 // everyCallFails wants an error of a class that permits a repeat, and no
 // verdict, from every call.
 func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
-	one := store.One(s)
+	one := single.Of(s)
 	v, err := one.Claim(ctx, x.request(k, store.NewOwner()))
 	x.fails("claim", err)
 	c, err := one.Complete(ctx, k, t, long)
@@ -131,7 +133,7 @@ func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, 
 	x.fails("fence", err)
 	x.everyBatchFails(ctx, s, k, t)
 	x.everyLookFails(ctx, s, k)
-	if p, ok := s.(store.Pulser); ok {
+	if p, ok := s.(store.Monitor); ok && !x.h.NoHeartbeats {
 		beats, err := p.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
 		x.fails("pulse", err)
 		if len(beats) > 0 {
@@ -142,14 +144,14 @@ func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, 
 
 // everyLookFails is everyCallFails for what people and tools call.
 func (x *trial) everyLookFails(ctx context.Context, s store.Store, k store.Key) {
-	if g, ok := s.(store.Getter); ok {
+	if g, ok := s.(store.Inspector); ok {
 		_, err := g.Get(ctx, k)
 		x.fails("get", err)
 	}
-	if f, ok := s.(store.Forgetter); ok {
+	if f, ok := s.(store.Inspector); ok {
 		x.fails("forget", f.Forget(ctx, k))
 	}
-	if c, ok := s.(store.Scanner); ok {
+	if c, ok := s.(store.Inspector); ok {
 		_, err := c.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
 		x.fails("scan", err)
 	}

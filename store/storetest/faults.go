@@ -29,7 +29,7 @@ const (
 	Claim        Op = "claim"
 	Complete     Op = "complete"
 	Release      Op = "release"
-	DeadLetter   Op = "park"
+	DeadLetter   Op = "dead letter"
 	Settle       Op = "settle" // a Settle whose elements have different ends
 	Renew        Op = "renew"
 	FencingToken Op = "fence"

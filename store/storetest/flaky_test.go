@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -28,7 +29,7 @@ func wantMention(t *testing.T, text string, words ...string) {
 
 func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := store.One(storetest.Flaky(newReference(), faults))
+	s := single.Of(storetest.Flaky(newReference(), faults))
 	faults.Next(storetest.Claim, storetest.CutBefore)
 	first, second := request(), request()
 	v, err := s.Claim(t.Context(), first)
@@ -45,7 +46,7 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 
 func TestALostReplyIsApplied(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := store.One(storetest.Flaky(newReference(), faults))
+	s := single.Of(storetest.Flaky(newReference(), faults))
 	r := request()
 	lost := func(op storetest.Op, call func() error) {
 		t.Helper()
@@ -103,7 +104,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	for k, want := range map[store.Key]store.State{a.Key: store.Done, b.Key: store.Claimed} {
 		r := request()
 		r.Key = k
-		if v, err := store.One(s).Claim(t.Context(), r); v.State != want {
+		if v, err := single.Of(s).Claim(t.Context(), r); v.State != want {
 			t.Errorf("after lost settlements: got %v, %v, want %v", v.State, err, want)
 		}
 	}
@@ -112,7 +113,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := &storetest.Faults{Delay: time.Second}
-		s := store.One(storetest.Flaky(newReference(), faults))
+		s := single.Of(storetest.Flaky(newReference(), faults))
 		faults.Next(storetest.Claim, storetest.Slow, storetest.Slow)
 
 		began := time.Now()
@@ -131,7 +132,7 @@ func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 
 func TestChanceIsRepeatable(t *testing.T) {
 	run := func(seed uint64) string {
-		s := store.One(storetest.Flaky(newReference(), &storetest.Faults{Seed: seed, Before: 0.3, After: 0.3}))
+		s := single.Of(storetest.Flaky(newReference(), &storetest.Faults{Seed: seed, Before: 0.3, After: 0.3}))
 		var b strings.Builder
 		for range 200 {
 			switch _, err := s.Claim(t.Context(), request()); {
@@ -161,7 +162,7 @@ func TestChanceIsRepeatable(t *testing.T) {
 
 func TestTheAbilitiesOfAFlakyStoreCanBeFound(t *testing.T) {
 	s := storetest.Flaky(newReference(), &storetest.Faults{})
-	if _, ok := store.As[store.Scanner](s); !ok {
+	if _, ok := store.As[store.Inspector](s); !ok {
 		t.Error("the store inside is a Scanner, which store.As does not find")
 	}
 }

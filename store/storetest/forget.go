@@ -9,7 +9,7 @@ import (
 var forgetCases = []Case{{
 	Name:  "a consumed key that was forgotten can run again",
 	Why:   "a message could not run again after its effect was undone by hand",
-	needs: forgetter,
+	needs: getter,
 	run: func(x *trial) {
 		k := x.consumed(x.key("consumed")).Key
 		x.forget(k, nil)
@@ -18,7 +18,7 @@ var forgetCases = []Case{{
 }, {
 	Name:  "a parked key that was forgotten can run again",
 	Why:   "a message that was parked because of a bug would stay lost after the bug is fixed",
-	needs: forgetter,
+	needs: getter,
 	run: func(x *trial) {
 		k := x.poison(x.key("parked")).Key
 		x.forget(k, nil)
@@ -27,7 +27,7 @@ var forgetCases = []Case{{
 }, {
 	Name:  "forgetting a lapsed or released key begins its attempts anew",
 	Why:   "a message would be parked because of failures that somebody has just cleared",
-	needs: forgetter,
+	needs: getter,
 	run: func(x *trial) {
 		lapsed, released := x.lapsed(x.key("lapsed")), x.released(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
@@ -40,7 +40,7 @@ var forgetCases = []Case{{
 }, {
 	Name:  "forget removes a record that cannot be understood",
 	Why:   "the key could not be repaired and would never run again",
-	needs: forgetter | corrupt,
+	needs: getter | corrupt,
 	run: func(x *trial) {
 		k := x.key("corrupt")
 		x.claimed(x.request(k, store.NewOwner()))
@@ -51,7 +51,7 @@ var forgetCases = []Case{{
 }, {
 	Name:  "a claim in flight is not forgotten and loses nothing",
 	Why:   "a second callback would start beside the one that is running",
-	needs: forgetter,
+	needs: getter,
 	run: func(x *trial) {
 		want := x.consuming(x.key("in flight"))
 		x.wait(x.h.Unit)
@@ -63,7 +63,7 @@ var forgetCases = []Case{{
 }, {
 	Name:  "there is nothing to forget where there is no record, or only an expired one",
 	Why:   "after a typing mistake in the key, it would seem to be cleared",
-	needs: forgetter,
+	needs: getter,
 	run: func(x *trial) {
 		x.forget(x.key("absent"), store.ErrNoRecord)
 		for _, k := range x.expired() {
@@ -77,7 +77,7 @@ var forgetCases = []Case{{
 	Name:     "of many concurrent claims beside a forget exactly one is granted",
 	Sentence: 1,
 	Why:      "if a lapsed key is forgotten while it is taken over, a duplicate would run at the same time",
-	needs:    forgetter,
+	needs:    getter,
 	run: func(x *trial) {
 		for i := range raceKeys {
 			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
@@ -91,7 +91,7 @@ var forgetCases = []Case{{
 	Name:     "forget touches no other key's record",
 	Sentence: 8,
 	Why:      "forgetting one key would make others run again",
-	needs:    forgetter,
+	needs:    getter,
 	run: func(x *trial) {
 		k := x.consumed(x.key("a")).Key
 		others := []store.Key{x.key("A"), x.key("a "), x.key("a:"), x.key("%"), x.key("*"), x.key("ab")}
@@ -119,10 +119,10 @@ var forgetCases = []Case{{
 	Name:     "forget refuses an invalid key",
 	Sentence: 7,
 	Why:      "a mistake of the caller's would look like a key without a record",
-	needs:    forgetter,
+	needs:    getter,
 	run: func(x *trial) {
 		for what, k := range invalidKeys(x.key("invalid")) {
-			x.wantError("forget with "+what, x.store.(store.Forgetter).Forget(x.ctx, k), store.ErrInvalid)
+			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)
 		}
 	},
 }}
@@ -130,7 +130,7 @@ var forgetCases = []Case{{
 // forget wants the error want, or none when want is nil.
 func (x *trial) forget(k store.Key, want error) {
 	if x.err == nil {
-		x.wantError("forget", x.store.(store.Forgetter).Forget(x.ctx, k), want)
+		x.wantError("forget", x.store.(store.Inspector).Forget(x.ctx, k), want)
 	}
 }
 
@@ -142,7 +142,7 @@ func (x *trial) raceBesideForget(k store.Key) {
 	}
 	var forgetting sync.WaitGroup
 	var err error
-	forgetting.Go(func() { err = x.store.(store.Forgetter).Forget(x.ctx, k) })
+	forgetting.Go(func() { err = x.store.(store.Inspector).Forget(x.ctx, k) })
 	x.wait(x.pause() / 100) // so that the forget has begun, or has ended
 	x.race(k)
 	forgetting.Wait()

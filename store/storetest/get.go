@@ -113,7 +113,7 @@ var getCases = []Case{{
 	needs:    getter,
 	run: func(x *trial) {
 		for what, k := range invalidKeys(x.key("invalid")) {
-			_, err := x.store.(store.Getter).Get(x.ctx, k)
+			_, err := x.store.(store.Inspector).Get(x.ctx, k)
 			x.wantError("get with "+what, err, store.ErrInvalid)
 		}
 	},
@@ -127,7 +127,7 @@ func (x *trial) showsFor(k store.Key, want sight) {
 		return
 	}
 	sent := time.Now()
-	got, err := x.store.(store.Getter).Get(x.ctx, k)
+	got, err := x.store.(store.Inspector).Get(x.ctx, k)
 	if !x.failed("get", err) {
 		x.like("get", got, want, sent)
 	}
@@ -137,7 +137,7 @@ func (x *trial) showsNothing(k store.Key) {
 	if x.err != nil {
 		return
 	}
-	got, err := x.store.(store.Getter).Get(x.ctx, k)
+	got, err := x.store.(store.Inspector).Get(x.ctx, k)
 	x.wantError("get", err, store.ErrNoRecord)
 	if got.Status != 0 {
 		x.failf("get: got status %v beside an error, want none", got.Status)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -48,7 +49,7 @@ func (x *trial) histories(f *Faults) {
 			return
 		}
 		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.pause()}
-		h := &history{x: x, store: store.One(Flaky(x.store, &faults)), seed: uint64(seed)}
+		h := &history{x: x, store: single.Of(Flaky(x.store, &faults)), seed: uint64(seed)}
 		operations := h.record()
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
 			return
@@ -72,7 +73,7 @@ func (x *trial) pause() time.Duration {
 // history is what several clients did to a few keys, and what they were told.
 type history struct {
 	x      *trial
-	store  store.Single
+	store  single.Caller
 	seed   uint64
 	keys   [historyKeys]store.Key
 	clock  atomic.Int64 // orders calls and answers

@@ -10,7 +10,7 @@ import (
 var knowCases = []Case{{
 	Name:  "know tells which keys are done and for how long, each in its place",
 	Why:   "a message would be skipped whose work is not done, or because of another message's answer",
-	needs: knower,
+	needs: getter,
 	run: func(x *trial) {
 		running := x.key("running")
 		x.claimed(x.request(running, store.NewOwner()))
@@ -24,7 +24,7 @@ var knowCases = []Case{{
 }, {
 	Name:  "know changes nothing",
 	Why:   "asking would lengthen the life of a record",
-	needs: knower,
+	needs: getter,
 	run: func(x *trial) {
 		all := []sight{x.consumed(x.key("done"))}
 		for range 3 {
@@ -36,7 +36,7 @@ var knowCases = []Case{{
 	Name:     "know calls no expired key done",
 	Sentence: 4,
 	Why:      "a key that may run again would be skipped",
-	needs:    knower,
+	needs:    getter,
 	run: func(x *trial) {
 		for _, k := range x.expired() {
 			x.knowsNot(k)
@@ -46,7 +46,7 @@ var knowCases = []Case{{
 	Name:     "know calls a done key that lost its expiry done for no longer than its keep",
 	Sentence: 7,
 	Why:      "whoever remembers the answer would skip the key for ever, or run it again",
-	needs:    knower | persist,
+	needs:    getter | persist,
 	run: func(x *trial) {
 		k := x.consumed(x.key("done")).Key
 		x.plant("Persist", x.h.Persist, k)
@@ -58,7 +58,7 @@ var knowCases = []Case{{
 	Name:     "know tells keys apart byte for byte",
 	Sentence: 8,
 	Why:      "a message would be skipped because a similar one is done",
-	needs:    knower,
+	needs:    getter,
 	run: func(x *trial) {
 		k := x.consumed(x.key("a")).Key
 		for _, change := range []func(*store.Key){
@@ -80,7 +80,7 @@ var knowCases = []Case{{
 	Name:     "know refuses an invalid key alone and leaves no earlier answer beside an error",
 	Sentence: 9,
 	Why:      "a message would be skipped because of the answer to an earlier one",
-	needs:    knower,
+	needs:    getter,
 	run: func(x *trial) {
 		done := x.consumed(x.key("done")).Key
 		for what, k := range invalidKeys(done) {
@@ -95,12 +95,12 @@ var knowCases = []Case{{
 	Name:     "a question whose context has ended is an error and no answer",
 	Sentence: 9,
 	Why:      "a store that is down would look like one that knows nothing",
-	needs:    knower,
+	needs:    getter,
 	run: func(x *trial) {
 		questions := []store.DoneQuery{{Key: x.consumed(x.key("done")).Key}}
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
-		x.store.(store.Knower).LookUp(ctx, questions)
+		x.store.(store.Inspector).LookUp(ctx, questions)
 		if q := questions[0]; x.err == nil && (q.Err == nil || q.ExpiresIn != 0) {
 			x.failf("know with a context that has ended: got %v, %v, want an error alone", q.ExpiresIn, q.Err)
 		}
@@ -109,7 +109,7 @@ var knowCases = []Case{{
 
 func (x *trial) question(questions ...store.DoneQuery) []store.DoneQuery {
 	if x.err == nil {
-		x.store.(store.Knower).LookUp(x.ctx, questions)
+		x.store.(store.Inspector).LookUp(x.ctx, questions)
 	}
 	return questions
 }

@@ -9,11 +9,8 @@ const (
 	pulser need = 1 << iota
 	noter
 	getter
-	knower
 	digester
-	forgetter
 	transactor
-	scanner
 	sweeper
 	corrupt
 	wrongType
@@ -23,29 +20,22 @@ const (
 )
 
 // missing names what n asks for and neither the store nor the hooks have.
-func (n need) missing(s store.Store, h Hooks) string {
-	_, pulses := s.(store.Pulser)
-	_, notes := s.(store.Noter)
-	_, gets := s.(store.Getter)
-	_, knows := s.(store.Knower)
+func (n need) missing(s store.Store, h Harness) string {
+	_, pulses := s.(store.Monitor)
+	_, gets := s.(store.Inspector)
 	_, digests := s.(store.Digester)
-	_, forgets := s.(store.Forgetter)
 	_, transacts := s.(store.Transactor)
-	_, scans := s.(store.Scanner)
 	_, sweeps := s.(store.Sweeper)
 	for _, part := range []struct {
 		need need
 		have bool
 		name string
 	}{
-		{pulser, pulses, "store.Pulser"},
-		{noter, notes, "store.Noter"},
-		{getter, gets, "store.Getter"},
-		{knower, knows, "store.Knower"},
+		{pulser | noter, pulses, "store.Monitor"},
+		{pulser, !h.NoHeartbeats, "heartbeats"},
+		{getter, gets, "store.Inspector"},
 		{digester, digests, "store.Digester"},
-		{forgetter, forgets, "store.Forgetter"},
 		{transactor, transacts, "store.Transactor"},
-		{scanner, scans, "store.Scanner"},
 		{sweeper, sweeps, "store.Sweeper"},
 		{corrupt, h.Corrupt != nil, "Corrupt hook"},
 		{wrongType, h.WrongType != nil, "WrongType hook"},

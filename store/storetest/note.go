@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -14,7 +15,7 @@ var noteCases = []Case{{
 	needs: noter,
 	run: func(x *trial) {
 		a, b, odd := x.app+"a", x.app+"A", x.app+"a\x00\xff'{}"+strings.Repeat("x", 2000)
-		longest := strings.Repeat("\x00|\n\xff'", store.MaxMetadata/5)
+		longest := strings.Repeat("\x00|\n\xff'", limits.MaxMetadata/5)
 		x.post(a, "one", "old", long)
 		x.post(a, "two", "", long)
 		x.post(b, "one", "other", long)
@@ -42,13 +43,13 @@ var noteCases = []Case{{
 
 func (x *trial) post(board, name, text string, keep time.Duration) {
 	if x.err == nil {
-		x.failed("post", x.store.(store.Noter).PutMetadata(x.ctx, []store.Metadata{{Group: board, Name: name, Text: text, Retention: keep}}))
+		x.failed("post", x.store.(store.Monitor).PutMetadata(x.ctx, []store.Metadata{{Group: board, Name: name, Text: text, Retention: keep}}))
 	}
 }
 
 // reads wants these texts on the boards, by board and name.
 func (x *trial) reads(want map[string]string, boards ...string) []store.Metadata {
-	notes, err := x.store.(store.Noter).GetMetadata(x.ctx, boards)
+	notes, err := x.store.(store.Monitor).GetMetadata(x.ctx, boards)
 	got := map[string]string{}
 	for _, n := range notes {
 		got[n.Group+n.Name] += n.Text

@@ -3,6 +3,7 @@ package storetest
 import (
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,7 +39,7 @@ var pulseCases = []Case{{
 		node := store.NewOwner()
 		x.pulse(x.app, node, 1, 0)
 		if x.h.FakeTime {
-			x.wait(store.HeartbeatRetention - x.h.Unit)
+			x.wait(limits.HeartbeatRetention - x.h.Unit)
 		}
 		x.pulse(x.app, node, 2, 1)
 	},
@@ -121,7 +122,7 @@ var pulseCases = []Case{{
 			"a zero node":    {Application: x.app, Number: 1},
 			"number 0":       {Application: x.app, Node: node},
 		} {
-			_, err := x.store.(store.Pulser).Heartbeat(x.ctx, p)
+			_, err := x.store.(store.Monitor).Heartbeat(x.ctx, p)
 			x.wantError("pulse with "+what, err, store.ErrInvalid)
 		}
 	},
@@ -158,7 +159,7 @@ func (x *trial) ask(p store.Heartbeat) map[string]store.HeartbeatReply {
 	if x.err != nil {
 		return nil
 	}
-	beats, err := x.store.(store.Pulser).Heartbeat(x.ctx, p)
+	beats, err := x.store.(store.Monitor).Heartbeat(x.ctx, p)
 	if x.failed("pulse", err) {
 		return nil
 	}

@@ -3,6 +3,7 @@ package storetest
 import (
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -14,7 +15,7 @@ var recordCases = []Case{{
 		k, from := x.key("live"), time.Now()
 		x.claimed(x.request(k, store.NewOwner()))
 		to := time.Now()
-		for _, other := range []time.Duration{store.MinDuration, x.h.Unit, 5 * long} {
+		for _, other := range []time.Duration{limits.MinDuration, x.h.Unit, 5 * long} {
 			v := x.answers(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, store.Busy)
 			if least := long - time.Since(from) - x.slack(); v.LeaseLeft < least || v.LeaseLeft > long+x.slack() {
 				x.failf("claim with lease %v: got %v left, want the stored lease's %v to %v", other, v.LeaseLeft, least, long)
@@ -27,7 +28,7 @@ var recordCases = []Case{{
 	Sentence: 7,
 	Why:      "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
 	run: func(x *trial) {
-		for _, other := range []time.Duration{store.MinDuration, 5 * long} {
+		for _, other := range []time.Duration{limits.MinDuration, 5 * long} {
 			k := x.key(other.String())
 			x.claimed(x.lapsing(k, store.NewOwner()))
 			x.wait(2 * x.h.Unit)

@@ -118,7 +118,7 @@ func (s *reference) Renew(ctx context.Context, renewals []store.Renewal) {
 }
 
 func (s *reference) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
-	err = s.on(ctx, k, store.ValidateOwned(k, t), func(rec *record) (err error) {
+	err = s.on(ctx, k, k.ValidateOwned(t), func(rec *record) (err error) {
 		n, err = s.fence(rec, t)
 		return err
 	})

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 var scanCases = []Case{{
 	Name:  "the pages of a scan show every record exactly once",
 	Why:   "a program that counts or cleans up records would miss some or handle them twice",
-	needs: scanner,
+	needs: getter,
 	run: func(x *trial) {
 		var all []sight
 		for i := range raceKeys {
@@ -24,7 +25,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "a scan shows each record as it is",
 	Why:   "a crash would look like work in progress, and work in progress like a crash",
-	needs: scanner,
+	needs: getter,
 	run: func(x *trial) {
 		all := x.gallery()
 		x.finds(store.Query{Application: x.app, Limit: 3}, all...)
@@ -35,7 +36,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "records that stay are shown exactly once although others come and go between pages",
 	Why:   "records change during a scan; pages that count from the start would skip some and repeat others",
-	needs: scanner,
+	needs: getter,
 	run: func(x *trial) {
 		var all []sight
 		for i := range raceKeys {
@@ -60,7 +61,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "a scan does not show what has expired",
 	Why:   "expired records would be counted as work that is stuck",
-	needs: scanner,
+	needs: getter,
 	run: func(x *trial) {
 		want := x.consumed(x.key("still there"))
 		again := x.expired()[0]
@@ -71,7 +72,7 @@ var scanCases = []Case{{
 	Name:     "a scan shows every key byte for byte, and of long parts the digest",
 	Sentence: 8,
 	Why:      "a garbled key cannot be found in the business data or used in another call",
-	needs:    scanner,
+	needs:    getter,
 	run: func(x *trial) {
 		var all []sight
 		for _, k := range x.hostileKeys() {
@@ -85,12 +86,12 @@ var scanCases = []Case{{
 	Name:     "a scan of one application shows no other's records, and one of all shows all",
 	Sentence: 10,
 	Why:      "somebody would delete records of another consumer group",
-	needs:    scanner,
+	needs:    getter,
 	run: func(x *trial) {
 		var all []sight
 		for _, application := range []string{
 			x.app, x.app + "2", x.app + "%", x.app + "_", x.app + "*", x.app + ":", x.app + " ", x.app + "\x00",
-			strings.ToUpper(x.app), "~" + x.app, x.app + strings.Repeat("x", store.MaxPart),
+			strings.ToUpper(x.app), "~" + x.app, x.app + strings.Repeat("x", limits.MaxPart),
 		} {
 			k := x.key("shared")
 			k.Application = application
@@ -148,7 +149,7 @@ func (x *trial) scan(q store.Query, between func(page int)) []store.Record {
 		if x.err != nil {
 			return nil
 		}
-		p, err := x.store.(store.Scanner).Scan(x.ctx, q)
+		p, err := x.store.(store.Inspector).Scan(x.ctx, q)
 		if x.failed("scan", err) {
 			return nil
 		}

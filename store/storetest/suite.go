@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,8 +30,11 @@ type Harness struct {
 	Unit time.Duration
 
 	// MaxPart is the longest part of a key, in bytes, that the store keeps as it
-	// is: store.MaxPart, the default, or more.
+	// is: 255, the default, or more.
 	MaxPart int
+
+	// NoHeartbeats says that the store is a [store.Monitor] whose Heartbeat returns no replies.
+	NoHeartbeats bool
 
 	Hooks
 }
@@ -113,7 +117,7 @@ func (c Case) Judge(t *testing.T, h Harness) error {
 			h.Unit = time.Second
 		}
 	}
-	h.MaxPart = max(h.MaxPart, store.MaxPart)
+	h.MaxPart = max(h.MaxPart, limits.MaxPart)
 	if !h.FakeTime {
 		return c.judge(t, h)
 	}
@@ -127,7 +131,7 @@ func (c Case) judge(t *testing.T, h Harness) error {
 	if s == nil {
 		return fmt.Errorf("Harness.New returned nil")
 	}
-	if missing := c.needs.missing(s, h.Hooks); missing != "" {
+	if missing := c.needs.missing(s, h); missing != "" {
 		return &SkipError{missing}
 	}
 	x, cancel := newTrial(t, h, s)

@@ -91,7 +91,7 @@ var transactCases = []Case{{
 }, {
 	Name:  "a key that was forgotten can be transacted again",
 	Why:   "an order that was undone by hand could not be booked again",
-	needs: transactor | forgetter,
+	needs: transactor | getter,
 	run: func(x *trial) {
 		k := x.key("order")
 		x.transacts(k, store.Claimed)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,7 +22,7 @@ type trial struct {
 	t     testing.TB
 	h     Harness
 	store store.Store
-	one   store.Single // the same store
+	one   single.Caller // the same store
 	ctx   context.Context
 	app   string
 	err   error
@@ -33,7 +34,7 @@ func newTrial(t testing.TB, h Harness, s store.Store) (*trial, context.CancelFun
 		patience = long
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	return &trial{t: t, h: h, store: s, one: store.One(s), ctx: ctx, app: "storetest-" + store.NewOwner().String()}, cancel
+	return &trial{t: t, h: h, store: s, one: single.Of(s), ctx: ctx, app: "storetest-" + store.NewOwner().String()}, cancel
 }
 
 func (x *trial) failf(format string, args ...any) {

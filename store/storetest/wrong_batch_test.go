@@ -3,6 +3,7 @@ package storetest_test
 import (
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -152,7 +153,7 @@ var wrongBatches = []wrong{{
 			longest = max(longest, t.Retention)
 		}
 		each(settlements, func(t *store.Settlement) {
-			if t.Retention >= store.MinDuration {
+			if t.Retention >= limits.MinDuration {
 				t.Retention = longest
 			}
 			settle(t)

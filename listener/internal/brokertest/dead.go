@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -71,7 +72,7 @@ func unmarkedDeadLetter(f *Fixture) {
 type refusesMarks struct{ store.Store }
 
 func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {
-	if claims[0].Lease == store.MinDuration {
+	if claims[0].Lease == limits.MinDuration {
 		claims[0].Err = errors.New("the store is unreachable")
 		return
 	}

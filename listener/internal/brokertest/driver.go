@@ -46,7 +46,7 @@ type Options struct {
 
 // Consumer is a running member of the group.
 type Consumer interface {
-	store.Gauger
+	dedup.Gauger
 	// Stop lets the running handlers finish, commits the offsets and leaves the group.
 	Stop() error
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -50,7 +51,7 @@ func recordComesFirst(f *Fixture) {
 // ownerRecordsAfterOutage plays another consumer that has finished the key. Its lease ends in an outage, and it
 // records its success only after the duplicate has reached the store.
 func ownerRecordsAfterOutage(f *Fixture) {
-	inner, owner := store.One(f.Store), store.NewOwner()
+	inner, owner := single.Of(f.Store), store.NewOwner()
 	records := &silent{Store: f.Store}
 	var claimed sync.Once
 	records.beforeClaim = func(ctx context.Context, c store.Claim) {

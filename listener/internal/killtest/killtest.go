@@ -38,7 +38,7 @@ func Observe(_ context.Context, e dedup.Event) {
 type Case struct {
 	Env          string // NAME=value, which makes the test binary a consumer with Handle and Observe
 	Group, Topic string
-	Records      store.Getter
+	Records      store.Inspector
 	Send         func(ids ...string) // sends a message for each id, with the id as its body and business key
 	Ordered      bool                // the messages of a partition run one after another
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
@@ -88,7 +89,7 @@ func (f *Filter) publish(ctx context.Context, s state) error {
 // turn looks after the filter, unless another process does. One that loses its claim stops at the
 // next page.
 func (f *Filter) turn(ctx context.Context) error {
-	one, token := store.One(f.index), store.NewOwner()
+	one, token := single.Of(f.index), store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
 	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: token, Lease: lease, AttemptRetention: lease})
 	if err != nil || v.State != store.Claimed {

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -239,7 +240,7 @@ func busyOnLastTry(f *brokertest.Fixture, d *driver) {
 	d.change = func(o *listener.Options) { o.LastWait = 2 * time.Second }
 	f.Create(orders, 1)
 	f.Consume()
-	_, err := store.One(f.Store).Claim(f.Context(), store.Claim{
+	_, err := single.Of(f.Store).Claim(f.Context(), store.Claim{
 		Key:   store.Key{Application: d.name, Topic: d.name, ID: "busy-0"},
 		Owner: store.NewOwner(), Lease: 12 * time.Second, AttemptRetention: time.Hour,
 	})

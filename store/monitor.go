@@ -7,24 +7,27 @@ import (
 	"time"
 )
 
-// How long a [Pulser] remembers pulses.
-const (
-	HeartbeatRetention     = time.Hour           // the number of a node
-	SuspectedLossRetention = 31 * 24 * time.Hour // the news that an application may have lost records
-)
-
-// Pulser is a Store that helps to find out whether its server has lost records.
-// Each node sends a rising number. If the store remembers an older number than the
-// latest, it has lost the records that were written in between.
-type Pulser interface {
-	// Heartbeat saves p.Number in every part of the store for HeartbeatRetention, and returns
-	// one HeartbeatReply per part, after one round trip. Each application and node has a
-	// number of its own. A number that arrives late replaces a higher one. Parts
-	// that did not answer are left out, and the error tells why.
+// Monitor is a Store that keeps operational data beside its records: heartbeats, which reveal that its server has
+// lost records, and metadata, such as the counts of a consumer. Scans list neither. All stores of this module have it.
+type Monitor interface {
+	// Heartbeat saves h.Number in every part of the store for an hour, and returns one reply per part, after one
+	// round trip. Each node of an application sends its own rising number. If a part remembers an older number
+	// than the latest, it has lost the records that were written in between. A number that arrives late
+	// replaces a higher one. Parts that did not answer are left out, and the error tells why.
 	//
-	// A pulse with LossSuspected also saves, for SuspectedLossRetention, that the application may have
-	// lost records. All its nodes see this in their beats.
-	Heartbeat(ctx context.Context, p Heartbeat) ([]HeartbeatReply, error)
+	// A heartbeat with LossSuspected also saves, for 31 days, that the application may have lost records.
+	// All nodes of the application see this in their replies.
+	//
+	// A store that does not detect losses, such as sqlitestore, returns no replies and no error.
+	Heartbeat(ctx context.Context, h Heartbeat) ([]HeartbeatReply, error)
+
+	// PutMetadata saves the entries. Each replaces the one with the same Group and Name. After an error some
+	// may be saved; the call can be repeated.
+	PutMetadata(ctx context.Context, entries []Metadata) error
+
+	// GetMetadata returns the unexpired entries of the groups, in any order. It changes nothing.
+	// Pass a thousand groups at most, each only once.
+	GetMetadata(ctx context.Context, groups []string) ([]Metadata, error)
 }
 
 // Heartbeat is a sign of life that a node sends to its store. All fields but the last

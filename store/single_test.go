@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -15,7 +16,7 @@ func TestOneMakesEachCallForASingleKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, ctx, c := store.One(s), t.Context(), claim(func(*store.Claim) {})
+	one, ctx, c := single.Of(s), t.Context(), claim(func(*store.Claim) {})
 	wantState := func(token store.Owner, want store.State) {
 		t.Helper()
 		c.Owner = token

@@ -1,0 +1,58 @@
+// Package single calls a store for one key at a time, for tools, tests and rare calls.
+package single
+
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Caller has the methods of a [store.Store] for a single key. Each call allocates, so hot paths do not use it.
+type Caller struct{ store store.Store }
+
+// Of returns the single-key methods of s.
+func Of(s store.Store) Caller { return Caller{s} }
+
+// Claim asks for the right to run c.Key.
+func (o Caller) Claim(ctx context.Context, c store.Claim) (store.ClaimResult, error) {
+	claims := []store.Claim{c}
+	o.store.Claim(ctx, claims)
+	return claims[0].Result, claims[0].Err
+}
+
+// Complete records that k is done until the retention ends.
+func (o Caller) Complete(ctx context.Context,
+	k store.Key, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
+	return o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: retention})
+}
+
+// Release gives the claim back. ran tells whether its handler was started.
+func (o Caller) Release(ctx context.Context, k store.Key, t store.Owner, ran bool) error {
+	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Release, Ran: ran})
+	return err
+}
+
+// DeadLetter refuses claims for the message of t until the retention ends.
+func (o Caller) DeadLetter(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) error {
+	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.DeadLetter, Retention: retention})
+	return err
+}
+
+func (o Caller) settle(ctx context.Context, s store.Settlement) (store.CompleteResult, error) {
+	settlements := []store.Settlement{s}
+	o.store.Settle(ctx, settlements)
+	return settlements[0].Result, settlements[0].Err
+}
+
+// Renew restarts the lease of a claim.
+func (o Caller) Renew(ctx context.Context, k store.Key, t store.Owner) error {
+	renewals := []store.Renewal{{Key: k, Owner: t}}
+	o.store.Renew(ctx, renewals)
+	return renewals[0].Err
+}
+
+// FencingToken returns a higher number than every one before for k.
+func (o Caller) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+	return o.store.FencingToken(ctx, k, t)
+}

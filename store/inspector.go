@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Inspector is a Store whose records can be read, listed and removed without a claim. Tools, the reconciler and
+// package layeredstore need it. All stores of this module have it.
+//
+// A wrapper that caches answers must implement Inspector itself, so that Forget clears its cache too.
+type Inspector interface {
+	// Get returns the record of k, or ErrNoRecord. It changes nothing.
+	Get(ctx context.Context, k Key) (Record, error)
+
+	// LookUp tells which keys are done, without changing or locking a record. It costs much less than a claim.
+	// It writes each answer into the element that asked, and the rules of Store's methods apply.
+	LookUp(ctx context.Context, queries []DoneQuery)
+
+	// Scan reads at most q.Limit records after q.After and returns those that match
+	// q. A page may be empty although more follow: the scan ends when Next is "". A
+	// record that does not change during the scan is returned once, or more often if
+	// the driver's documentation says so. One that changes may be missed or repeated.
+	Scan(ctx context.Context, q Query) (Page, error)
+
+	// Forget removes the record of k, so that the key can run again. It returns
+	// ErrNoRecord when there is none. While a consumer's lease is running it changes
+	// nothing and returns ErrInFlight. A consumer that has just finished the key may still be
+	// saving the result, and undo the Forget: wait a second after its last message.
+	Forget(ctx context.Context, k Key) error
+}
+
+// DoneQuery asks whether a key is done. Key is required.
+type DoneQuery struct {
+	Key Key
+
+	ExpiresIn time.Duration // the answer, if Err is nil: how long a claim gets Done from now on; 0 if the key is not done
+	Err       error
+}
+
+// Validate reports a field that is missing. Its errors wrap [ErrInvalid].
+func (q *DoneQuery) Validate() error { return q.Key.Validate() }
+
+// MaxScan is the highest Limit of a [Query].
+const MaxScan = 10000
+
+// Query selects records for a scan. Limit is required.
+type Query struct {
+	Application string        // "" for every application
+	Status      Status        // 0 for every status
+	Overdue     time.Duration // with StatusRetrying: only records whose lease ended at least this long ago
+	After       string        // "" for the first page, then Page.Next; only Limit may change between pages
+	Limit       int           // how many records to read, 1 to MaxScan
+}
+
+// Validate reports every field that is out of bounds. Its errors wrap
+// [ErrInvalid].
+func (q Query) Validate() error {
+	var errs []error
+	if q.Status > StatusCorrupt {
+		errs = append(errs, fmt.Errorf("%w: Query.Status is %v", ErrInvalid, q.Status))
+	}
+	if q.Overdue != 0 && (q.Overdue < 0 || q.Status != StatusRetrying) {
+		errs = append(errs, fmt.Errorf("%w: Query.Overdue is %v with status %v, want 0 or more with %v",
+			ErrInvalid, q.Overdue, q.Status, StatusRetrying))
+	}
+	if q.Limit < 1 || q.Limit > MaxScan {
+		errs = append(errs, fmt.Errorf("%w: Query.Limit is %d, want 1 to %d", ErrInvalid, q.Limit, MaxScan))
+	}
+	return errors.Join(errs...)
+}
+
+// Page is one step of a scan.
+type Page struct {
+	Records []Record
+	Next    string // for Query.After; "" when there are no more
+}
