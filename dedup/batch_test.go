@@ -66,7 +66,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 			time.Sleep(2500 * time.Millisecond)
 			return dedup.NotHappened, nil
 		}
-		ds := batchOf(t, b, dedup.FixedLease(3*time.Second), slow, "a", "b")
+		ds := batchOf(t, b, fixedLease(3*time.Second), slow, "a", "b")
 		results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 			t.Error("the callback ran with less than a third of the lease")
 			return nil
@@ -83,7 +83,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.FixedLease(3 * time.Second)}
+		d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 			time.Sleep(2500 * time.Millisecond)

@@ -51,9 +51,9 @@ func (g *Guard) claim(ctx context.Context, as []*attempt) {
 
 // Errors of calls that are not sent. The outage policy decides about them as about an error of the store.
 var (
-	errFull       = notSent(ErrBacklogFull)
-	errUnrecorded = notSent(ErrUnrecorded)
-	errDown       = notSent(errors.New("the store is down"))
+	errFull    = notSent(errBacklogFull)
+	errPending = notSent(errUnrecorded)
+	errDown    = notSent(errors.New("the store is down"))
 )
 
 func notSent(why error) error {
@@ -73,7 +73,7 @@ func (g *Guard) barred(ctx context.Context, a *attempt) bool {
 	case unrecorded && terms.Bare: // an error would let the duplicate run
 		in.Verdict.State = store.Done
 	case unrecorded:
-		in.Err = errUnrecorded
+		in.Err = errPending
 	case g.journal.full() && !terms.Bare: // RunUnprotected promises no record
 		in.Err = errFull
 	default:

@@ -173,9 +173,9 @@ func only(ctx context.Context) *run {
 	return c.runs[0]
 }
 
-// ErrNoFencingToken says that [FencingToken] has no number to return: ctx is not the context of a callback
+// errNoFencingToken says that [FencingToken] has no number to return: ctx is not the context of a callback
 // for one key, or the callback runs without a claim.
-var ErrNoFencingToken = errors.New("dedup: no fence: want the context of a callback for one claimed key")
+var errNoFencingToken = errors.New("dedup: no fence: want the context of a callback for one claimed key")
 
 type fence struct {
 	guard *Guard     // nil if there is nothing to draw from
@@ -190,7 +190,7 @@ type fence struct {
 func FencingToken(ctx context.Context) (int64, error) {
 	r := only(ctx)
 	if r == nil || r.fence.guard == nil {
-		return 0, ErrNoFencingToken
+		return 0, errNoFencingToken
 	}
 	r.fence.mu.Lock()
 	defer r.fence.mu.Unlock()

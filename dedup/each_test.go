@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -154,7 +155,7 @@ type timedBatches struct {
 }
 
 func (b timedBatches) check(ctx context.Context) {
-	if at, ok := ctx.Deadline(); !ok || time.Until(at) != dedup.DefaultCallTimeout || ctx.Err() != nil {
+	if at, ok := ctx.Deadline(); !ok || time.Until(at) != settings.CallTimeout || ctx.Err() != nil {
 		b.t.Errorf("the call may take until %v, %t, %v; want one second", at, ok, ctx.Err())
 	}
 }

@@ -1,6 +1,19 @@
 package dedup
 
-import "context"
+import (
+	"context"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+)
+
+// Errors that only tests need to tell apart.
+var (
+	ErrBacklogFull    = errBacklogFull
+	ErrNoFencingToken = errNoFencingToken
+	ErrNotInTx        = errNotInTx
+	ErrUnrecorded     = errUnrecorded
+	ErrUnverified     = protocol.ErrUnverified
+)
 
 // Report lets tests log and observe a result that they made up.
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {

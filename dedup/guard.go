@@ -19,20 +19,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Defaults of [Options].
-const (
-	DefaultCallTimeout      = time.Second
-	DefaultClaimTimeout     = 3 * time.Second
-	DefaultSettleTimeout    = 30 * time.Second
-	DefaultMaxPendingWrites = settings.MaxPendingWrites
-)
-
-// Upper bounds of [Options].
-const (
-	MaxPendingWritesLimit = 1_000_000
-	MaxLinger             = 100 * time.Millisecond
-)
-
 // Options are the settings of a [Guard] that do not depend on the topic. Zero
 // fields take the Default constants.
 type Options struct {
@@ -58,17 +44,17 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.Default()
 	}
 	if o.CallTimeout == 0 {
-		o.CallTimeout = DefaultCallTimeout
+		o.CallTimeout = settings.CallTimeout
 	}
 	if o.ClaimTimeout == 0 {
-		o.ClaimTimeout = DefaultClaimTimeout
+		o.ClaimTimeout = settings.ClaimTimeout
 	}
 	if o.SettleTimeout == 0 {
-		o.SettleTimeout = DefaultSettleTimeout
+		o.SettleTimeout = settings.SettleTimeout
 	}
 	o.Linger = max(o.Linger, 0)
 	if o.MaxPendingWrites == 0 {
-		o.MaxPendingWrites = DefaultMaxPendingWrites
+		o.MaxPendingWrites = settings.MaxPendingWrites
 	}
 	return o
 }
@@ -93,11 +79,11 @@ func (o Options) Validate() error {
 	if slices.Contains(o.Gaugers, nil) {
 		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
 	}
-	if o.Linger > MaxLinger {
-		bad("Linger", o.Linger, "want up to %v", MaxLinger)
+	if o.Linger > settings.MaxLinger {
+		bad("Linger", o.Linger, "want up to %v", settings.MaxLinger)
 	}
-	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > MaxPendingWritesLimit {
-		bad("MaxPendingWrites", o.MaxPendingWrites, "want 1 to %d (0 takes the default)", MaxPendingWritesLimit)
+	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > settings.MaxPendingWritesLimit {
+		bad("MaxPendingWrites", o.MaxPendingWrites, "want 1 to %d (0 takes the default)", settings.MaxPendingWritesLimit)
 	}
 	return errors.Join(errs...)
 }

@@ -29,6 +29,11 @@ func short() dedup.Policy {
 	return dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 20 * time.Second}
 }
 
+// fixedLease is a policy whose lease is never renewed.
+func fixedLease(lease time.Duration) dedup.Policy {
+	return dedup.Policy{Lease: lease, MaxConsumeTime: lease}
+}
+
 // bench is a guard on a fresh store, and the events that it reported.
 type bench struct {
 	*dedup.Guard
@@ -208,7 +213,7 @@ func TestMaxConsumeCancelsThenStopsRenewing(t *testing.T) {
 func TestALateFailureReleasesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(s store.Store) store.Store { return noRenewals{s} })
-		d := dedup.Delivery{Key: key("1"), Policy: dedup.FixedLease(3 * time.Second)}
+		d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 		taken := make(chan dedup.Result, 1)
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			<-ctx.Done()

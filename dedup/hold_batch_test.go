@@ -58,7 +58,7 @@ func TestABatchThatIsNoCallTakesItsTurnsOneByOne(t *testing.T) {
 		}
 		ds := make([]dedup.Delivery, 100)
 		for i := range ds {
-			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: dedup.FixedLease(time.Minute)}
+			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: fixedLease(time.Minute)}
 		}
 		l.set(true)
 		time.AfterFunc(10*time.Second, func() { l.set(true) }) // all are held

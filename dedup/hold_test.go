@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -63,7 +64,7 @@ func TestAMessageIsHeldUpToTheLimit(t *testing.T) {
 					t.Fatalf("got %v, %v; want deferred by the store's error", r.Outcome, r.Err)
 				}
 				took := time.Since(began)
-				if took < p.StoreWait || took > p.StoreWait+2*dedup.DefaultCallTimeout+time.Second/2 {
+				if took < p.StoreWait || took > p.StoreWait+2*settings.CallTimeout+time.Second/2 {
 					t.Errorf("took %v, want %v and no more than two calls", took, p.StoreWait)
 				}
 				l.set(false)
@@ -183,13 +184,13 @@ func TestADrainEndsAllWaitingForTheStore(t *testing.T) {
 		b.StopWaiting()
 		b.StopWaiting() // which is no mistake
 		want(t, <-results, dedup.Deferred, dedup.ErrDraining)
-		if took := time.Since(began); took > dedup.DefaultCallTimeout+time.Second {
+		if took := time.Since(began); took > settings.CallTimeout+time.Second {
 			t.Errorf("took %v", took)
 		}
 		began = time.Now()
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("2")}, mustNotRun(t))
 		want(t, r, dedup.Deferred, dedup.ErrDraining)
-		if took := time.Since(began); took > dedup.DefaultClaimTimeout+time.Second {
+		if took := time.Since(began); took > settings.ClaimTimeout+time.Second {
 			t.Errorf("a later one took %v", took)
 		}
 	})
@@ -247,7 +248,7 @@ func TestAnErrorThatWaitingCannotMendIsNotHeld(t *testing.T) {
 }
 
 func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
-	const outage = dedup.DefaultLease + 3*time.Second
+	const outage = settings.Lease + 3*time.Second
 	for name, c := range map[string]struct {
 		runs, duplicateAfter time.Duration // counted from the beginning of the outage
 		outage               dedup.StoreDownAction

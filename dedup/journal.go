@@ -14,12 +14,12 @@ import (
 )
 
 var (
-	// ErrBacklogFull is wrapped when a message does not run because too many successes
+	// errBacklogFull is wrapped when a message does not run because too many successes
 	// wait to be recorded; see [Options].MaxPendingWrites.
-	ErrBacklogFull = errors.New("dedup: too many successes wait to be recorded: check the store")
-	// ErrUnrecorded is wrapped when the key has succeeded in this process, and its duplicate
+	errBacklogFull = errors.New("dedup: too many successes wait to be recorded: check the store")
+	// errUnrecorded is wrapped when the key has succeeded in this process, and its duplicate
 	// cannot be acknowledged because the store has not taken that success yet.
-	ErrUnrecorded = errors.New("dedup: success is not recorded yet")
+	errUnrecorded = errors.New("dedup: success is not recorded yet")
 )
 
 // journalRound is how many successes are recorded in one call.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -42,7 +43,7 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 }
 
 func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
-	const limit, settle = 20 * time.Second, dedup.DefaultSettleTimeout
+	const limit, settle = 20 * time.Second, settings.SettleTimeout
 	for name, c := range map[string]struct {
 		outage     dedup.StoreDownAction
 		maxConsume time.Duration
@@ -104,7 +105,7 @@ func TestASuccessWithoutAClaimDoesNotWait(t *testing.T) {
 		if want(t, r, dedup.Ran, storetest.ErrCutBefore); !r.Unprotected || !r.Unrecorded || r.RetryAfter != 0 {
 			t.Errorf("got %+v, want unprotected and unrecorded", r)
 		}
-		if took := time.Since(began); took > dedup.DefaultClaimTimeout+time.Second {
+		if took := time.Since(began); took > settings.ClaimTimeout+time.Second {
 			t.Errorf("took %v", took)
 		}
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Skipped, nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -95,7 +96,7 @@ func TestPolicyNamesEveryBadField(t *testing.T) {
 func TestDefaultsFitTogether(t *testing.T) {
 	for name, p := range map[string]dedup.Policy{
 		"zero": {}, "long lease": {Lease: time.Hour}, "short max consume": {MaxConsumeTime: time.Second},
-		"fixed": dedup.FixedLease(time.Minute),
+		"fixed": fixedLease(time.Minute),
 	} {
 		if err := p.Validate(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -104,9 +105,6 @@ func TestDefaultsFitTogether(t *testing.T) {
 	if p := (dedup.Policy{}).WithDefaults(); p.Lease != 30*time.Second || p.MaxConsumeTime != 10*time.Minute ||
 		p.Retention != 24*time.Hour || p.AttemptRetention != 3*time.Hour {
 		t.Errorf("defaults: got %+v", p)
-	}
-	if p := dedup.FixedLease(time.Minute); p.Lease != p.MaxConsumeTime {
-		t.Errorf("fixed lease: got %+v", p)
 	}
 }
 
@@ -184,7 +182,7 @@ func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var patience []time.Duration
 		b := newBench(t, nil)
-		g, err := dedup.New(patient{b.store, &patience}, dedup.Options{Linger: dedup.MaxLinger})
+		g, err := dedup.New(patient{b.store, &patience}, dedup.Options{Linger: settings.MaxLinger})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -57,7 +58,7 @@ func TestOutageRetryDefersWithinTheClaimTimeout(t *testing.T) {
 				d := dedup.Delivery{Key: key("1"), Policy: p}
 				began := time.Now()
 				r := b.Deliver(t.Context(), d, mustNotRun(t))
-				if took := time.Since(began); took > dedup.DefaultClaimTimeout+dedup.DefaultCallTimeout {
+				if took := time.Since(began); took > settings.ClaimTimeout+settings.CallTimeout {
 					t.Errorf("took %v", took)
 				}
 				var cause *store.Error

@@ -12,19 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Defaults of [Policy].
-const (
-	DefaultLease            = 30 * time.Second
-	DefaultMaxConsumeTime   = 10 * time.Minute
-	DefaultRetention        = 24 * time.Hour
-	DefaultAttemptRetention = 3 * time.Hour
-	DefaultStoreWait        = 100 * time.Second
-)
-
-// MinLease is the shortest lease that is accepted. With a shorter one a busy machine would
-// lose claims.
-const MinLease = 10 * time.Millisecond
-
 // StoreDownAction says what happens to messages while the store is down. Zero means WaitForStore.
 type StoreDownAction uint8
 
@@ -109,27 +96,20 @@ type Policy struct {
 	Verifier    Verifier        // optional: asked before an interrupted key runs again, and after a Loss before any run
 }
 
-// FixedLease returns the policy of the Java library: a claim lasts maxConsume and is never
-// renewed. A crash blocks the key for that long, and a callback that takes longer can run
-// twice.
-func FixedLease(maxConsume time.Duration) Policy {
-	return Policy{Lease: maxConsume, MaxConsumeTime: maxConsume}
-}
-
 // WithDefaults returns p with every zero field filled in. If MaxConsumeTime is shorter than the
 // default lease, the lease is shortened to it.
 func (p Policy) WithDefaults() Policy {
 	if p.MaxConsumeTime == 0 {
-		p.MaxConsumeTime = max(DefaultMaxConsumeTime, p.Lease)
+		p.MaxConsumeTime = max(settings.MaxConsumeTime, p.Lease)
 	}
 	if p.Lease == 0 {
-		p.Lease = min(DefaultLease, p.MaxConsumeTime)
+		p.Lease = min(settings.Lease, p.MaxConsumeTime)
 	}
 	if p.Retention == 0 {
-		p.Retention = DefaultRetention
+		p.Retention = settings.Retention
 	}
 	if p.AttemptRetention == 0 {
-		p.AttemptRetention = max(DefaultAttemptRetention, p.Lease)
+		p.AttemptRetention = max(settings.AttemptRetention, p.Lease)
 	}
 	if p.Mode == 0 {
 		p.Mode = Enforce
@@ -138,7 +118,7 @@ func (p Policy) WithDefaults() Policy {
 		p.OnStoreDown = WaitForStore
 	}
 	if p.StoreWait == 0 {
-		p.StoreWait = DefaultStoreWait
+		p.StoreWait = settings.StoreWait
 	}
 	return p
 }
@@ -177,7 +157,7 @@ func (p Policy) Validate() error {
 		got  time.Duration
 		low  time.Duration
 	}{
-		{"Lease", p.Lease, MinLease}, {"MaxConsumeTime", p.MaxConsumeTime, MinLease},
+		{"Lease", p.Lease, settings.MinLease}, {"MaxConsumeTime", p.MaxConsumeTime, settings.MinLease},
 		{"Retention", p.Retention, limits.MinDuration}, {"AttemptRetention", p.AttemptRetention, limits.MinDuration},
 		{"StoreWait", p.StoreWait, limits.MinDuration}, {"BusyWait", p.BusyWait, 0},
 	} {
@@ -185,7 +165,7 @@ func (p Policy) Validate() error {
 			bad(f.name, f.got, "want %v to %v", f.low, store.MaxDuration)
 		}
 	}
-	if p.MaxConsumeTime >= MinLease && p.MaxConsumeTime < p.Lease {
+	if p.MaxConsumeTime >= settings.MinLease && p.MaxConsumeTime < p.Lease {
 		bad("Lease", p.Lease, "longer than MaxConsumeTime, %v: shorten Lease or raise MaxConsumeTime", p.MaxConsumeTime)
 	}
 	if p.MaxAttempts < 0 {
@@ -203,7 +183,7 @@ func (p Policy) Validate() error {
 // sound is Validate without its messages, for the path of every message.
 func (p *Policy) sound() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
-	return within(p.Lease, MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
+	return within(p.Lease, settings.MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
 		within(p.Retention, limits.MinDuration) && within(p.AttemptRetention, limits.MinDuration) &&
 		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) && p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected &&
 		p.Mode >= Enforce && p.Mode <= Shadow

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -109,7 +110,7 @@ func (r *recorder) settle(round []*entry, answers []store.Settlement) (later boo
 		delete(j.byKey, e.key)
 		close(e.done)
 	}
-	j.guard.reach.note(now, DefaultLease, failure)
+	j.guard.reach.note(now, settings.Lease, failure)
 	j.queue, j.stuck = queue, recorded == 0
 	j.size.Store(int32(len(queue)))
 	r.recorded += recorded

@@ -67,8 +67,6 @@ var (
 	ErrDeadLettered = protocol.ErrDeadLettered
 	// ErrCorrupt says that the record of the key is damaged.
 	ErrCorrupt = protocol.ErrCorrupt
-	// ErrUnverified says that the Verifier could not tell whether the work is done.
-	ErrUnverified = protocol.ErrUnverified
 	// ErrDraining is wrapped when a delivery would have to wait after [Guard.StopWaiting].
 	ErrDraining = errors.New("dedup: draining")
 	// ErrNested says that a callback delivered its own key again.

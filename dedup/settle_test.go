@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -36,7 +37,7 @@ func TestASuccessThatCannotBeRecordedIsStillASuccess(t *testing.T) {
 		if !r.Unrecorded {
 			t.Errorf("got %+v, want unrecorded", r)
 		}
-		if took := time.Since(began); took != dedup.DefaultStoreWait {
+		if took := time.Since(began); took != settings.StoreWait {
 			t.Errorf("took %v, want the hold limit", took)
 		}
 		b.endUnrecorded(t, 1)
@@ -101,7 +102,7 @@ func TestAClaimThatCannotBeReleasedTellsHowLongItBlocks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				silent := &silentClaims{}
 				b := newBench(t, func(s store.Store) store.Store { silent.Store = noReleases{s.(*memstore.Store)}; return silent })
-				d := dedup.Delivery{Key: key("1"), Policy: dedup.FixedLease(3 * time.Second)}
+				d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 				time.Sleep(d.Policy.Lease)
 				silent.on = c.silent

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -145,7 +146,7 @@ func TestShadowModeDoesNotWaitForAStoreThatIsDown(t *testing.T) {
 					for i := range 100 {
 						send(strconv.Itoa(i), func(string) error { return result })
 					}
-					if took := time.Since(began); took > dedup.DefaultCallTimeout+100*time.Millisecond {
+					if took := time.Since(began); took > settings.CallTimeout+100*time.Millisecond {
 						t.Errorf("took %v, want one call's timeout for all", took)
 					}
 					l.set(false)

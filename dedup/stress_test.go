@@ -127,7 +127,7 @@ func TestRandomDeliveries(t *testing.T) {
 			c.b = newBench(t, func(s store.Store) store.Store { return storetest.Flaky(s, f) })
 			random := rand.New(rand.NewPCG(seed, 3))
 			policies := []dedup.Policy{
-				short(), {Lease: 300 * time.Millisecond, MaxConsumeTime: 10 * time.Second}, dedup.FixedLease(4 * time.Second),
+				short(), {Lease: 300 * time.Millisecond, MaxConsumeTime: 10 * time.Second}, fixedLease(4 * time.Second),
 				{Lease: 3 * time.Second, MaxConsumeTime: 8 * time.Second, Verifier: c.verify},
 			}
 			var all sync.WaitGroup

@@ -164,9 +164,9 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	return nil
 }
 
-// ErrNotInTx says that a context does not belong to a callback in a transaction, or
+// errNotInTx says that a context does not belong to a callback in a transaction, or
 // that the transaction has ended.
-var ErrNotInTx = errors.New("dedup: the context belongs to no running transaction")
+var errNotInTx = errors.New("dedup: the context belongs to no running transaction")
 
 // TxEnd is how the transaction of a callback ended. The zero TxEnd is TxUnknown.
 type TxEnd uint8
@@ -194,11 +194,11 @@ func (e TxEnd) String() string {
 //
 // Use the returned token to find out later how the transaction ended: it is committed if
 // the record is done by this token, and only then. A key that [AlreadyDone] completes has
-// another token. Outside a callback of [Guard.DoTx] the error is [ErrNotInTx].
+// another token. Outside a callback of [Guard.DoTx] the error is [errNotInTx].
 func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
 	r := only(ctx)
 	if r == nil || r.tx == nil || !r.tx.after(f) {
-		return store.Owner{}, ErrNotInTx
+		return store.Owner{}, errNotInTx
 	}
 	return r.token, nil
 }

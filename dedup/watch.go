@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/lossdetector"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -221,7 +222,7 @@ func (w *watch) look(ctx context.Context) error {
 	}
 	now := w.g.now()
 	if ctx.Err() == nil {
-		w.g.reach.note(now, DefaultLease, err)
+		w.g.reach.note(now, settings.Lease, err)
 	}
 	if err == nil {
 		w.pulse.LossSuspected = false // all parts know

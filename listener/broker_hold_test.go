@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -25,7 +26,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	server := breakables[kind].start(t)
 	breakables[kind].keep(s, server.Addr())
 	o := listener.Options{
-		BatchSize: 8, Policy: dedup.Policy{OnStoreDown: dedup.WaitForStore, StoreWait: min(dedup.DefaultStoreWait, d/3)},
+		BatchSize: 8, Policy: dedup.Policy{OnStoreDown: dedup.WaitForStore, StoreWait: min(settings.StoreWait, d/3)},
 	}
 	a, b, leaver := s.join(o, taking(5*time.Millisecond)), s.join(o, taking(5*time.Millisecond)),
 		s.join(o, taking(5*time.Millisecond))

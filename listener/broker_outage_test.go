@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -50,7 +51,7 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					s := newScene(t, on, 4)
 					lose, mend := outage(s)
 					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
-					o.Guard.ClaimTimeout = s.brief(dedup.DefaultClaimTimeout)
+					o.Guard.ClaimTimeout = s.brief(settings.ClaimTimeout)
 					a, b := s.join(o, taking(50*time.Millisecond)), s.join(o, taking(50*time.Millisecond))
 					f := s.startFlow("order", 20*time.Millisecond)
 					f.more(50)

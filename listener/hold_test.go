@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -119,7 +120,7 @@ func TestAMessageIsHeldSoLongThatItsCallbackHasItsTime(t *testing.T) {
 		"as long as there is":     {maxConsume + lease + 40*time.Second, 0, 40 * time.Second},
 		"as long as one wants":    {time.Hour, 3 * time.Minute, 3 * time.Minute},
 		"no longer than there is": {maxConsume + lease + 40*time.Second, 3 * time.Minute, 40 * time.Second},
-		"not at all":              {maxConsume + lease, 0, dedup.DefaultClaimTimeout},
+		"not at all":              {maxConsume + lease, 0, settings.ClaimTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -22,7 +23,7 @@ func TestAfterAnOutageOfARealStoreNoFinishedKeyRunsAgain(t *testing.T) {
 	t.Parallel()
 	n, lease, callTimeout := 2, 6*time.Second, 4*time.Second
 	if *outageCount > 0 {
-		n, lease, callTimeout = *outageCount, dedup.DefaultLease, 0
+		n, lease, callTimeout = *outageCount, settings.Lease, 0
 	}
 	for name, start := range map[string]func(*testing.T) place{
 		"Redis":   func(t *testing.T) place { return place{Redis: testserver.Redis(t).Addr()} },

@@ -126,7 +126,7 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
-	check(s.Linger <= dedup.MaxLinger, "-claim-delay is %v, want up to %v", s.Linger, dedup.MaxLinger)
+	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-claim-delay is %v, want up to 100ms", s.Linger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)

@@ -11,6 +11,22 @@ const (
 	DrainTimeout     = 30 * time.Second
 )
 
+// Defaults and bounds of dedup.Policy and dedup.Options.
+const (
+	Lease            = 30 * time.Second
+	MaxConsumeTime   = 10 * time.Minute
+	Retention        = 24 * time.Hour
+	AttemptRetention = 3 * time.Hour
+	StoreWait        = 100 * time.Second
+	CallTimeout      = time.Second
+	ClaimTimeout     = 3 * time.Second
+	SettleTimeout    = 30 * time.Second
+
+	MinLease              = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
+	MaxLinger             = 100 * time.Millisecond
+	MaxPendingWritesLimit = 1_000_000
+)
+
 // Defaults of the stores.
 const (
 	Table             = "dedup_record"     // in MySQL and SQLite

@@ -119,7 +119,7 @@ func (o Options) complete(p dedup.Policy) dedup.Policy {
 		or(&p.BusyWait, DefaultBusyWait)
 	}
 	if p.AttemptRetention == 0 && len(o.Retries) > 0 {
-		p.AttemptRetention = max(dedup.DefaultAttemptRetention, slices.Max(o.Retries)+p.WithDefaults().Lease)
+		p.AttemptRetention = max(settings.AttemptRetention, slices.Max(o.Retries)+p.WithDefaults().Lease)
 	}
 	return p.WithDefaults()
 }

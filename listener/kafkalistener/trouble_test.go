@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -463,7 +464,7 @@ func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 			return nil
 		})
 		r.send("a", "b")
-		time.Sleep(5 * dedup.DefaultStoreWait)
+		time.Sleep(5 * settings.StoreWait)
 		if got, lag := ran.all(), r.lag(); len(got) != 1 || lag != 2 {
 			t.Errorf("got the runs %v and %d uncommitted records, want one run and no commit", got, lag)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -48,8 +49,8 @@ func deadLettersAreShown(f *Fixture) {
 		f.Fatalf("got the parked keys %v, want %v", dead, ids)
 	}
 	for _, e := range dead {
-		if e.Record.ExpiresIn < dedup.DefaultRetention-time.Hour {
-			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, dedup.DefaultRetention)
+		if e.Record.ExpiresIn < settings.Retention-time.Hour {
+			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, settings.Retention)
 		}
 	}
 	mended.Store(true)
