@@ -4,7 +4,7 @@
 // Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to
 // the person, then pass them to [Admin.Apply].
 //
-// Owners, classes of errors and counts come from consumers that run Watch; without it they are missing.
+// Owners, classes of errors and counts come from consumers that use Run or Watch; otherwise they are missing.
 package admin
 
 import (
@@ -36,7 +36,7 @@ type Admin struct {
 	options   Options
 }
 
-// callTime bounds one call to the store.
+// callTimeout limits one call to the store.
 const callTime = 20 * time.Second
 
 // New returns an Admin for s, which must be a [store.Inspector] and a [store.Monitor], as all
@@ -69,13 +69,13 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	}
 	entries := []Entry{entryOf(k, r, nodes)}
 	if entries[0].Status != Done && entries[0].Status != Dead {
-		entries[0].Cached, _ = a.askCache(ctx, k) // Cached tells of the error
+		entries[0].Cached, _ = a.askCache(ctx, k) // an error shows as CachedUnreachable
 	}
 	err = a.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
 	return entries[0], err
 }
 
-// record returns the zero Record if k has none.
+// record reads the record of a key. It returns the zero Record if there is none.
 func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
 	if !a.covers(k.Application) {
 		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, a.Application())
@@ -99,7 +99,7 @@ func (a *Admin) covers(application string) bool {
 	return a.options.Application == "" || a.options.Application == application
 }
 
-// nodes returns the latest report of each process, by its node.
+// latestReports returns the latest report of each consumer process, by node ID.
 func (a *Admin) nodes(ctx context.Context) (map[string]*report.Report, error) {
 	all, err := a.reports(ctx)
 	return latest(all), err

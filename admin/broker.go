@@ -26,7 +26,7 @@ type Broker interface {
 // ErrNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.
 var ErrNoConsumer = errors.New("no consumer would run it")
 
-// checkGroup refuses the steps whose messages no consumer would get.
+// checkGroup sets an error on each key whose replayed message no consumer of the group would receive.
 func (a *Admin) checkGroup(ctx context.Context, c Change, steps []step) {
 	refusals := map[string]error{} // by topic
 	for i := range steps {
@@ -60,10 +60,10 @@ func (s Search) Topics() (topics []string) {
 	return topics
 }
 
-// Message is one that a [Broker] has found.
+// Message is a message that a [Broker] has found.
 type Message struct {
 	Key    store.Key // as consumers compute it
-	Number uint64    // see store.Owner.For
+	Number uint64    // identifies the sent message; see store.Owner.For
 	ID     string    // RocketMQ's message id, or partition@offset
 	Sent   time.Time
 
@@ -78,8 +78,9 @@ var ErrNoMessage = errors.New("its message was not found")
 // it has found can be replayed.
 var ErrIncomplete = errors.New("not all brokers could be searched")
 
-// find gives each step its message or an error. Several messages can have one key, such as an order and its
-// correction. Only if neither the record nor the person names one, the newest is taken.
+// findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
+// Several messages can share a key, such as an order and its correction. The newest is used only if neither the
+// record nor the operator names a message.
 func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 	if a.options.Broker == nil {
 		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
@@ -118,7 +119,8 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 	return err
 }
 
-// offer keeps m if it is the best so far, and reports whether it is the very message that is wanted.
+// consider keeps a found message if it is the best candidate so far. It reports whether the message is exactly the
+// one that the record or the operator names.
 func (s *step) offer(m Message, id string) (exact bool) {
 	exact = m.ID == id
 	if id == "" {

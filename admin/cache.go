@@ -43,7 +43,7 @@ var (
 		"restart them, or wait for store.layered.retention")
 )
 
-// layered is a store with a cache of done keys in front of its index, as in package layeredstore.
+// layered is a store with a cache of done keys in front of its database, as in package layeredstore.
 type layered interface {
 	Cached(context.Context, store.Key) (bool, error)
 	Evict(context.Context, store.Key) error
@@ -67,10 +67,10 @@ func (a *Admin) index() store.Store {
 	return a.store
 }
 
-// cacheTime bounds a question to the cache.
+// cacheTimeout limits one lookup in the cache.
 const cacheTime = 3 * time.Second
 
-// askCache returns what the cache that this Admin can reach says about k.
+// askCache looks a key up in the cache of a layered store. It returns "" if the store has no cache.
 func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 	l, ok := a.store.(layered)
 	if !ok {
@@ -87,14 +87,14 @@ func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 	return "", nil
 }
 
-// evict removes a key from the cache. It returns store.ErrNoRecord if there is none, or it did not know the key.
+// evict removes a key from the cache. It returns store.ErrNoRecord if there is no cache or the key was not in it.
 func (a *Admin) evict(ctx context.Context, e Entry) error {
 	l, ok := a.store.(layered)
-	if !ok || e.Status == Dead { // it has run since it was last done
+	if !ok || e.Status == Dead { // a dead key cannot be cached as done
 		return store.ErrNoRecord
 	}
 	err := l.Evict(ctx, e.Key)
-	if failed, ok := errors.AsType[*store.Error](err); ok { // its own text is advice for callers of Forget
+	if failed, ok := errors.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
 		return fmt.Errorf("%w: %w", errCache, cmp.Or(errors.Unwrap(failed.Err), err))
 	}
 	return err
@@ -102,12 +102,12 @@ func (a *Admin) evict(ctx context.Context, e Entry) error {
 
 // foreignCaches are the caches of an application's consumers that an Admin cannot clear.
 type foreignCaches struct {
-	shared   bool          // they have one in Redis
-	memories []string      // see report.Cache.Memory
-	keep     time.Duration // the longest of the memories
+	shared   bool          // the consumers use a Redis cache that this Admin is not configured with
+	memories []string      // the IDs of the consumers' in-memory caches
+	keep     time.Duration // the longest retention of the in-memory caches
 }
 
-// anyMemory stands for the memories of consumers that do not report.
+// anyMemory replaces the list of in-memory cache IDs if the IDs are unknown or too many to save.
 const anyMemory = "*"
 
 // foreignCaches compares the Admin's own cache with those that the consumers report.
@@ -136,7 +136,8 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 	return f
 }
 
-// refusal tells why an action would change the record of e, but not what consumers do with its message.
+// refusal returns an error if a forget or replay would have no effect, because the consumers would still skip the
+// key through a cache that this Admin cannot clear.
 func (f foreignCaches) refusal(action Action, e Entry) error {
 	switch {
 	case action != Forget && action != Replay:
@@ -151,7 +152,8 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 	return nil
 }
 
-// noteMemories saves which consumers may remember a done key that is about to be forgotten.
+// saveMemoryCaches saves, before a done key is forgotten, which in-memory caches may still hold the key. Later
+// commands use that list to warn that the key may still be skipped.
 func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
 	if len(text) > limits.MaxMetadata {
@@ -164,7 +166,7 @@ func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) 
 	return nil
 }
 
-// remembered reports whether one of the consumers in such a note may still be running.
+// anyCacheAlive reports whether one of the in-memory caches in a saved list may belong to a running consumer.
 func remembered(note string, nodes map[string]*report.Report) bool {
 	memories := strings.Fields(note)
 	for _, r := range nodes {

@@ -89,7 +89,7 @@ func refusal(action Action, s Status) error {
 	return nil
 }
 
-// Result is what became of one entry.
+// Result is the outcome of a change for one key.
 type Result struct {
 	Entry     Entry
 	MessageID string // Replay: the message that was found
@@ -100,10 +100,10 @@ type Result struct {
 	Err error
 }
 
-// atOnce is how many keys are changed at a time. A layered store needs a second to forget one.
+// maxParallel is how many keys are changed concurrently. A layered store needs a second to forget one key.
 const atOnce = 32
 
-// Apply changes the entries, and calls told with the result of each, one call at a time. It leaves out a
+// Apply changes the entries, and calls onResult with the result of each, one call at a time. It leaves out a
 // key whose record has changed since its entry was read. It returns an error if it stopped early: ctx
 // ended, or the store, the broker or the audit log failed. Keys that were begun are finished first.
 //
@@ -113,7 +113,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	waiting := ctx // for messages that were sent before a failure
+	waiting := ctx // a failure must not end the wait for messages that were already sent
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var mu sync.Mutex // guards the calls of told
@@ -145,15 +145,15 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(
 	return nil
 }
 
-// step is the change of one key.
+// keyChange tracks the change of one key.
 type step struct {
 	Result
 	caches foreignCaches
 
-	// These belong to a Replay.
+	// The following fields are used only by Replay.
 	message *Message
 	sent    time.Time // zero until the message is sent
-	runs    int       // how many runs of the key had failed by then
+	runs    int       // how many runs of the key had failed before the replay
 }
 
 func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]step, error) {
@@ -177,8 +177,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]step, er
 	return steps, nil
 }
 
-// take takes the steps at the rate of c, until ctx ends. It returns those whose messages were sent, and tells the
-// results of the others.
+// applyAll changes the keys at the configured rate until ctx ends. It returns the keys whose messages were replayed,
+// so that the caller can wait for their runs, and reports the results of all other keys at once.
 func (a *Admin) take(ctx context.Context, c Change, steps []step, tell func(Result)) (sent []*step) {
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
@@ -191,12 +191,14 @@ func (a *Admin) take(ctx context.Context, c Change, steps []step, tell func(Resu
 			continue
 		}
 		<-pace.C
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			break
 		}
 		begun.Go(func() {
 			defer func() { <-slots }()
-			if s.Err = a.write(context.WithoutCancel(ctx), c, s); s.sent.IsZero() {
+			s.Err = a.write(context.WithoutCancel(ctx), c, s)
+			if s.sent.IsZero() {
 				tell(s.Result)
 			}
 		})

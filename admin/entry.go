@@ -25,10 +25,10 @@ const (
 	Corrupt  Status = "corrupt" // the record cannot be read
 )
 
-// statuses are in the order of store.Status.
+// statuses maps each store.Status, as an index, to the Status that people see.
 var statuses = []Status{Absent, Running, Retrying, Done, Dead, Corrupt}
 
-// Statuses returns those that a record can have: all but Absent.
+// Statuses returns every status that a record can have: all but Absent.
 func Statuses() []Status { return slices.Clone(statuses[1:]) }
 
 // NextDelivery completes the sentence "The next delivery …" for a message with a key in this status.
@@ -58,7 +58,7 @@ type Entry struct {
 	Age time.Duration
 
 	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
-	OwnerGone bool   // it has stopped, or has been silent for 20 seconds
+	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
 	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
 	Operator  string // the last change by a person, with the reason
 }
@@ -100,7 +100,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 	})
 }
 
-// annotate adds the notes about their keys to the wanted entries.
+// annotate reads the metadata of the wanted entries, and fills in their Error, Operator and Cached.
 func (a *Admin) annotate(
 	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
 ) error {

@@ -90,14 +90,14 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 		times[i] = time.Since(began).Round(time.Microsecond)
 	}
 	slices.Sort(times)
-	const calls = 100 // that should fit into a lease
+	const calls = 100 // a lease should last at least this many store calls
 	usual := times[len(times)/2]
 	return Found("latency", "the store answers in %v; the shortest lease is %v", usual, lease).
 		If(usual*calls > lease, Warning, "under load a renewal can come too late, and a second consumer runs the key",
 			fmt.Sprintf("move the store closer, or set lease: %v", (2*calls*usual).Round(time.Second)))
 }
 
-// Findings judges the gauges of the consumers.
+// Findings checks the gauges of the consumers, such as lost records and a full filter.
 func (s *Stats) Findings() []Finding {
 	all := []Finding{Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, Warning, "counts, owners and lost records stay unknown",
@@ -116,7 +116,7 @@ func (s *Stats) Findings() []Finding {
 	return all
 }
 
-// zeroGauges are zero while all is well.
+// zeroGauges are the gauges that are zero in a healthy consumer, with the warning for any other value.
 var zeroGauges = []struct{ name, check, what, why, fix string }{
 	{"losses_total", "lost records", "%.0f alarms since the consumers started", "done keys may run again",
 		"search the consumers' log for 'dedup: records'"},

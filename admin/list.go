@@ -35,7 +35,8 @@ func (s Selection) Validate() error {
 	return nil
 }
 
-// matches leaves out Error, which costs another call.
+// matches reports whether an entry fits the selection. It ignores Selection.Error, because the error class is read
+// later with a separate store call.
 func (s Selection) matches(e *Entry) bool {
 	return (s.Status == "" || s.Status == e.Status) && (s.Topic == "" || s.Topic == e.Key.Topic) &&
 		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
@@ -60,7 +61,7 @@ func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) e
 		return err
 	}
 	stored := []store.Status{store.Status(max(slices.Index(statuses, s.Status), 0))}
-	if s.Status == Dead { // a message that has used up its retries has a lapsed record
+	if s.Status == Dead { // a key whose message used up the broker's retries is stored as retrying
 		stored = append(stored, store.StatusRetrying)
 	}
 	return a.scan(ctx, s, visit, stored...)
@@ -83,7 +84,8 @@ func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, s
 				return nil
 			}
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			stored = stored[1:]
 		}
 	}
@@ -107,13 +109,12 @@ func (a *Admin) page(
 	return entries, page.Next, a.annotate(ctx, entries, nodes, func(e *Entry) bool { return e.Status != Done })
 }
 
-// ours reports whether this module keeps the record of k for itself: no message has that key.
+// isInternal reports whether the key belongs to one of this library's bookkeeping records and not to a message.
 func ours(k store.Key) bool {
 	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
 		k.Application == "dedup-filter" || k.Application == "dedup-check"
 }
 
-// maxSelected is how many entries [Admin.Select] returns at most.
 const maxSelected = 100_000
 
 // Select collects the selected entries, each once, in the order of their keys. If there are more than
@@ -121,7 +122,8 @@ const maxSelected = 100_000
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	byName := map[string]Entry{}
 	err := a.walk(ctx, s, func(e Entry) bool {
-		if more = len(byName) == maxSelected; !more {
+		more = len(byName) == maxSelected
+		if !more {
 			byName[e.Key.String()] = e
 		}
 		return !more
@@ -145,9 +147,11 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 	}
 	keys, complete := a.guess(reports, topic, id)
 	for _, k := range keys {
-		if e, err := a.Get(ctx, k); err != nil {
+		e, err := a.Get(ctx, k)
+		if err != nil {
 			return nil, err
-		} else if e.Status != Absent || e.Cached != "" {
+		}
+		if e.Status != Absent || e.Cached != "" {
 			found = append(found, e)
 		}
 	}
@@ -160,7 +164,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 			return nil, err
 		}
 	}
-	if slices.ContainsFunc(found, hasRecord) { // the other keys are only guesses
+	if slices.ContainsFunc(found, hasRecord) { // do not warn about guessed keys when the real one was found
 		found = slices.DeleteFunc(found, func(e Entry) bool { return !hasRecord(e) && e.Cached == CachedUnreachable })
 	}
 	for i := 0; i < len(found) && err == nil; i++ {
@@ -171,7 +175,8 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 
 func hasRecord(e Entry) bool { return e.Status != Absent }
 
-// guess returns the keys without a tag that id can have, and whether the reports rule out others.
+// candidateKeys returns the untagged keys that a business ID could have in the known applications and topics.
+// complete is true if the consumers' reports show that no other key is possible.
 func (a *Admin) guess(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
 	add := func(application, name string) {
 		k := store.Key{Application: application, Topic: name, ID: id}

@@ -15,9 +15,9 @@ type Stats struct {
 	Since     time.Time  `json:"since"`
 	Total     Counts     `json:"total"`
 	Topics    []Topic    `json:"topics"`    // by application and name
-	Consumers []Consumer `json:"consumers"` // that are alive, by name
+	Consumers []Consumer `json:"consumers"` // the running ones, sorted by name
 
-	// Gauges has those of all Consumers: the highest of ratios, seconds and filter_keys, the sum of the others.
+	// Gauges combines the gauges of all Consumers: the maximum for ratios, seconds and filter_keys, else the sum.
 	Gauges map[string]float64 `json:"gauges"`
 
 	Minutes [60]Minute `json:"-"` // the last hour; the last one is not over yet
@@ -102,7 +102,7 @@ func (s *Stats) gauge(r *report.Report) {
 	}
 }
 
-// topic finds a topic, or adds it.
+// topic returns the counts of a topic, and adds the topic to the sorted list if it is new.
 func (s *Stats) topic(application, name string) *Topic {
 	t := Topic{Application: application, Name: name}
 	at, found := slices.BinarySearchFunc(s.Topics, t, func(a, b Topic) int {

@@ -17,7 +17,7 @@ type Survey struct {
 	Dead     []Group   `json:"dead"` // by the class of their error, the largest first; the first 100 classes
 }
 
-// Group is a number of keys.
+// Group is a number of keys with the same status and, if they are dead, the same class of error.
 type Group struct {
 	Error  string  `json:"error,omitempty"` // of dead keys
 	Count  int     `json:"count"`
@@ -71,12 +71,12 @@ func (g *Group) add(e Entry) {
 type Census struct {
 	Records map[Status]int `json:"records"`
 
-	// The room that they take, roughly: in the memory of Redis, or on the disk of MySQL. SQLite needs half that.
+	// Estimates of the storage used: memory in Redis, or disk space in MySQL. SQLite needs half as much as MySQL.
 	MemoryBytes int64 `json:"redis_bytes"`
 	DiskBytes   int64 `json:"sql_bytes"`
 }
 
-// What a record takes beside the name of its key, measured with a million.
+// The bytes that one record uses in addition to its key, measured with a million records.
 const (
 	memoryPerRecord = 165
 	diskPerRecord   = 310

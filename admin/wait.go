@@ -24,7 +24,8 @@ var errNoneRan = errors.New("none of the messages has run so far, so no more wer
 // lookEvery is how often a replay polls the store to see whether its messages have run.
 const lookEvery = 250 * time.Millisecond
 
-// await tells how the run of each message has ended, as soon as its record shows that. It reports whether any has.
+// waitForRuns polls the records of replayed messages until their runs end or Change.Wait is over, and reports the
+// result for each key. It returns whether any run has ended.
 func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
@@ -52,7 +53,7 @@ func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Res
 
 var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
 
-// look sets the error of s by the record of its key, and reports whether a run has ended.
+// pollRun reads the record of a replayed key, updates the key's result, and reports whether the run has ended.
 func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
 	r, err := a.record(ctx, s.Entry.Key)
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
@@ -72,15 +73,15 @@ func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
 	return !errors.Is(s.Err, ErrNotRun)
 }
 
-// failedSince reports whether a consumer has noted an error since the message of s was sent. A transaction that
-// fails leaves nothing else.
+// failedSince reports whether a consumer has saved an error class for the key since its message was replayed. A
+// failed transaction rolls its record back, so the error class is the only trace.
 func (a *Admin) failedSince(ctx context.Context, s *step) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	if s.Err != ErrNotRun { // it is running, or the store does not answer
+	if s.Err != ErrNotRun { // the key is running, or the store does not answer
 		return false
 	}
 	since := time.Since(s.sent)
-	notes, _ := a.noter.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // without them it has not run
+	notes, _ := a.noter.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // after an error, assume no run
 	return slices.ContainsFunc(notes, func(n store.Metadata) bool { return n.Name == report.NoteError && n.Age < since })
 }

@@ -18,14 +18,14 @@ import (
 // ErrChanged says that a key was left alone, because its record has changed since it was selected.
 var ErrChanged = errors.New("its record has changed meanwhile: look at it again")
 
-// These end a change, because the next key would fare no better.
+// These errors stop the whole change, because the remaining keys would fail in the same way.
 var (
 	errUnsent    = errors.New("its message may not have been sent")
 	errCache     = errors.New("the cache in front of the store does not answer")
 	errUnaudited = errors.New("the key is unchanged, because its audit line cannot be written")
 )
 
-// write changes one key. The audit line comes first, so that no change lacks one.
+// write changes one key. It writes the audit line first, so that no change is ever missing from the audit log.
 func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
@@ -57,22 +57,22 @@ func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	}
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
-	_ = a.noter.PutMetadata(ctx, []store.Metadata{{ // the audit line says the same
+	_ = a.noter.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
 		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
-		return ErrNotRun // until await knows more
+		return ErrNotRun // waitForRuns replaces this result
 	case c.Action == Forget && s.remembered():
 		return errRemembered
 	}
 	return nil
 }
 
-// lease is that of an Admin's own claims. It outlasts the change of a key.
+// lease is the lease of the claims that an Admin takes itself. It is longer than the change of one key can take.
 const lease = callTime + 10*time.Second
 
-// lock keeps other operators away from k, by a claim on a record beside it.
+// lock stops other operators from changing a key at the same time, by claiming a separate lock record.
 func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
 	one := single.Of(a.index())
 	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
@@ -80,7 +80,7 @@ func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 	if err == nil && v.State != store.Claimed {
 		err = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
 	}
-	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // else it lapses
+	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // if the release fails, the lock expires
 }
 
 func (a *Admin) act(ctx context.Context, c Change, s *step) error {
@@ -90,7 +90,7 @@ func (a *Admin) act(ctx context.Context, c Change, s *step) error {
 		if owner.IsZero() {
 			return errors.New("a consumer in Java holds it: wait until its claim expires")
 		}
-		return one.Release(ctx, k, owner, true) // as a run, so that a Verifier is asked
+		return one.Release(ctx, k, owner, true) // counts as a run, so a Verifier is asked before the next
 	case MarkDone:
 		_, err := one.Complete(ctx, k, store.NewOwner().For(owner.Message()), cmp.Or(c.Retention, settings.ChangeRetention))
 		return err
@@ -100,12 +100,12 @@ func (a *Admin) act(ctx context.Context, c Change, s *step) error {
 	return a.replay(ctx, s)
 }
 
-// remembered reports whether running consumers may call the key done, whatever its record says.
+// inMemoryCache reports whether a running consumer's in-memory cache may hold the key as done.
 func (s *step) remembered() bool {
 	return s.Entry.Status == Done && len(s.caches.memories) > 0 || s.Entry.Cached == CachedInMemory
 }
 
-// forget removes a key from the index, then from the cache.
+// forget removes a key from the database, then from the cache.
 func (a *Admin) forget(ctx context.Context, s *step) error {
 	e := s.Entry
 	if e.Status == Done && s.remembered() {
@@ -129,8 +129,8 @@ func (a *Admin) forget(ctx context.Context, s *step) error {
 	return nil
 }
 
-// replay lets a key run again and sends its message. Evicting takes a second, so it comes after reopen: a replay
-// that is killed meanwhile leaves its key in sight.
+// replay makes a key runnable again and resends its message. It marks the key as retrying before the slow cache
+// eviction, so that dedupctl stuck lists the key if the replay is killed half way.
 func (a *Admin) replay(ctx context.Context, s *step) error {
 	if err := a.resetRuns(ctx, s.Entry.Key, s.message.Number); err != nil {
 		return err
@@ -152,8 +152,8 @@ func (a *Admin) replay(ctx context.Context, s *step) error {
 	return nil
 }
 
-// restore makes a key done or dead again after its change has failed half way, so that no done record is lost
-// for nothing and the same selection finds the key again. It returns cause with what the person should do.
+// restore makes a key done or dead again after its change failed half way. No done record is lost that way, and
+// repeating the command finds the key again. It returns the cause with advice for the operator.
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTime)
 	defer cancel()
@@ -186,7 +186,8 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 	return f.Forget(ctx, k)
 }
 
-// resetRuns gives a message all its attempts again, or MaxAttempts would park it without a run.
+// resetRuns deletes the run counter of a message. Otherwise MaxAttempts would dead-letter the replayed message
+// without running it.
 func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
 	// The cache never has this record.
 	if err := forget(ctx, a.index(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
@@ -195,16 +196,16 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 	return nil
 }
 
-// reopen makes a key unfinished, and has its record name the message. If the message then gets lost, the
-// key is listed as stuck. A key that was not done is claimed rather than forgotten: a claim cannot undo a
-// success that came in between.
+// reopen sets a key to retrying and records which message is replayed, so that the key is listed as stuck if that
+// message gets lost. A key that is not done is claimed instead of deleted, because a claim cannot undo a success
+// that happened in the meantime.
 func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 	e, horizon := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
 	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
 	case e.Status == Done, e.Status == Corrupt, dead && deadMessage == 0:
 		err = forget(ctx, a.index(), e.Key)
 	case dead:
-		_, err = a.touch(ctx, e.Key, store.NewOwner().For(deadMessage+1), horizon) // any other message may claim it
+		_, err = a.touch(ctx, e.Key, store.NewOwner().For(deadMessage+1), horizon) // only another message may claim a dead key
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -219,7 +220,8 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 	return err
 }
 
-// touch claims a key and gives it back. It returns how many runs of the key have failed.
+// claimAndRelease claims a key and releases it at once, which leaves the key retrying under the given owner ID. It
+// returns how many runs of the key have failed.
 func (a *Admin) touch(ctx context.Context, k store.Key, t store.Owner, horizon time.Duration) (runs int, _ error) {
 	one := single.Of(a.index())
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: horizon})

@@ -21,12 +21,12 @@ type Config struct {
 	Store            Store         `yaml:"store"`              // where records are kept
 	Defaults         Policy        `yaml:"defaults"`           // for all topics that do not set their own
 	Topics           []Topic       `yaml:"topics"`             // to subscribe to
-	DrainTimeout     time.Duration `yaml:"drain_timeout"`      // how long a stop waits for running callbacks
-	Linger           time.Duration `yaml:"linger"`             // how long a claim may wait for others
+	DrainTimeout     time.Duration `yaml:"drain_timeout"`      // how long a stop waits for running handlers
+	Linger           time.Duration `yaml:"linger"`             // how long a claim may wait to be batched with others
 	MaxPendingWrites int           `yaml:"max_pending_writes"` // successes that may wait to be recorded
 	Log              Log           `yaml:"log"`
 
-	found Problems // warnings that only loading could see
+	found Problems // warnings about the file or the environment, found by Load
 }
 
 // RocketMQ is the section of the consumer.
@@ -55,12 +55,12 @@ type RocketMQ struct {
 // Store is where records are kept.
 type Store struct {
 	Type    string  `yaml:"type"`    // redis, mysql, sqlite, layered or memory
-	Watch   bool    `yaml:"watch"`   // look whether it loses records, and save counts there
-	Layered Layered `yaml:"layered"` // of two of the others
+	Watch   bool    `yaml:"watch"`   // detect lost records, and save the counts for dedupctl
+	Layered Layered `yaml:"layered"` // a cache in front of a database
 	Redis   Redis   `yaml:"redis"`
 	MySQL   MySQL   `yaml:"mysql"`
 	SQLite  SQLite  `yaml:"sqlite"`
-	Sweep   Sweep   `yaml:"sweep"` // of mysql and sqlite
+	Sweep   Sweep   `yaml:"sweep"` // deletes expired records in mysql and sqlite
 }
 
 // Redis is the section of a Redis server, a cluster, or a master behind sentinels.
@@ -163,7 +163,7 @@ func Default() Config {
 				MaxOpen:      16,
 				MaxLifetime:  30 * time.Minute,
 				DialTimeout:  5 * time.Second,
-				ReadTimeout:  10 * time.Second, // a step of a sweep takes so long at most
+				ReadTimeout:  10 * time.Second, // the sweeper's timeout for one step
 				WriteTimeout: 5 * time.Second,
 				Retries:      settings.MySQLRetries,
 				Skew:         settings.MySQLSkew,
@@ -236,10 +236,12 @@ func (p Policy) dedup() dedup.Policy {
 	return out
 }
 
-// written is p as a file would say it.
+// fromDedup converts a policy of package dedup to its form in a configuration file.
 func written(p dedup.Policy) Policy {
-	return Policy{p.Lease, p.MaxConsumeTime, p.Retention, p.AttemptRetention, p.MaxAttempts, p.Mode.String(), p.OnStoreDown.String(),
-		p.StoreWait, p.BusyWait}
+	return Policy{
+		p.Lease, p.MaxConsumeTime, p.Retention, p.AttemptRetention, p.MaxAttempts,
+		p.Mode.String(), p.OnStoreDown.String(), p.StoreWait, p.BusyWait,
+	}
 }
 
 // String returns the configuration as YAML, with every default and without secrets.

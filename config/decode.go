@@ -16,16 +16,14 @@ import (
 	"github.com/spf13/viper"
 )
 
-// variable is the environment variable of a key: DEDUP_STORE_REDIS_DB for
-// store.redis.db.
+// envName returns the environment variable of a key, such as DEDUP_STORE_REDIS_DB for store.redis.db.
 func variable(path string) string {
 	return "DEDUP_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
-// decode merges tree and the environment and writes the result into c. Every
-// variable is bound by name: viper's automatic lookup does not find keys that
-// are absent from the file, and hides a whole section behind a variable that is
-// called like it.
+// decode merges the parsed file and the environment into the Config. It binds every variable by name, because
+// viper's automatic lookup misses keys that are absent from the file, and lets a variable named like a section hide
+// that whole section.
 func decode(tree map[string]any, c *Config, r *report) error {
 	topics, _ := tree["topics"].([]any)
 	for _, topic := range topics {
@@ -54,8 +52,8 @@ func decode(tree map[string]any, c *Config, r *report) error {
 	return reportAll(err, r)
 }
 
-// zeroWords are the spellings of the zero value for keys that have some. Other durations refuse zero, which
-// would be taken for "not set".
+// zeroWords lists, by key, the words that set the key to zero or turn it off. Other duration keys refuse zero,
+// because zero would be read as "not set".
 var zeroWords = map[string][]string{
 	"linger":               {"off", "0", "0s", "0ms", "0us"},
 	"defaults.busy_wait":   {"off", "0", "0s", "0ms", "0us"},
@@ -63,13 +61,13 @@ var zeroWords = map[string][]string{
 	"kafka.sasl.mechanism": {"none"},
 }
 
-// zero stands for the zero value of a key, whatever its type is.
+// zero is a marker that the decoder turns into the zero value of the key's type.
 type zero struct{}
 
 func meansZero(path string, raw any) bool { return slices.Contains(zeroWords[path], fmt.Sprint(raw)) }
 
-// reportAll breaks the decoder's error up into problems. It returns what it
-// does not understand, which is no fault of the file.
+// reportMismatches reports each wrong value in the decoder's error as a problem. It returns the remaining errors,
+// which are not the file's fault.
 func reportAll(err error, r *report) error {
 	if place, ok := err.(*mapstructure.DecodeError); ok {
 		if why, ok := place.Unwrap().(*mismatch); ok {
@@ -91,16 +89,16 @@ func reportAll(err error, r *report) error {
 	return err
 }
 
-// mismatch is a value that does not fit its key.
+// mismatch is the error for a value that does not have the type of its key.
 type mismatch struct{ value, want string }
 
 func (m *mismatch) Error() string { return m.value + ": " + m.want }
 
-// secretLine matches a text that has run on into the line of a secret.
+// secretLine matches a value that has swallowed a following password line through wrong indentation or quotes.
 var secretLine = regexp.MustCompile(`\s"?(password|secret_key|dsn)"?\s*[:=]`)
 
-// convert turns what the file or the environment says into exactly the type of
-// the key, so that nothing is left to a decoder's idea of a close match.
+// convert is the decoder's hook: it turns a value of the file or the environment into exactly the type of its key,
+// so that the decoder never applies its own lenient conversions.
 func convert(from, to reflect.Value) (any, error) {
 	raw := from.Interface()
 	if _, isZero := raw.(zero); isZero {
@@ -215,7 +213,7 @@ func truth(raw any) (any, error) {
 	return nil, &mismatch{shown(raw), "want true or false"}
 }
 
-// items splits a list that is written as one text, as it is in the environment.
+// splitList splits a list written as one string, as in an environment variable, at commas and semicolons.
 func items(text string) []string {
 	var list []string
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ';' }) {

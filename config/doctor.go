@@ -4,8 +4,8 @@ import (
 	"fmt"
 )
 
-// checkKey looks at what a key recognises. Beside the Java original nothing fits by
-// default: its own key loses messages, and it does not know ours.
+// checkKey warns of a topic whose key setting misses some duplicates. If records are shared with the Java library,
+// the key must be set explicitly: Java's default key loses messages, and Java cannot compute our default.
 func (c Config) checkKey(field string, t Topic, r *report) {
 	const fits = "want the key that the Java consumers use, such as keys; message_id, their default, " +
 		"only if no Java producer sends batches"
@@ -22,7 +22,7 @@ func (c Config) checkKey(field string, t Topic, r *report) {
 	}
 }
 
-// diagnose warns of what no single value shows.
+// checkCombinations reports settings that are valid alone but wrong or unwise together.
 func (c Config) diagnose(r *report) {
 	if c.Application != c.Group() && !c.Store.SharesWithJava() && r.valid("application", c.groupField()) {
 		r.warn("application", "%s: consumer groups with the same application and store skip each other's messages; "+

@@ -59,7 +59,7 @@ func (p *parser) jsonSection(d *json.Decoder, path string, depth int) (any, erro
 		if err != nil {
 			return nil, err
 		}
-		name := key.(string) // the decoder accepts nothing else before a colon
+		name := key.(string) // JSON object keys are always strings
 		v, err := p.jsonValue(d, join(path, name), depth+1)
 		if err != nil {
 			return nil, err

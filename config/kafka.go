@@ -18,10 +18,10 @@ type Kafka struct {
 	Order           string          `yaml:"order"`        // key, partition or none
 	Parallel        int             `yaml:"parallel"`     // records at once
 	Window          int             `yaml:"window"`       // records of a partition beyond its first unfinished one
-	Retries         []time.Duration `yaml:"retries"`      // pauses before them
+	Retries         []time.Duration `yaml:"retries"`      // the pause before each retry
 	RetryTopic      string          `yaml:"retry_topic"`  // empty: GROUP-retry
 	DeadLetterTopic string          `yaml:"dead_letter_topic"`
-	SessionTimeout  time.Duration   `yaml:"session_timeout"` // after which others get the partitions of a dead consumer
+	SessionTimeout  time.Duration   `yaml:"session_timeout"` // how long a dead consumer keeps its partitions
 }
 
 // SASL is how to sign in to Kafka. Set Mechanism to use it.
@@ -43,7 +43,7 @@ func (c Config) Group() string {
 	return c.RocketMQ.Group
 }
 
-// groupField is the key that Group comes from.
+// groupField returns the configuration key of the consumer group: kafka.group or rocketmq.group.
 func (c Config) groupField() string {
 	if c.UsesKafka() {
 		return "kafka.group"
@@ -96,7 +96,7 @@ func (s SASL) check(r *report) {
 	}
 }
 
-// checkKafka finds what only RocketMQ has.
+// checkKafka reports topic settings that Kafka does not support, such as tags.
 func (t Topic) checkKafka(path string, r *report) {
 	if t.Name != "" && !settings.KafkaTopic.MatchString(t.Name) {
 		r.wrong(path+".name", shown(t.Name), "want 1 to 249 letters, digits and . _ -")

@@ -2,14 +2,14 @@ package config
 
 import "time"
 
-// Layered is the section of a store that puts recent keys in front of an index; see package
-// layeredstore. The servers are those of the other sections.
+// Layered is the section of a store with a cache of done keys (Recent) in front of a database (Index); see package
+// layeredstore. Their servers are set in the sections redis, mysql and sqlite.
 type Layered struct {
 	Index     string        `yaml:"index"`     // mysql or sqlite
 	Recent    string        `yaml:"recent"`    // redis or memory
-	Retention time.Duration `yaml:"retention"` // how long recent remembers a done key
+	Retention time.Duration `yaml:"retention"` // how long the cache remembers a done key
 
-	FilterKeys int `yaml:"filter_keys"` // done keys that the index has at a time; 0: no filter
+	FilterKeys int `yaml:"filter_keys"` // expected number of done keys in the database; 0: no filter
 }
 
 func (s Store) checkLayers(r *report) {

@@ -54,8 +54,8 @@ func LoadStore(file string) (Store, error) {
 	return c.Store, nil
 }
 
-// gather reads file, as far as part keeps it, and the environment. The result is
-// not checked yet; what could not be read is in the report.
+// readConfig decodes the file and the environment without validating the result. The function part selects the
+// sections of the file to decode. Values that cannot be decoded are problems in the returned report.
 func gather(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
 	unreadable := func(err error) (Config, *report, error) {
 		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
@@ -66,7 +66,7 @@ func gather(file string, part func(tree map[string]any) map[string]any) (Config,
 	}
 	leaves := schema().leaves("")
 	r := newReport(func(field string) string {
-		key, _, _ := strings.Cut(field, "[") // of a list
+		key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
 		if leaves[key] != nil && os.Getenv(variable(key)) != "" {
 			return "environment " + variable(key)
 		}
@@ -86,8 +86,8 @@ func gather(file string, part func(tree map[string]any) map[string]any) (Config,
 	return c, r, nil
 }
 
-// read reads a regular file of at most limit bytes. Devices and pipes are
-// refused, because they may never end, or never even open.
+// readFile reads a regular file of at most limit bytes. It refuses devices and pipes, because opening or reading
+// them can block forever.
 func read(file string, limit int64) ([]byte, error) {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
@@ -104,7 +104,7 @@ func read(file string, limit int64) ([]byte, error) {
 	return data, cause(err)
 }
 
-// cause leaves out the path, which stands before the message already.
+// withoutPath removes the file name from a file error, because the problem's message already shows the name.
 func cause(err error) error {
 	if path := (*os.PathError)(nil); errors.As(err, &path) {
 		return path.Err
@@ -112,13 +112,13 @@ func cause(err error) error {
 	return err
 }
 
-// settle fills in what depends on other keys, or on whether a key is there.
+// fillDerived sets the defaults that depend on other keys, or on whether a key is present in the file.
 func (c *Config) settle(tree map[string]any) {
 	if c.Application == "" {
 		c.Application = c.Group()
 	}
 	if c.Store.Redis.JavaCompatible && !given(tree, "store.redis.prefix") {
-		c.Store.Redis.Prefix = "" // the default is for records of our own
+		c.Store.Redis.Prefix = "" // the Java library's records have no prefix
 	}
 	if m := &c.Store.MySQL; c.Store.Uses("mysql") && m.Table == "" {
 		m.Table = settings.Table
@@ -126,7 +126,7 @@ func (c *Config) settle(tree map[string]any) {
 			m.Table = settings.JavaTable
 		}
 	}
-	if c.RocketMQ.MaxReconsumeTimes == -1 { // the client's and rocketmq-spring's word for it
+	if c.RocketMQ.MaxReconsumeTimes == -1 { // as in the RocketMQ client, -1 means the default
 		c.RocketMQ.MaxReconsumeTimes = Default().RocketMQ.MaxReconsumeTimes
 	}
 	topics, _ := tree["topics"].([]any)
@@ -142,7 +142,7 @@ func (c *Config) settle(tree map[string]any) {
 	}
 }
 
-// given reports whether the environment or tree has a value at path.
+// isSet reports whether the environment or the parsed file has a value for the key at path.
 func given(tree map[string]any, path string) bool {
 	if os.Getenv(variable(path)) != "" {
 		return true
@@ -155,7 +155,7 @@ func given(tree map[string]any, path string) bool {
 	return tree[names[last]] != nil
 }
 
-// maxSecret bounds the files that secrets are in.
+// maxSecret is the size limit of a file that holds a secret, in bytes.
 const maxSecret = 64 << 10
 
 // readSecrets reads every secret whose …_file key is set and makes the paths of
@@ -180,7 +180,8 @@ func readSecrets(section reflect.Value, path, dir string, r *report) {
 	}
 }
 
-// readSecret reads file, the value of the key fileKey, into the key named.
+// readSecret sets a secret from a file, or reports why it cannot. For example, named is store.redis.password and
+// fileKey is store.redis.password_file.
 func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 	if secret.String() != "" {
 		r.wrong(fileKey, "", "%s is set too; want one of the two", named)
@@ -199,16 +200,15 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 	secret.SetString(text)
 }
 
-// foreign are variables that others set: the tests and services of this
-// project, dedupctl for the commands it runs, and Kubernetes for every service
-// whose name begins with "dedup".
+// foreignVariable matches DEDUP_ variables that are not settings and need no warning. They are set by this project's
+// tests, by dedupctl for its commands, and by Kubernetes for each service whose name begins with "dedup".
 var foreign = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|RECONSUME_TIMES|ATTEMPT)$` +
 	`|_SERVICE_HOST$|_SERVICE_PORT(_|$)|_PORT$|_PORT_[0-9]`)
 
 // behindName matches a value that was written into the name of its variable, as in NAME:secret.
 var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 
-// unknownVariables warns of variables that look like settings and are none.
+// warnOfUnknownVariables warns of DEDUP_ environment variables that match no configuration key.
 func unknownVariables(r *report) {
 	var known []string
 	for path := range schema().leaves("") {

@@ -12,7 +12,7 @@ import (
 // MySQL is the section of a MySQL or MariaDB database. Set a DSN, or Address, Database,
 // Username and Password.
 type MySQL struct {
-	DSN          Secret        `yaml:"dsn"` // of go-sql-driver/mysql
+	DSN          Secret        `yaml:"dsn"` // in the format of go-sql-driver/mysql
 	DSNFile      string        `yaml:"dsn_file"`
 	Address      string        `yaml:"address"`
 	Database     string        `yaml:"database"`
@@ -28,13 +28,13 @@ type MySQL struct {
 	WriteTimeout time.Duration `yaml:"write_timeout"`
 	Table        string        `yaml:"table"`   // empty: the default of package mysqlstore
 	Migrate      bool          `yaml:"migrate"` // create or update the table at start
-	Retries      int           `yaml:"retries"` // of a request that failed for a passing reason
+	Retries      int           `yaml:"retries"` // of a request after a temporary error
 
 	JavaCompatible bool          `yaml:"java_compatible"` // share records with the Java library
 	Skew           time.Duration `yaml:"skew"`            // how far clocks of Java consumers may be from the server
 }
 
-// mysqlTable is what package mysqlstore accepts, of up to 64 characters.
+// mysqlTable matches the table names that package mysqlstore accepts. The length is checked separately.
 var mysqlTable = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 func (c MySQL) check(r *report) {
@@ -51,7 +51,7 @@ func (c MySQL) check(r *report) {
 	}
 	r.positive(path+".max_lifetime", c.MaxLifetime, time.Second)
 	r.positive(path+".dial_timeout", c.DialTimeout, time.Millisecond)
-	r.positive(path+".read_timeout", c.ReadTimeout, 2*time.Second) // a locked row is waited for a second
+	r.positive(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
 	r.positive(path+".write_timeout", c.WriteTimeout, time.Millisecond)
 	if c.Table != "" && (len(c.Table) > 64 || !mysqlTable.MatchString(c.Table)) {
 		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
@@ -65,7 +65,7 @@ func (c MySQL) check(r *report) {
 func (c MySQL) checkFields(r *report) {
 	const path = "store.mysql"
 	if !r.valid(path+".dsn", path+".dsn_file") {
-		return // who gives a DSN need not give these
+		return // the user meant to set a DSN, so the separate fields are not missing
 	}
 	switch {
 	case c.Address == "":
@@ -81,7 +81,7 @@ func (c MySQL) checkFields(r *report) {
 	}
 }
 
-// checkDSN says nothing that the DSN says: what it has wrong may be its password.
+// checkDSN validates the DSN. Its messages never quote the DSN, because the wrong part may be the password.
 func (c MySQL) checkDSN(r *report) {
 	const path = "store.mysql"
 	for key, value := range map[string]string{
@@ -99,7 +99,7 @@ func (c MySQL) checkDSN(r *report) {
 		r.wrong(path+".dsn", "", "want %s", dsnForm)
 	case params.Has("password"):
 		r.wrong(path+".dsn", "", "the password is among the parameters; want %s", dsnForm)
-	case params.Has("strict"): // the driver panics
+	case params.Has("strict"): // the MySQL driver panics on this parameter
 		r.wrong(path+".dsn", "", "the driver no longer has the parameter strict: leave it out")
 	case database == "":
 		r.wrong(path+".dsn", "", "it names no database; want %s", dsnForm)
@@ -116,16 +116,15 @@ func (c MySQL) checkDSN(r *report) {
 	}
 }
 
-// maxLockWait is what package mysqlstore accepts.
+// maxLockWait is the highest innodb_lock_wait_timeout that package mysqlstore accepts, in seconds.
 const maxLockWait = 5
 
 var mysqlURL = regexp.MustCompile(`^(jdbc:)?(mysql|mariadb)://`)
 
 const dsnForm = "user:password@tcp(host:port)/database?parameter=value"
 
-// parseDSN looks at a DSN as far as that needs no driver. What stands for the
-// network must be one: the driver shows it in errors, and it is the password where
-// an @ is missing.
+// parseDSN returns the database and the parameters of a MySQL DSN without linking the driver. It refuses an unknown
+// network name: if the @ is missing, that name is the password, and the driver would print it in errors.
 func parseDSN(dsn string) (database string, params url.Values, ok bool) {
 	slash := strings.LastIndexByte(dsn, '/')
 	if slash < 0 {

@@ -10,11 +10,11 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// The bounds of a configuration file. All are far above what one can need.
+// Limits of a configuration file, far above what a real one needs.
 const (
 	maxFile   = 1 << 20 // bytes
-	maxDepth  = 16      // sections and lists in each other
-	maxValues = 20_000  // values, with every alias written out
+	maxDepth  = 16      // nesting of sections and lists
+	maxValues = 20_000  // values after YAML aliases are expanded
 )
 
 var (
@@ -22,8 +22,8 @@ var (
 	errLarge = fmt.Errorf("more than %d values", maxValues)
 )
 
-// parse reads data in the format that the file's name ends in. It reports a key
-// that is there twice and keeps its first value.
+// parse reads YAML, TOML or JSON, depending on the file's extension. It reports a key that is set twice, and keeps
+// that key's first value.
 func parse(file string, data []byte, r *report) (map[string]any, error) {
 	if len(data) > maxFile {
 		return nil, fmt.Errorf("over %d bytes long", maxFile)
@@ -57,7 +57,8 @@ func (p *parser) count(depth int) error {
 	return nil
 }
 
-// twice reports a key that exists. Any other is reported as unknown, and its name may be a secret.
+// reportDuplicate reports a known key that is set twice. It skips unknown keys: they are reported elsewhere, and
+// their names may contain a secret.
 func (p *parser) twice(path, where string) {
 	n := schema()
 	for name := range strings.SplitSeq(path, ".") {
@@ -85,8 +86,8 @@ var quoted = regexp.MustCompile("`[^`]*`|\"[^\"]*\"|'[^']*'")
 // oddName matches the name in TOML's errors about repeated keys, if it may hold a secret.
 var oddName = regexp.MustCompile(`(?s)\b(key|table) .*[:=@].* (is already|already|should)`)
 
-// unquoted drops what a library's message quotes from the file, which may be a
-// secret: YAML takes a password that begins with * for an alias and names it.
+// withoutQuotes removes quoted parts of the file from a parser's error, because they may be secrets. For example,
+// YAML reads a password that begins with * as an alias and prints its name.
 func unquoted(err error) error {
 	text := quoted.ReplaceAllString(err.Error(), "…")
 	text = oddName.ReplaceAllString(text, "$1 … $2")
@@ -98,7 +99,7 @@ func unquoted(err error) error {
 
 func (p *parser) toml(data []byte) (map[string]any, error) {
 	if tooDeep(data) {
-		return nil, errDeep // the library is recursive
+		return nil, errDeep // the TOML parser recurses and could overflow the stack
 	}
 	tree := map[string]any{}
 	err := toml.Unmarshal(data, &tree)
@@ -112,8 +113,8 @@ func (p *parser) toml(data []byte) (map[string]any, error) {
 	return tree, nil
 }
 
-// tooDeep is a rough bound: it counts open brackets and the dots of a line, in
-// texts and comments too.
+// tooDeep estimates whether a TOML file is nested too deeply to parse. It counts open brackets and the dots of each
+// line, including those in strings and comments.
 func tooDeep(data []byte) bool {
 	const most = 100 * maxDepth
 	open, dots := 0, 0

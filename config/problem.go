@@ -45,8 +45,8 @@ func (p Problems) Unwrap() []error {
 	return errs
 }
 
-// report gathers problems, the first one of each field only: what follows from
-// a bad value is noise.
+// report collects the problems and warnings of one validation. It keeps only the first problem of each key, because
+// later ones usually follow from the first.
 type report struct {
 	source   func(field string) string
 	problems Problems
@@ -78,7 +78,7 @@ func (r *report) valid(fields ...string) bool {
 	return !slices.ContainsFunc(fields, func(f string) bool { return r.bad[f] })
 }
 
-// err is nil, or all problems in the order of their fields.
+// err returns all problems sorted by key, or nil if there are none.
 func (r *report) err() error {
 	if len(r.problems) == 0 {
 		return nil
@@ -87,7 +87,7 @@ func (r *report) err() error {
 	return r.problems
 }
 
-// short is d without zero minutes and seconds: 10m, not 10m0s.
+// short formats a duration without zero minutes and seconds: 10m, not 10m0s.
 func short(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -99,9 +99,8 @@ func short(d time.Duration) string {
 	return text
 }
 
-// shown is a value as messages may show it: never a list or a section, which may
-// hold anything. It shows nothing before an @, as in redis://user:password@host, and
-// nothing behind an =, as in redis://host?password=secret.
+// shown formats a value for an error message and hides what may be secret: whole lists and sections, the text before
+// an @ (redis://user:password@host), and the text after an = (redis://host?password=secret).
 func shown(v any) string {
 	switch reflect.ValueOf(v).Kind() {
 	case reflect.Map, reflect.Slice, reflect.Struct:
@@ -114,7 +113,7 @@ func shown(v any) string {
 	}
 	switch {
 	case equals >= 0 && at > equals:
-		text = "…" // either sign may be part of a password
+		text = "…" // the @ or the = may be part of a password
 	case at >= 0:
 		text = "…" + text[at:]
 	}

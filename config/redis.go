@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// recordPrefix is what package redisstore accepts.
+// recordPrefix matches the prefixes that package redisstore accepts.
 var recordPrefix = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 
 func (c Redis) check(r *report) {
@@ -28,8 +28,8 @@ func (c Redis) check(r *report) {
 	c.TLS.check(path+".tls", r)
 }
 
-// checkTopology: an unclear one would be a matter of the client's guess, which
-// takes several addresses for a cluster.
+// checkTopology makes sure that the section clearly describes one server, a cluster or sentinels. Otherwise the
+// Redis client would guess, and take several addresses for a cluster.
 func (c Redis) checkTopology(r *report) {
 	const path = "store.redis"
 	sentinels := c.Sentinel.MasterName != ""

@@ -9,15 +9,14 @@ import (
 	"strings"
 )
 
-// node is what may stand at one place of a configuration: a section with keys,
-// a list of sections, or a value.
+// node describes one place in the configuration's schema: a section with keys, a list of sections, or a value.
 type node struct {
 	typ  reflect.Type
-	keys map[string]*node // of a section
-	item *node            // of a list of sections
+	keys map[string]*node // nil unless the node is a section
+	item *node            // nil unless the node is a list of sections
 }
 
-// schemaOf reads the yaml tags of a struct type.
+// schemaOf builds the schema of a struct type from its yaml tags.
 func schemaOf(t reflect.Type) *node {
 	n := &node{typ: t}
 	switch {
@@ -38,7 +37,7 @@ func schema() *node { return schemaOf(reflect.TypeFor[Config]()) }
 
 func (n *node) secret() bool { return n.typ == reflect.TypeFor[Secret]() }
 
-// leaves returns the values of n by path, those in lists of sections aside.
+// leaves returns all value keys below the node by their dotted path, except those inside lists of sections.
 func (n *node) leaves(path string) map[string]*node {
 	if n.item != nil {
 		return nil
@@ -60,8 +59,8 @@ func join(path, name string) string {
 	return path + "." + name
 }
 
-// known returns tree without the keys that n does not have, and reports those.
-// It never shows their values, which may be secrets under a misspelt name.
+// known returns the parsed file without its unknown keys, and reports those keys. It never shows their values, which
+// may be secrets under a misspelt name.
 func (n *node) known(tree any, path string, r *report) any {
 	section, isSection := tree.(map[string]any)
 	list, isList := tree.([]any)
@@ -113,7 +112,7 @@ var hasSecret = regexp.MustCompile(`[:=@ ]`)
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// label is an unknown key as part of a path: it may be anything.
+// label formats an unknown key for an error message. A name with unusual characters is quoted.
 func label(name string) string {
 	if plainName.MatchString(name) {
 		return name
@@ -123,8 +122,8 @@ func label(name string) string {
 
 func (n *node) names() []string { return slices.Sorted(maps.Keys(n.keys)) }
 
-// advice is the key of n that was probably meant, a place elsewhere where the
-// key exists, or all keys of n.
+// advice returns the hint for an unknown key: a similar key of this section, another section that has the key, or
+// the list of this section's keys.
 func (n *node) advice(name string) string {
 	plain := strings.ToLower(name)
 	if strings.Contains(plain, ".") {
@@ -139,12 +138,12 @@ func (n *node) advice(name string) string {
 	return "want one of " + strings.Join(n.names(), ", ")
 }
 
-// nearest is the candidate that name was probably meant to be, or "".
+// nearest returns the candidate that is most similar to a misspelt name, or "" if none is close.
 func nearest(name string, candidates []string) string {
 	best, distance := "", max(2, len(name)/3)+1
 	for _, c := range candidates {
 		if strings.HasSuffix(name, "_"+c) {
-			return c // consumer_group: group
+			return c // for example, consumer_group means group
 		}
 		if d := edits(name, c); d < distance {
 			best, distance = c, d
@@ -153,7 +152,7 @@ func nearest(name string, candidates []string) string {
 	return best
 }
 
-// named returns every path under n that ends in the key name.
+// named returns the path of every key below the node that has the given name.
 func (n *node) named(name, path string) (paths []string) {
 	if n.item != nil {
 		return n.item.named(name, path+"[]")
@@ -167,8 +166,7 @@ func (n *node) named(name, path string) (paths []string) {
 	return paths
 }
 
-// edits is the Levenshtein distance of two keys, by bytes. Keys much longer
-// than any of ours are simply far away.
+// editDistance returns the Levenshtein distance of two keys in bytes, or 64 if either is longer than that.
 func edits(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return 64

@@ -15,7 +15,7 @@ type SQLite struct {
 	BusyTimeout time.Duration `yaml:"busy_timeout"`
 }
 
-// sqliteTable is what package sqlitestore accepts.
+// sqliteTable matches the table names that package sqlitestore accepts.
 var sqliteTable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 func (c SQLite) check(r *report) {
@@ -23,7 +23,7 @@ func (c SQLite) check(r *report) {
 	switch {
 	case c.File == "":
 		r.wrong(path+".file", "", "missing; want the path of the database file; it is created if it does not exist")
-	case filepath.Base(c.File) == ":memory:": // below the folder of the configuration
+	case filepath.Base(c.File) == ":memory:": // Load has put the configuration's folder in front
 		r.wrong(path+".file", shown(c.File), "want the path of a file; to keep records in memory, set store.type: memory")
 	case strings.ContainsRune(c.File, 0):
 		r.wrong(path+".file", shown(c.File), "want a path without the character NUL")

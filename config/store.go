@@ -43,11 +43,11 @@ func (s Store) check(r *report) {
 	}
 }
 
-// sweeps reports whether expired records stay until somebody deletes them.
+// needsSweeper reports whether the store keeps expired records until a sweeper deletes them.
 func (s Store) sweeps() bool { return s.Uses("mysql") || s.Uses("sqlite") }
 
-// checkDefaultType: who fills in another section has forgotten the type, and is
-// to hear of that alone.
+// checkDefaultType handles a file that fills in another store's section but leaves store.type at its default, redis.
+// It reports the forgotten type instead of the missing Redis address.
 func (s Store) checkDefaultType(r *report) {
 	for _, section := range s.filled() {
 		r.wrong("store.type", shown(s.Type), "%s is set, but store.redis.addrs is not: want %s", section.key, section.of)
@@ -55,11 +55,10 @@ func (s Store) checkDefaultType(r *report) {
 	}
 }
 
-// filled is a key of a section that somebody has filled in, and the type that
-// the section is for.
+// usedSection is a key that the user has set, and the store type that the key belongs to.
 type filled struct{ key, of string }
 
-// filled returns what no section has by default, of each section that has it.
+// usedSections returns the store sections that the user has filled in.
 func (s Store) filled() (list []filled) {
 	for _, section := range []struct {
 		filled
@@ -78,7 +77,7 @@ func (s Store) filled() (list []filled) {
 	return list
 }
 
-// diagnose warns of what works and is probably not wanted.
+// warn warns of store settings that work but are probably not intended.
 func (s Store) diagnose(r *report) {
 	if s.Type == "memory" {
 		r.warn("store.type", "memory: records end with the process and are not shared with other consumers")

@@ -54,7 +54,8 @@ func (c Config) check(r *report) {
 	c.Store.check(r)
 	c.checkTopics(r)
 	r.positive("drain_timeout", c.DrainTimeout, time.Millisecond)
-	for _, e := range settings.FieldErrors(dedup.Options{Linger: c.Linger, MaxPendingWrites: c.MaxPendingWrites}.Validate()) {
+	guard := dedup.Options{Linger: c.Linger, MaxPendingWrites: c.MaxPendingWrites}
+	for _, e := range settings.FieldErrors(guard.Validate()) {
 		r.fieldError(keyOf[Config](e.Field), e)
 	}
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
@@ -78,12 +79,12 @@ func (m RocketMQ) check(r *report) {
 	r.between("rocketmq.pull_batch_size", m.PullBatchSize, 1, 1024)
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)
 	r.between("rocketmq.parallel", m.Parallel, 1, 1024)
-	r.between("rocketmq.max_reconsume_times", m.MaxReconsumeTimes, 1, 1<<31-1) // the client has 32 bits
+	r.between("rocketmq.max_reconsume_times", m.MaxReconsumeTimes, 1, 1<<31-1) // the RocketMQ client takes an int32
 	r.positive("rocketmq.consume_timeout", m.ConsumeTimeout, time.Second)
 	m.checkDelays(r)
 }
 
-// maxLevels is far above the broker's 18.
+// maxLevels limits the number of delay levels or Kafka retries. A RocketMQ broker has 18 levels by default.
 const maxLevels = 100
 
 func (m RocketMQ) checkDelays(r *report) {
@@ -185,19 +186,19 @@ func (t Topic) check(path string, r *report) {
 	t.Policy.check(path, r)
 }
 
-// areTags refuses what the broker takes for a tag that no message has: a list with commas,
-// and a * beside other tags.
+// areTags reports whether text is a usable tag filter. It refuses a list with commas and a * beside other tags,
+// because the broker would read them as literal tags that match no message.
 func areTags(text string) bool {
 	if text == "" || text == "*" {
 		return true
 	}
 	return !slices.ContainsFunc(strings.Split(text, "||"), func(tag string) bool {
-		tag = strings.Trim(tag, " ") // as the client does
+		tag = strings.Trim(tag, " ") // the RocketMQ client trims only spaces
 		return tag == "" || strings.ContainsAny(tag, "|*,;，；、") || strings.ContainsFunc(tag, unicode.IsSpace)
 	})
 }
 
-// keyProblem is err without what the line says already.
+// keyProblem removes the quoted expression from an error of package key, because the problem already shows it.
 func keyProblem(err error) string {
 	_, problem, _ := strings.Cut(err.Error(), `": `)
 	return problem

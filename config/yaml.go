@@ -79,7 +79,8 @@ func (p *parser) yamlSection(n *yaml.Node, path string, depth int) (any, error) 
 	return section, nil
 }
 
-// merge adds to section what it lacks from v, a section or a list of them.
+// merge implements YAML's << key: it copies the keys that the section lacks from another section, or from a list of
+// sections. It returns false for any other value.
 func merge(section map[string]any, v any) bool {
 	switch v := v.(type) {
 	case map[string]any:

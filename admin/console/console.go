@@ -30,7 +30,7 @@ type Options struct {
 	// Configuration is shown as it is. The String of a config.Config has no secrets.
 	Configuration string
 
-	// Retention is how long a key counts as done that is marked so here; 0 means 24 hours.
+	// Retention is how long a key stays done after "Mark as done" on the page; 0 means 24 hours.
 	Retention time.Duration
 }
 
@@ -44,10 +44,10 @@ type console struct {
 	stats   *cache[admin.Stats]
 	survey  *cache[admin.Survey]
 	census  *cache[admin.Census]
-	work    chan struct{} // a place for each request that may list the store
+	work    chan struct{} // semaphore for the requests that may scan the store
 }
 
-// Bounds of one request.
+// Limits of one request.
 const (
 	maxInput = 8 << 10 // bytes of a query or a form
 	readTime = time.Minute
@@ -78,7 +78,8 @@ func New(a *admin.Admin, o Options) http.Handler {
 	return guarded(http.NewCrossOriginProtection().Handler(mux))
 }
 
-// guarded bounds the input, and tells browsers to run no script but ours and to show the page in no frame.
+// withSecurityHeaders limits the size of requests, and tells browsers to run only our scripts and never to show the
+// page in a frame.
 func guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -95,7 +96,7 @@ func guarded(next http.Handler) http.Handler {
 	})
 }
 
-// view is one request, and what its page shows.
+// view holds one request and the data that its template shows.
 type view struct {
 	request *http.Request
 	admin   *admin.Admin
@@ -111,7 +112,7 @@ type view struct {
 	Survey  admin.Survey
 	Census  admin.Census
 	Entries []admin.Entry
-	More    bool // than Entries
+	More    bool // more keys match than Entries holds
 	Change  change
 }
 
@@ -126,7 +127,7 @@ func (c *console) view(r *http.Request) *view {
 	return v
 }
 
-// Actions returns what the visitor can do with a key in this status.
+// Actions returns the actions that the visitor may apply to a key in this status.
 func (v *view) Actions(s admin.Status) []admin.Action {
 	if v.Who == "" {
 		return nil
@@ -144,7 +145,7 @@ func (v *view) Translation() string {
 	return "?" + q.Encode()
 }
 
-// page shows the template with this name, or the error of fill.
+// page returns a handler that calls fill and renders the named template, or the error page if fill fails.
 func (c *console) page(name string, fill func(*view) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v, name, status := c.view(r), name, http.StatusOK
@@ -158,7 +159,7 @@ func (c *console) page(name string, fill func(*view) error) http.Handler {
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(status)
-		_, _ = io.WriteString(w, text) // or the visitor has gone
+		_, _ = io.WriteString(w, text) // fails only if the visitor has left
 	})
 }
 
@@ -180,7 +181,7 @@ func statusOf(err error) int {
 	return http.StatusBadGateway
 }
 
-// queued keeps many visitors from slowing down the store for the consumers.
+// queued lets at most four requests query the store at once, so that visitors cannot slow down the consumers.
 func (c *console) queued(fill func(context.Context, *view) error) func(*view) error {
 	return func(v *view) error {
 		ctx, cancel := context.WithTimeout(v.request.Context(), readTime)

@@ -14,7 +14,7 @@ import (
 // maxShown is how many keys a page lists.
 const maxShown = 500
 
-// find takes a key as the log prints it, or a business key.
+// find handles the search box, which takes a whole key as the log prints it, or only a business ID.
 func (c *console) find(ctx context.Context, v *view) (err error) {
 	text := strings.TrimSpace(v.Form.Get("q"))
 	if _, notKey := store.ParseKey(text); notKey == nil {
@@ -41,7 +41,8 @@ func (v *view) selection() admin.Selection {
 
 func (c *console) keys(ctx context.Context, v *view) error {
 	for e, err := range c.admin.List(ctx, v.selection()) {
-		if v.More = len(v.Entries) == maxShown; err != nil || v.More {
+		v.More = len(v.Entries) == maxShown
+		if err != nil || v.More {
 			return err
 		}
 		v.Entries = append(v.Entries, e)
@@ -54,15 +55,15 @@ var (
 	errStale    = errors.New("nothing was changed, because these keys have changed since you looked: look again")
 )
 
-// change is what the pages before and after a change show.
+// change is the data of the confirmation page and of the result page of a change.
 type change struct {
 	Action      admin.Action
 	Count, Made int
 	Seen        string         // a digest of the records that the visitor confirms
-	Failed      []admin.Result // the first ones
+	Failed      []admin.Result // at most maxShown
 }
 
-// choose returns one key, or the dead keys of one class.
+// choose returns the entries that a change form selects: one key, or all dead keys with one class of error.
 func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
 	if v.Who == "" {
 		return nil, errReadOnly
@@ -90,7 +91,8 @@ func (c *console) confirm(ctx context.Context, v *view) error {
 	return err
 }
 
-// change refuses a form that is sent twice, too: the records differ by then.
+// change applies a confirmed change. It refuses the form if the records differ from those that the visitor
+// confirmed, which also catches a form that is submitted twice.
 func (c *console) change(ctx context.Context, v *view) error {
 	entries, err := c.choose(ctx, v)
 	if err != nil {
@@ -99,12 +101,14 @@ func (c *console) change(ctx context.Context, v *view) error {
 	if v.request.PostFormValue("seen") != v.Change.Seen {
 		return errStale
 	}
-	wanted := admin.Change{Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Retention: c.options.Retention}
+	wanted := admin.Change{
+		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Retention: c.options.Retention,
+	}
 	if err := wanted.Validate(); err != nil {
 		return err
 	}
 	defer c.survey.expire()
-	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) { // for as long as it takes
+	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) {
 		if r.Err == nil {
 			v.Change.Made++
 		} else if len(v.Change.Failed) < maxShown {

@@ -47,7 +47,7 @@ func (l language) funcs() template.FuncMap {
 	}
 }
 
-// text formats one of two texts. They stand side by side in the pages, so that neither is forgotten.
+// text formats the English or the Chinese text. Templates pass both, so that no translation is forgotten.
 func (l language) text(en, zh string, args ...any) string {
 	if l == chinese {
 		return fmt.Sprintf(zh, args...)
@@ -55,7 +55,7 @@ func (l language) text(en, zh string, args ...any) string {
 	return fmt.Sprintf(en, args...)
 }
 
-// word translates a text that comes from Go code. Errors of servers stay as they are.
+// word translates a text that comes from Go code. Texts without a translation, such as server errors, stay English.
 func (l language) word(v any) string {
 	en := fmt.Sprint(v)
 	if zh, ok := words[en]; ok && l == chinese {
@@ -74,7 +74,7 @@ func (l language) span(d time.Duration) string {
 	return l.text("%d h", "%d 小时", d/time.Hour)
 }
 
-// until is the local time after d.
+// until formats the local time at which a duration from now ends, such as "tomorrow 09:30 CST".
 func (l language) until(d time.Duration) string {
 	at, today := time.Now().Add(d), report.Today()
 	switch clock := at.Format("15:04 MST"); {
@@ -86,7 +86,7 @@ func (l language) until(d time.Duration) string {
 	return at.Format("2006-01-02 15:04 MST")
 }
 
-// number writes a count with commas.
+// number formats a count with commas between thousands.
 func number(n any) string {
 	if f, ok := n.(float64); ok {
 		n = int64(f)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// refresh is how often a page is brought up to date.
+// refresh is how often the overview page is updated.
 const refresh = 2 * time.Second
 
 func (c *console) home(v *view) error {
@@ -24,17 +24,17 @@ func (c *console) storage(v *view) (err error) {
 	return err
 }
 
-// update replaces parts of the page.
+// update is one server-sent event: the parts of the overview page to replace.
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element
 	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed
 }
 
-// events sends updates until the visitor leaves. The counts do not wait for the survey, which is slow in
-// a large store.
+// events streams updates of the overview page until the visitor leaves. Counts and key lists are sent independently,
+// because listing keys is slow in a large store.
 func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from buffering the stream
 	ctx, leave := context.WithCancel(r.Context())
 	defer leave()
 	var mu sync.Mutex // guards w
@@ -43,9 +43,10 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 		v := c.view(r)
 		streams.Go(func() {
 			for ctx.Err() == nil {
-				text, _ := json.Marshal(next(ctx, v)) // texts and numbers never fail
+				text, _ := json.Marshal(next(ctx, v)) // strings and numbers always marshal
 				mu.Lock()
-				if fmt.Fprintf(w, "data: %s\n\n", text); http.NewResponseController(w).Flush() != nil {
+				fmt.Fprintf(w, "data: %s\n\n", text)
+				if http.NewResponseController(w).Flush() != nil {
 					leave()
 				}
 				mu.Unlock()
@@ -90,19 +91,19 @@ func (c *console) parts(v *view, names ...string) update {
 	return u
 }
 
-// cache shares an answer of the store among all visitors.
+// cache shares the result of one store query among all visitors.
 type cache[T any] struct {
 	load  func(context.Context) (T, error)
 	stale atomic.Bool
 
-	turn  chan struct{} // guards what follows
+	turn  chan struct{} // a lock for the fields below; a channel, so that waiting can be cancelled
 	value T
 	err   error
 	until time.Time
 }
 
-// rest is how many times as long as it took an answer is kept: the page keeps the store busy for a tenth
-// of the time at most.
+// cacheFactor says how long a query's result is cached: ten times as long as the query took. The page then keeps the
+// store busy for at most a tenth of the time.
 const rest = 10
 
 func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
@@ -118,7 +119,8 @@ func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 	case <-ctx.Done():
 		return none, ctx.Err()
 	}
-	if began := time.Now(); c.stale.Swap(false) || c.err != nil || began.After(c.until) {
+	began, stale := time.Now(), c.stale.Swap(false)
+	if stale || c.err != nil || began.After(c.until) {
 		c.value, c.err = c.load(ctx)
 		c.until = time.Now().Add(max(refresh/2, rest*time.Since(began)))
 	}

@@ -4,5 +4,5 @@ package main
 
 import "os"
 
-// namelessFile returns an empty file.
+// anonymousFile returns an empty temporary file that has no name.
 func namelessFile() (*os.File, error) { return removedFile() }

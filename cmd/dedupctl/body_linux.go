@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namelessFile returns an empty file in memory, which needs no folder to write to. Some
-// systems forbid them.
+// anonymousFile returns an empty in-memory file, which needs no writable folder. If the system forbids such files,
+// it falls back to a temporary file.
 func namelessFile() (*os.File, error) {
 	fd, err := unix.MemfdCreate("body", unix.MFD_CLOEXEC)
 	if err != nil {

@@ -4,8 +4,8 @@ package main
 
 import "os"
 
-// bodyFile returns a nameless file with body, to be read from the beginning. A command gets
-// a file and no pipe because a pipe ends early if dedupctl is killed while it writes.
+// bodyFile returns an anonymous file with a message's body, as standard input for a command. With a pipe, the
+// command would read a truncated body if dedupctl were killed while writing.
 func bodyFile(body []byte) (*os.File, error) {
 	f, err := namelessFile()
 	if err != nil {
@@ -18,7 +18,7 @@ func bodyFile(body []byte) (*os.File, error) {
 	return f, nil
 }
 
-// removedFile returns a file that only its owner may read and that has no name any more.
+// unlinkedTempFile creates a temporary file that only its owner may read, and deletes its name at once.
 func removedFile() (*os.File, error) {
 	f, err := os.CreateTemp("", "dedupctl-")
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
-// order is the flags of a command that changes records.
+// changeFlags are the flags of replay, release, mark-done and forget.
 type order struct {
 	admin.Change
 	keys choice
@@ -84,10 +84,11 @@ func (o *order) run(ctx context.Context, s *desk, args []string) error {
 	return o.sum(s, sum, err)
 }
 
-// untilHangup keeps a closed pipe or terminal from killing the process in the middle of a key.
+// untilHangup turns SIGHUP into a cancelled context and ignores SIGPIPE, so that a closed terminal or pipe cannot
+// kill the process while a key is half changed.
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	signal.Ignore(syscall.SIGPIPE)
-	if signal.Ignored(syscall.SIGHUP) { // under nohup
+	if signal.Ignored(syscall.SIGHUP) { // started with nohup
 		return ctx, func() {}
 	}
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
@@ -116,8 +117,8 @@ func (o *order) confirmed(ctx context.Context, s *desk, entries []admin.Entry) b
 	}
 	fmt.Fprintf(s.stderr, "%s %d? [y/N] ", o.Action, len(entries))
 	answer := make(chan string, 1)
-	go func() { // a read cannot be interrupted; the program ends without it
-		line, _ := bufio.NewReader(s.stdin).ReadString('\n') // no answer is a no
+	go func() { // reading cannot be cancelled, so this goroutine may last until the program exits
+		line, _ := bufio.NewReader(s.stdin).ReadString('\n') // a read error counts as "no"
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -153,7 +154,7 @@ func (o *order) tell(s *desk, r admin.Result) {
 	})
 }
 
-// outcomes counts the results of a command.
+// outcomes counts the results of a change, for its summary line.
 type outcomes struct{ of, fine, remembered, failed, notRun int }
 
 func (n *outcomes) count(r admin.Result) {
@@ -197,12 +198,12 @@ func (o *order) sum(s *desk, n outcomes, err error) error {
 	return err
 }
 
-// who names the person for the audit line.
+// operatorName returns user@host of the person who runs dedupctl, for the audit line.
 func who() string {
 	name := fmt.Sprint("uid ", os.Getuid())
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}
-	host, _ := os.Hostname() // the name alone still helps
+	host, _ := os.Hostname() // the user name is useful without the host
 	return cmp.Or(os.Getenv("SUDO_USER"), name) + "@" + host
 }

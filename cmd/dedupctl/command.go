@@ -11,13 +11,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 )
 
-// What a command says by its exit code, beside 0 and "any other".
+// Exit codes with a special meaning for the --exec command. 0 means done, and any other code means retry.
 const (
-	exitPermanent = 65  // EX_DATAERR of sysexits.h: the input is wrong and will stay so
-	exitFinished  = 199 // which no usual program exits with
+	exitPermanent = 65  // dead-letter the message; EX_DATAERR in sysexits.h
+	exitFinished  = 199 // done, even after SIGTERM; no common program uses this code
 )
 
-// message is what a command gets of one, from either broker.
+// message is the part of a RocketMQ or Kafka message that the --exec command gets.
 type message struct {
 	id    string
 	times int // how often the broker has delivered it before
@@ -47,9 +47,8 @@ func verdict(state *os.ProcessState) error {
 	return fmt.Errorf("command: %s", state)
 }
 
-// lateVerdict is that on a command which was told to stop. Its 0 may come from a
-// trap and its 65 from a child that was killed: neither tells what became of the
-// work.
+// errorAfterStop interprets the exit code of a command that got SIGTERM. Only 199 means done: a 0 may come from a
+// shell trap and a 65 from a killed child, so neither shows whether the work happened.
 func lateVerdict(state *os.ProcessState, told error) error {
 	switch state.ExitCode() {
 	case exitFinished:
@@ -61,8 +60,8 @@ func lateVerdict(state *os.ProcessState, told error) error {
 	return fmt.Errorf("command: %s: %w", state, told)
 }
 
-// variables are what the command is told about the message. A variable cannot
-// hold a NUL, which a key may: it is written as a store's names write it.
+// messageEnv returns the DEDUP_ environment variables that describe a message to the command. A NUL in a key is
+// written as %00, because variables cannot hold NUL.
 func variables(claim dedup.Running, m message) []string {
 	id := claim.Key.ID
 	if len(id) > limits.MaxPart {
@@ -82,7 +81,7 @@ func variables(claim dedup.Running, m message) []string {
 	return variables
 }
 
-// inherited is env without our own settings, some of which are secret.
+// inheritedEnv returns the environment without the DEDUP_ variables, some of which are secrets.
 func inherited(env []string) []string {
 	kept := make([]string, 0, len(env))
 	for _, v := range env {
@@ -90,5 +89,5 @@ func inherited(env []string) []string {
 			kept = append(kept, v)
 		}
 	}
-	return kept[:len(kept):len(kept)] // so that appending copies
+	return kept[:len(kept):len(kept)] // no spare capacity, so concurrent appends each get a copy
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// command needs sessions.
+// command is a stub: running commands needs Unix sessions.
 type command struct {
 	grace time.Duration
 	env   []string

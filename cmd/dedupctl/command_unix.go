@@ -18,16 +18,16 @@ import (
 
 const shell = "/bin/sh"
 
-// prelude comes before the command line. It tells the guard which session this is,
-// before anything else runs. When the shell gets SIGTERM it waits for the program
-// that it runs, whose 199 would be lost otherwise, and does not go on to the next.
+// prelude is shell code that runs before the user's command line. It first sends the session ID to the watchdog. Its
+// trap makes the shell, on SIGTERM, wait for the running program, pass on an exit code of 199, and start no further
+// program.
 const prelude = `echo $$ >&3; exec 3>&-; trap '[ $? = 199 ] && exit 199; exit 143' TERM; `
 
-// errAllStopped tells why an exit code is not believed.
+// errAllStopped explains why a command's exit code is ignored when SIGTERM was sent to all processes at once.
 var errAllStopped = errors.New("the command was told to stop together with dedupctl, which would have let it finish: " +
 	"with systemd, set KillMode=mixed")
 
-// command is what runs for every message. It is safe for concurrent use.
+// command runs the --exec command line for each message. It is safe for concurrent use.
 type command struct {
 	line           string
 	grace          time.Duration
@@ -40,13 +40,13 @@ type command struct {
 
 func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
 	if _, err := exec.LookPath(shell); err != nil {
-		return nil, fmt.Errorf("consume: %w", err) // better than with every message
+		return nil, fmt.Errorf("consume: %w", err) // fail at the start, not for every message
 	}
 	return &command{line: line, grace: grace, stdout: t.stdout, stderr: t.stderr, env: inherited(t.env)}, nil
 }
 
-// run returns how the command ended, and why it was told to stop before that, if
-// it was. Nothing of its session is left then. An error is [dedup.NotStarted].
+// run runs the command once and kills any processes that it leaves behind. stopCause is the reason why the command
+// got SIGTERM, or nil. err is set only if the command could not start, and is a [dedup.NotStarted].
 func (c *command) run(ctx context.Context, env []string, body []byte) (state *os.ProcessState, told, err error) {
 	if ctx.Err() != nil {
 		return nil, nil, dedup.NotStarted(context.Cause(ctx))
@@ -66,7 +66,7 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 	cmd.Stdout, cmd.Stderr = c.stdout, c.stderr
 	cmd.ExtraFiles = []*os.File{g.line}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	cmd.WaitDelay = time.Second // for a leftover that holds a pipe of its output
+	cmd.WaitDelay = time.Second // a leftover child may keep the output pipe open
 	if err := cmd.Start(); err != nil {
 		c.unguard(g)
 		return nil, nil, dedup.NotStarted(err)
@@ -74,13 +74,13 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 	s := session(cmd.Process.Pid)
 	ended := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // its state tells more
+		_ = cmd.Wait() // the caller reads cmd.ProcessState instead
 		close(ended)
 	}()
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		// Wait may still be busy with the pipe of a command that has ended.
+		// Check that the command is still alive: it may have exited while Wait still reads its output.
 		if cmd.Process.Signal(syscall.Signal(0)) == nil {
 			told = context.Cause(ctx)
 			s.terminate(c.grace, ended)
@@ -88,7 +88,8 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 	}
 	s.signal(syscall.SIGKILL)
 	<-ended
-	if c.unguard(g) && told == nil {
+	signalled := c.unguard(g)
+	if signalled && told == nil {
 		told = errAllStopped
 	}
 	return cmd.ProcessState, told, nil
@@ -100,14 +101,15 @@ func (c *command) guard() (*guard, error) {
 	for last := len(c.idle) - 1; last >= 0; last-- {
 		g := c.idle[last]
 		c.idle = c.idle[:last]
-		if _, err := g.end(); err == nil { // it forgets what it was told while it waited
+		if _, err := g.end(); err == nil { // clears any signal that the idle watchdog has seen
 			return g, nil
 		}
 	}
 	return newGuard()
 }
 
-// unguard reports whether everybody may have been told to stop since c.guard.
+// releaseWatchdog returns a watchdog to the idle pool. It reports whether a stop signal may have been sent to all
+// processes while the command ran.
 func (c *command) unguard(g *guard) bool {
 	told, err := g.end()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // maxPlainBody bounds the memory that one compressed message can take.
 const maxPlainBody = 64 << 20
 
-// decompress is the value of Options.Decompress for RocketMQ.
+// decompress unpacks an lz4 or zstd message body. It is the RocketMQ listener's Options.Decompress.
 func decompress(codec string, body []byte) ([]byte, error) {
 	var r io.Reader
 	switch codec {

@@ -21,7 +21,7 @@ import (
 
 const demoStores = "memory, sqlite:FILE or redis://[user:password@]host:port[/db]"
 
-// demo is the quickstart with a choice of store.
+// demo returns the command "dedupctl demo", which runs the quickstart on a store of the user's choice.
 func (t *tool) demo() *cobra.Command {
 	var s demo.Settings
 	f := flag.NewFlagSet("demo", flag.ContinueOnError)
@@ -44,7 +44,7 @@ func (t *tool) runDemo(ctx context.Context, s demo.Settings, where string) (err 
 	if err := s.Validate(); err != nil {
 		return usageError("demo: " + strings.ReplaceAll(err.Error(), "\n", ", "))
 	}
-	open.LogTo(slog.New(slog.DiscardHandler)) // the clients tell of every cut connection
+	open.LogTo(slog.New(slog.DiscardHandler)) // the clients would log every connection that the demo cuts
 	records, closeRecords, err := demoStore(ctx, where)
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (t *tool) runDemo(ctx context.Context, s demo.Settings, where string) (err 
 	return demo.Run(ctx, s, records, t.stdout, t.stderr)
 }
 
-// demoStore returns the store that --store names, and what closes it.
+// demoStore opens the store that --store names, and returns a function that closes it.
 func demoStore(ctx context.Context, where string) (store.Store, func() error, error) {
 	if where == "memory" {
 		records, err := memstore.New(memstore.Options{})
@@ -65,11 +65,11 @@ func demoStore(ctx context.Context, where string) (store.Store, func() error, er
 	if o, err := redis.ParseURL(where); err == nil {
 		return demoRedis(ctx, o)
 	}
-	// Without the text itself, which may hold a password.
+	// Do not repeat the flag's value: it may contain a password.
 	return nil, nil, usageError("demo: --store wants " + demoStores)
 }
 
-// demoSQLite opens the file, with a time that fits the short lease.
+// demoSQLite opens a SQLite store with a busy timeout that fits the demo's short lease.
 func demoSQLite(ctx context.Context, file string) (store.Store, func() error, error) {
 	records, err := sqlitestore.Open(ctx, file, sqlitestore.Options{Table: "dedup_demo", BusyTimeout: demo.Lease / 4})
 	if err != nil {
@@ -78,7 +78,7 @@ func demoSQLite(ctx context.Context, file string) (store.Store, func() error, er
 	return records, records.Close, nil
 }
 
-// demoRedis opens the server, with times that fit the short lease.
+// demoRedis opens a Redis store with timeouts that fit the demo's short lease.
 func demoRedis(ctx context.Context, o *redis.Options) (store.Store, func() error, error) {
 	o.ContextTimeoutEnabled = true
 	o.DialerRetries = 1

@@ -20,21 +20,21 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// desk is what the commands for operators share: their flags, and what they open.
+// operator holds the flags and connections that the on-call commands share, such as get, ls and replay.
 type desk struct {
 	*tool
 	file, application, format string
 	auditFile                 string
 
-	config     config.Config // defaults and Store, if the file is incomplete
-	incomplete error         // why the file describes no consumer
+	config     config.Config // if the file is incomplete, only its Store is loaded
+	incomplete error         // why the file is not a valid consumer configuration, or nil
 	broker     broker        // nil until openBroker
 	closers    []func() error
 	records    store.Store
-	storeErr   error // why records is nil
+	storeErr   error // why the store could not be opened
 }
 
-// everyApplication as --application lifts the limit to that of the configuration.
+// everyApplication is the value of --application that selects the keys of all applications.
 const everyApplication = "*"
 
 const (
@@ -43,10 +43,10 @@ const (
 		"and others may share the store"
 )
 
-// operation is the work of a command for operators.
+// operation is the body of an on-call command.
 type operation func(ctx context.Context, s *desk, args []string) error
 
-// operate returns a command that calls run with the configuration loaded.
+// operate returns an on-call command that loads the configuration, calls run, and closes the connections.
 func (t *tool) operate(use, short string, run operation) (*cobra.Command, *desk) {
 	s := &desk{tool: t}
 	c := newVerb(use, short, func(ctx context.Context, args []string) (err error) {
@@ -72,7 +72,7 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *desk)
 	return c, s
 }
 
-// refuseEmpty keeps an empty variable in a script from selecting all keys.
+// refuseEmpty rejects flags with an empty value, so that an unset variable in a script cannot select all keys.
 func refuseEmpty(c *cobra.Command, _ []string) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Value.String() == "" {
@@ -83,8 +83,9 @@ func refuseEmpty(c *cobra.Command, _ []string) (err error) {
 }
 
 func (s *desk) load() (err error) {
-	open.LogTo(slog.New(slog.DiscardHandler)) // the error tells enough
-	if s.config, s.incomplete = config.Load(s.file); s.incomplete != nil {
+	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
+	s.config, s.incomplete = config.Load(s.file)
+	if s.incomplete != nil {
 		s.config = config.Default()
 		s.config.Store, err = config.LoadStore(s.file)
 	}
@@ -92,7 +93,7 @@ func (s *desk) load() (err error) {
 	return err
 }
 
-// onlyStore reports whether the file is incomplete on purpose, not by a mistake.
+// onlyStore reports whether the file describes only a store on purpose: it has neither topics nor a group.
 func (s *desk) onlyStore() bool {
 	problems, _ := errors.AsType[config.Problems](s.incomplete)
 	missing := func(field string) bool {
@@ -101,12 +102,13 @@ func (s *desk) onlyStore() bool {
 	return missing("topics") && missing("rocketmq.group")
 }
 
-// consumes reports whether a message of the configured consumer can have the key k.
+// consumes reports whether the key's application, topic and tag match the configured consumer.
 func (s *desk) consumes(k store.Key) bool {
 	k = k.Bounded()
 	for _, t := range s.config.Topics {
 		for tag := range strings.SplitSeq(cmp.Or(t.Tags, "*"), "||") {
-			if tag = strings.TrimSpace(tag); t.KeyWithoutTag || s.config.UsesKafka() {
+			tag = strings.TrimSpace(tag)
+			if t.KeyWithoutTag || s.config.UsesKafka() {
 				tag = ""
 			}
 			own := store.Key{Application: s.config.KeyApplication(), Topic: t.Name, Tag: tag}.Bounded()
@@ -118,7 +120,7 @@ func (s *desk) consumes(k store.Key) bool {
 	return false
 }
 
-// admin connects to the store. Open the broker before, if it is needed.
+// admin connects to the store and returns an Admin for it. For a replay, call openBroker first.
 func (s *desk) admin(ctx context.Context) (*admin.Admin, error) {
 	o := admin.Options{Broker: s.broker, Audit: logger(s.stderr, s.config.Log.Format, slog.LevelInfo)}
 	if s.application != everyApplication {
@@ -157,7 +159,7 @@ func (s *desk) auditFlag(c *cobra.Command) {
 	c.Flags().StringVar(&s.auditFile, "audit", "", "append the audit lines to `FILE`, as JSON (default: standard error)")
 }
 
-// longestKeep is how long a key that is marked as done must be remembered.
+// longestRetention returns the longest retention of all topics, which is the default for mark-done.
 func (s *desk) longestKeep() (keep time.Duration) {
 	for _, t := range s.config.Topics {
 		keep = max(keep, s.config.PolicyOf(t).Retention)
@@ -165,7 +167,7 @@ func (s *desk) longestKeep() (keep time.Duration) {
 	return keep
 }
 
-// broker is that of either listener.
+// broker is the administration client of RocketMQ or Kafka.
 type broker interface {
 	admin.Broker
 	Examine(context.Context) []admin.Finding
@@ -184,7 +186,7 @@ func (s *desk) openBroker(ctx context.Context) error {
 	return err
 }
 
-// choice is the flags that choose keys.
+// keySelector holds the flags that select keys.
 type choice struct {
 	admin.Selection
 	tag string
@@ -209,7 +211,7 @@ func (ch *choice) selectionFlags(c *cobra.Command) {
 	complete(c, "status", admin.Statuses()...)
 }
 
-// key returns the one key that the arguments name, or the zero key if they select.
+// key returns the single key that the argument or the flags name, or the zero key if the flags select by search.
 func (ch *choice) key(s *desk, args []string) (store.Key, error) {
 	switch {
 	case len(args) > 0 && *ch != choice{}:
@@ -231,7 +233,7 @@ func (ch *choice) byID() bool {
 	return ch.ID != "" && ch.Selection == admin.Selection{Topic: ch.Topic, ID: ch.ID}
 }
 
-// choose connects to the store and reads the chosen keys.
+// selectEntries connects to the store and reads the entries of the selected keys.
 func (s *desk) choose(ctx context.Context, ch *choice, args []string) (*admin.Admin, []admin.Entry, error) {
 	k, err := ch.key(s, args)
 	if err != nil {

@@ -77,7 +77,7 @@ func (s *desk) checkStore(ctx context.Context) []admin.Finding {
 
 func (s *desk) checkBroker(ctx context.Context) []admin.Finding {
 	if s.incomplete != nil {
-		return nil // checkFile has said so
+		return nil // checkFile has already reported the incomplete file
 	}
 	if err := s.openBroker(ctx); err != nil {
 		return []admin.Finding{admin.Unchecked("broker", err)}

@@ -39,7 +39,7 @@ func (t *tool) get() *cobra.Command {
 	return c
 }
 
-// describe writes one line for each thing that is known.
+// describe prints an entry for "dedupctl get", with one line for each field that has a value.
 func describe(w io.Writer, e admin.Entry) {
 	line := func(known bool, name, format string, args ...any) {
 		if known {
@@ -68,7 +68,8 @@ func (t *tool) ls() *cobra.Command {
 	return c
 }
 
-// list prints each key as it comes, so its columns have fixed widths.
+// list prints the selected keys while the store is scanned. The columns have fixed widths, because later rows are
+// not known yet.
 func (s *desk) list(ctx context.Context, selection admin.Selection) (err error) {
 	if err := selection.Validate(); err != nil {
 		return err
@@ -108,5 +109,5 @@ func owner(e admin.Entry) string {
 	return cmp.Or(e.Owner, "-")
 }
 
-// rounded is d in whole seconds, at least one.
+// rounded rounds a duration to whole seconds, and to at least one.
 func rounded(d time.Duration) time.Duration { return max(d.Round(time.Second), time.Second) }

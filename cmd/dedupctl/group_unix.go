@@ -12,32 +12,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leftoverPoll is how often a session that was told to end is looked at.
+// leftoverPoll is how often dedupctl checks, after SIGTERM, whether a command's processes have exited.
 const leftoverPoll = 20 * time.Millisecond
 
-// session is the command and all that it has started, by the id of the command.
-// Changing the process group, as timeout(1) does, leaves nobody out.
+// session is the Unix session ID of a command and of all processes that it starts. Unlike a process group, the
+// session still includes children that change their group, as timeout(1) does.
 type session int
 
-// signal reaches every process of s once. It reports whether there was one.
+// signal sends a signal once to every process of the session. It reports whether the session had any process.
 func (s session) signal(sig syscall.Signal) (found bool) {
 	reached := map[int]bool{}
 	for group := int(s); group != 0; group = s.groupBeside(reached) {
 		reached[group] = true
-		found = syscall.Kill(-group, sig) == nil || found // it may have ended by itself
+		found = syscall.Kill(-group, sig) == nil || found // the group may have exited already
 	}
 	return found
 }
 
-// groupBeside returns a process group of s that is not among known, or 0. Systems
-// without /proc tell of none.
+// nextGroup returns a process group of the session that is not in known. It returns 0 if there is none, or if the
+// system has no /proc.
 func (s session) groupBeside(known map[int]bool) int {
 	proc, err := os.Open("/proc")
 	if err != nil {
 		return 0
 	}
 	defer proc.Close()
-	names, _ := proc.Readdirnames(-1) // as many as there are
+	names, _ := proc.Readdirnames(-1) // after an error, use the names read so far
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
@@ -53,7 +53,7 @@ func (s session) groupBeside(known map[int]bool) int {
 	return 0
 }
 
-// terminate asks all of s to end and returns when they have, or after grace.
+// terminate sends SIGTERM to the session and waits until all its processes have exited, for at most grace.
 func (s session) terminate(grace time.Duration, commandEnded <-chan struct{}) {
 	s.signal(syscall.SIGTERM)
 	limit := time.NewTimer(grace)
@@ -74,9 +74,9 @@ func (s session) terminate(grace time.Duration, commandEnded <-chan struct{}) {
 	}
 }
 
-// guarding is told the session of a command, and "end" after it: it answers 1 if a
-// signal to end has reached it meanwhile, which was sent to everybody then, as systemd
-// does. When dedupctl dies, it kills the session as session.signal does.
+// watchdogScript is the shell program of a watchdog. It reads a command's session ID, and "end" when the command has
+// exited. It answers "end" with 1 if it got a stop signal in between, which means that the signal went to all
+// processes, as with systemd. If its input closes because dedupctl died, it kills the session.
 const guarding = `told=0 groups=
 trap "told=1 woken=1" HUP INT QUIT TERM
 trap "" ALRM PIPE USR1 USR2
@@ -92,7 +92,7 @@ done
 session=$groups known=
 if [ "$session" ]; then
 	kill -KILL -$session
-	for pass in 1 2 3; do # much faster than to read /proc here, where there is such a program
+	for pass in 1 2 3; do # pkill, if installed, is much faster than reading /proc in the shell
 		pkill -KILL -s $session
 		case $? in 0) ;; 1) exit ;; *) break ;; esac
 	done
@@ -106,12 +106,11 @@ while [ "$groups" ]; do
 	done
 done`
 
-// guard outlives dedupctl if that is killed, and ends its command then. It guards one
-// command after the other. It is a child of dedupctl like the command, which has only
-// children of its own.
+// watchdog is a shell process that kills the running command if dedupctl is killed. It is reused for one command
+// after another. It is a child of dedupctl, so that a command that waits for all its children does not wait for it.
 type guard struct {
 	process *os.Process
-	line    *os.File // that nobody else holds open
+	line    *os.File // the watchdog's input; it closes when dedupctl dies
 	answers *os.File
 }
 
@@ -143,10 +142,10 @@ func (g *guard) close() {
 	g.answers.Close()
 }
 
-// end reports whether everybody was told to stop while the command ran. With an
-// error g is dead, and nobody knows.
+// end tells the watchdog that the command has exited, and reports whether the watchdog got a stop signal meanwhile.
+// An error means that the watchdog has died.
 func (g *guard) end() (told bool, err error) {
-	_, _ = g.line.WriteString("end\n") // fails if it is dead: so does the answer
+	_, _ = g.line.WriteString("end\n") // if the watchdog has died, the read below fails too
 	answer := make([]byte, len("0\n"))
 	if _, err := io.ReadFull(g.answers, answer); err != nil {
 		g.close()

@@ -8,10 +8,9 @@ import (
 	"syscall"
 )
 
-// init1 is the first process of a container: it runs dedupctl as its child, with
-// the same arguments, passes signals on, and waits for every process whose parent
-// has ended, which nobody else would do. dedupctl itself cannot: it would take the
-// exit codes of its commands away from package os/exec. It returns the exit code.
+// runAsInit is used when dedupctl is process 1 of a container. It starts dedupctl again as a child, forwards
+// signals, reaps orphaned processes, and returns the child's exit code. The consumer cannot reap orphans itself,
+// because that would take its commands' exit codes away from package os/exec.
 func init1() (int, error) {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals)
@@ -21,26 +20,27 @@ func init1() (int, error) {
 	}
 	child, err := os.StartProcess(self, os.Args, &os.ProcAttr{
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
-		Sys:   &syscall.SysProcAttr{Setpgid: true}, // a terminal would send it Ctrl-C, too
+		Sys:   &syscall.SysProcAttr{Setpgid: true}, // otherwise the child would get Ctrl-C twice
 	})
 	if err != nil {
 		return 0, err
 	}
 	go func() {
 		for s := range signals {
-			if s != syscall.SIGCHLD && s != syscall.SIGURG { // which are for this process
-				_ = child.Signal(s) // it has ended: so does this
+			if s != syscall.SIGCHLD && s != syscall.SIGURG { // these two are not meant for the child
+				_ = child.Signal(s) // fails only if the child has exited
 			}
 		}
 	}()
 	for {
 		var status syscall.WaitStatus
-		switch pid, err := syscall.Wait4(-1, &status, 0, nil); {
+		pid, err := syscall.Wait4(-1, &status, 0, nil)
+		switch {
 		case err == syscall.EINTR:
 		case err != nil:
 			return 0, err
 		case pid == child.Pid && status.Signaled():
-			return 128 + int(status.Signal()), nil // as shells say it
+			return 128 + int(status.Signal()), nil // the shells' convention for death by a signal
 		case pid == child.Pid:
 			return status.ExitStatus(), nil
 		}

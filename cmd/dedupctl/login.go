@@ -12,13 +12,13 @@ import (
 
 const (
 	loginPause    = time.Second      // after a wrong password
-	loginLogEvery = 10 * time.Second // at most one line in this time
+	loginLogEvery = 10 * time.Second // wrong passwords are logged at most this often
 	loginCookie   = "dedupctl_login"
 )
 
-// login asks for the password. A wrong one is answered after a pause, during which the passwords of all others
-// are refused unchecked: if the right one got through, parallel requests could guess at full speed. Visitors who
-// have logged in before have a cookie that exempts them from the pause. It does not replace the password.
+// login is an HTTP handler that requires the console's password. After a wrong password, all logins are refused for
+// a second, so that parallel requests cannot guess faster. Visitors who have logged in before have a cookie that
+// exempts them from that pause; they still need the password.
 type login struct {
 	password string
 	token    string // the value of the cookie
@@ -46,7 +46,8 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		l.next.ServeHTTP(w, r)
 		return
 	}
-	switch paused := l.attempt(right, r.RemoteAddr); {
+	paused := l.attempt(right, r.RemoteAddr)
+	switch {
 	case paused:
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, "Too many wrong passwords. Try again in a moment.", http.StatusTooManyRequests)
@@ -64,8 +65,8 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// attempt reports whether a pause is in effect. If not, a wrong password begins one. The log leaves out the
-// visitor's name, where people type their password by mistake.
+// attempt records a login attempt and reports whether logins are paused. A wrong password starts a pause. The log
+// leaves out the user name, because people sometimes type their password there.
 func (l *login) attempt(right bool, from string) (paused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,7 +92,7 @@ func askForPassword(w http.ResponseWriter) {
 	http.Error(w, "Enter your name and the password.", http.StatusUnauthorized)
 }
 
-// sameSecret compares in a time that depends on neither the content nor the length of the secret.
+// sameSecret compares two secrets in constant time, without revealing their lengths.
 func sameSecret(given, secret string) bool {
 	a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(secret))
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 )
 
-// print writes v as JSON, or has table write it with tabs between the columns.
+// print writes a value as JSON with -o json. Otherwise it calls table, and aligns the tab-separated columns.
 func (s *desk) print(v any, table func(io.Writer)) error {
 	if s.format == "json" {
 		return json.NewEncoder(s.stdout).Encode(v)
@@ -26,7 +26,7 @@ func (s *desk) print(v any, table func(io.Writer)) error {
 
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)
 
-// quoted is text as one word of a shell.
+// shellQuote quotes a text so that a shell reads it as one word.
 func quoted(text string) string {
 	if plainWord.MatchString(text) {
 		return text
@@ -39,13 +39,14 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// progress is a bar in the last line of a terminal, and nothing elsewhere. Lines written to it go above the bar.
+// progress draws a progress bar in the last line of a terminal, and nothing if the output is not a terminal. Lines
+// written to it appear above the bar.
 type progress struct {
 	out      io.Writer
 	terminal bool
 
 	mu    sync.Mutex // guards out and what follows
-	drawn time.Time  // zero while no bar is there
+	drawn time.Time  // when the bar was last drawn; zero if it is not on the screen
 }
 
 func newProgress(out io.Writer) *progress { return &progress{out: out, terminal: isTerminal(out)} }
@@ -59,7 +60,8 @@ func (p *progress) show(n, total int) {
 	if !p.terminal || time.Since(p.drawn) < 100*time.Millisecond {
 		return
 	}
-	if p.drawn = time.Now(); total == 0 {
+	p.drawn = time.Now()
+	if total == 0 {
 		fmt.Fprintf(p.out, "%s%d so far", eraseLine, n)
 		return
 	}

@@ -21,11 +21,11 @@ import (
 // placeholder is replaced by the message's key in --body.
 const placeholder = "{key}"
 
-// series is what produce is to send.
+// produceFlags are the flags of "dedupctl produce".
 type series struct {
 	topic, key, tag string
 	body, file      string
-	content         []byte // of file
+	content         []byte // the content of --file
 	count, resend   int
 }
 
@@ -92,7 +92,7 @@ func (t *tool) read(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// send prints how far it came even if it fails on the way.
+// send sends the test messages to RocketMQ or Kafka.
 func (t *tool) send(ctx context.Context, c config.Config, s series) (err error) {
 	if text := unconfigured(c, s.topic); text != "" {
 		t.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
@@ -108,9 +108,11 @@ func (t *tool) send(ctx context.Context, c config.Config, s series) (err error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Shutdown()) }()
-	if m, err := s.message(c, s.keyOf(1)); err != nil {
+	first, err := s.message(c, s.keyOf(1))
+	if err != nil {
 		return err
-	} else if problem := unfound(c, s.topic, m); problem != "" {
+	}
+	if problem := unfound(c, s.topic, first); problem != "" {
 		t.log.Warn("dedupctl: " + problem)
 	}
 	return t.sendAll(s, func(key string) error {
@@ -133,7 +135,7 @@ func startProducer(c config.Config) (rocketmq.Producer, error) {
 	return p, nil
 }
 
-// sendAll sends the messages with one, and prints how far it came.
+// sendAll calls one for each message and each duplicate to send. It prints how many were sent, also after an error.
 func (t *tool) sendAll(s series, one func(key string) error) (err error) {
 	distinct, resent := 0, 0
 	defer func() { fmt.Fprintf(t.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
@@ -146,7 +148,7 @@ func (t *tool) sendAll(s series, one func(key string) error) (err error) {
 		return true
 	}
 	for i := 1; i <= max(s.count, 1); i++ {
-		again := i*s.resend/100 > (i-1)*s.resend/100 // spread evenly, and the same in every call
+		again := i*s.resend/100 > (i-1)*s.resend/100 // spreads the duplicates evenly, without randomness
 		if !send(i, &distinct) || again && !send(i, &resent) {
 			return err
 		}
@@ -161,8 +163,8 @@ func (s series) keyOf(i int) string {
 	return fmt.Sprintf("%s-%d", s.key, i)
 }
 
-// message is a new message with key where the configuration looks for it, as
-// far as that is a property.
+// message builds a RocketMQ test message. The business key goes into KEYS, and also into a property if the topic's
+// key setting names one.
 func (s series) message(c config.Config, key string) (*primitive.Message, error) {
 	body, err := s.bodyFor(key)
 	if err != nil {
@@ -189,7 +191,7 @@ func (s series) bodyFor(key string) ([]byte, error) {
 	return json.Marshal(map[string]string{"key": key})
 }
 
-// expression is the key expression of topic, "" if it has none.
+// keyExpression returns the configured key setting of a topic, or "" if it has none.
 func expression(c config.Config, topic string) string {
 	for _, t := range c.Topics {
 		if t.Name == topic {
@@ -199,7 +201,7 @@ func expression(c config.Config, topic string) string {
 	return ""
 }
 
-// unconfigured tells that topic is none of c's.
+// unknownTopicWarning returns a warning if the topic is not in the configuration, and "" otherwise.
 func unconfigured(c config.Config, topic string) string {
 	var names []string
 	for _, t := range c.Topics {
@@ -212,10 +214,10 @@ func unconfigured(c config.Config, topic string) string {
 		topic, strings.Join(names, ", "))
 }
 
-// unfound tells why consumers of c will not find a key in m.
+// missingKeyWarning returns a warning if consumers would find no business key in the message, and "" otherwise.
 func unfound(c config.Config, topic string, m *primitive.Message) string {
 	if !telling(expression(c, topic)) {
-		return "" // nothing that the message could lack
+		return "" // the topic uses message IDs, which every message has
 	}
 	if _, err := keyOf(c, topic, m); err != nil {
 		return err.Error() + "; see --body"

@@ -21,7 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The exit codes.
+// The exit codes of dedupctl.
 const (
 	exitDone     = 0
 	exitFailed   = 1
@@ -29,7 +29,7 @@ const (
 	exitDraining = 3
 )
 
-// tool is one call of the program.
+// tool holds the streams, the environment and the logger of one run of dedupctl.
 type tool struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -50,7 +50,7 @@ func (t *tool) root() *cobra.Command {
 			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
 		newVerb("version", "Print the version", t.version))
 	root.Long = root.Short +
-		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped over the drain limit."
+		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped while commands still ran."
 	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetOut(t.stdout)
@@ -59,7 +59,7 @@ func (t *tool) root() *cobra.Command {
 	return root
 }
 
-// run is the program. It returns the exit code.
+// run executes the command line and returns the exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env []string) int {
 	t := &tool{stdin: stdin, stdout: stdout, stderr: stderr, env: env}
 	root := t.root()
@@ -72,7 +72,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 var secretArgument = regexp.MustCompile(
 	`(://).+(@)|(:).+(@(?:tcp|unix)\()|(?i:(password|secret_key|dsn)([=:])).+|^(-p)[^=:]+$`)
 
-// secretsOf returns a replacer that takes the passwords in args out of an error that repeats them.
+// secretsOf returns a replacer that hides the passwords of the command line in error messages.
 func secretsOf(args []string) *strings.Replacer {
 	var pairs []string
 	for _, arg := range args {
@@ -84,26 +84,28 @@ func secretsOf(args []string) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// twoDashes accepts -config for --config, as programs in Go do. It would be read as -c onfig otherwise.
+// twoDashes rewrites long flags with one dash, such as -config, to two dashes. Cobra would otherwise read -config as
+// -c onfig.
 func twoDashes(root *cobra.Command, args []string) []string {
-	c, _, _ := root.Find(args) // Execute tells what is wrong
+	c, _, _ := root.Find(args) // an unknown command is reported later, by Execute
 	c.InitDefaultHelpFlag()
 	args = slices.Clone(args)
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		if f := c.Flags().Lookup(name); f != nil && args[i][0] == '-' {
-			if args[i] = "--" + strings.TrimLeft(args[i], "-"); !hasValue && f.NoOptDefVal == "" {
-				i++ // its value
+			args[i] = "--" + strings.TrimLeft(args[i], "-")
+			if !hasValue && f.NoOptDefVal == "" {
+				i++ // skip the flag's value
 			}
 		}
 	}
 	return args
 }
 
-// newGroup returns a command that only has others.
+// newGroup returns a command that only contains subcommands.
 func newGroup(use, short string, members ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs}
-	c.FParseErrWhitelist.UnknownFlags = true // the unknown command is the better error
+	c.FParseErrWhitelist.UnknownFlags = true // report an unknown command rather than its flags
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return usageError("no command\n\n" + c.UsageString())
@@ -114,7 +116,8 @@ func newGroup(use, short string, members ...*cobra.Command) *cobra.Command {
 	return c
 }
 
-// newVerb returns a command that takes as many arguments as use names. The required flags must be set.
+// newVerb returns a command that calls run. It refuses more arguments than its usage line names, and missing
+// required flags.
 func newVerb(use, short string, run func(context.Context, []string) error, required ...string) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, RunE: func(c *cobra.Command, args []string) error {
 		var wrong []string
@@ -133,7 +136,7 @@ func newVerb(use, short string, run func(context.Context, []string) error, requi
 	}}
 }
 
-// complete has shells offer these values for a flag.
+// complete registers the values that shell completion offers for a flag.
 func complete[T ~string](c *cobra.Command, flag string, values ...T) {
 	var words []string
 	for _, v := range values {
@@ -143,13 +146,12 @@ func complete[T ~string](c *cobra.Command, flag string, values ...T) {
 	_ = c.RegisterFlagCompletionFunc(flag, offer) // it fails for an unknown flag only
 }
 
-// usageError is a call that cannot be carried out as it is written.
+// usageError is a mistake on the command line. It makes dedupctl exit with code 2.
 type usageError string
 
 func (e usageError) Error() string { return strings.TrimSuffix(string(e), "\n") }
 
-// report tells what went wrong, in the log once there is one, and turns it into
-// the exit code.
+// report prints an error, to the log if one is configured, and returns the matching exit code.
 func (t *tool) report(err error, secrets *strings.Replacer) int {
 	if err == nil {
 		return exitDone

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 )
 
-// site is the flags of serve.
+// serveFlags are the flags of "dedupctl serve".
 type site struct {
 	address, passwordFile string
 	writes                bool
@@ -87,8 +87,8 @@ func (p *site) password() (string, error) {
 	return "", usageError(fmt.Sprintf("--password-file: want a password of %d characters or more", minPassword))
 }
 
-// admit asks for the password. Without one it refuses foreign host names: another site could point its
-// own name at loopback and read the page.
+// restrictAccess requires the password if one is set. Otherwise it accepts only loopback host names, because another
+// website could point its own name at 127.0.0.1 and read the page (DNS rebinding).
 func admit(password string, log *slog.Logger, next http.Handler) http.Handler {
 	if password != "" {
 		return newLogin(password, log, next)
@@ -107,8 +107,8 @@ func isLoopback(address string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// listen serves h until stop is called. Requests are cancelled when ctx ends. There is no write timeout:
-// the live stream never ends, and a change can take 45 seconds.
+// listen serves HTTP until stop is called. Requests are cancelled when ctx ends. There is no write timeout, because
+// the console's event stream never ends and a replay can take 45 seconds.
 func listen(ctx context.Context, address string, h http.Handler) (_ net.Addr, stop func() error, _ error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -118,7 +118,7 @@ func listen(ctx context.Context, address string, h http.Handler) (_ net.Addr, st
 		Handler: h, ReadTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
-	go server.Serve(l) // it returns with Shutdown
+	go server.Serve(l) // returns when Shutdown is called
 	return l.Addr(), func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()

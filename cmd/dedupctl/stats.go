@@ -51,7 +51,8 @@ func printStats(w io.Writer, s *admin.Stats) {
 func (s *desk) census(ctx context.Context, a *admin.Admin) error {
 	bar := newProgress(s.stderr)
 	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
-	if bar.clear(); err != nil {
+	bar.clear()
+	if err != nil {
 		return err
 	}
 	return s.print(c, func(w io.Writer) {
@@ -116,7 +117,7 @@ func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, older
 	}
 }
 
-// printSome prints the first entries of so many.
+// printSome prints up to three entries, and how many of the total are left out.
 func printSome(w io.Writer, entries []admin.Entry, of int) {
 	entries = entries[:min(len(entries), 3)]
 	for _, e := range entries {

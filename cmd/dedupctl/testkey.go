@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sample is the flags of "config test-key".
+// testKeyFlags are the flags of "dedupctl config test-key".
 type sample struct {
 	file, topic, body, keys, tag string
 	properties                   map[string]string
@@ -81,7 +81,7 @@ func (t *tool) printKey(s sample) error {
 	return err
 }
 
-// telling reports whether a key expression looks for something of the business.
+// isBusinessKey reports whether a key setting reads a business key, as opposed to the message ID.
 func telling(expression string) bool {
 	return expression != "" && expression != "default" && expression != "message_id"
 }
@@ -100,8 +100,8 @@ func errKeyMissing(topic, expr string) error {
 		expr, topic)
 }
 
-// keyOf is the key that consumers of c will give to m, a message to topic. An
-// error says why it has no business key.
+// keyOf returns the key that the configured consumers would compute for a RocketMQ message, or an error that says
+// why the message has no business key.
 func keyOf(c config.Config, topic string, m *primitive.Message) (store.Key, error) {
 	expr := expression(c, topic)
 	if !telling(expr) {

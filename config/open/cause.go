@@ -17,14 +17,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// cause says which setting to look at for an error, and why.
+// cause maps a kind of server error to the configuration key that the user should check, with an explanation.
 type cause struct {
 	is      func(error) bool
 	setting string
 	why     string
 }
 
-// redisCauses: the first that fits counts.
+// redisCauses explain the errors of Redis. The first match is used.
 var redisCauses = slices.Concat([]cause{
 	{both(sentinels, says("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
 		"store.redis.sentinel.password", "the sentinels refused the user or the password"},
@@ -46,7 +46,7 @@ var redisCauses = slices.Concat([]cause{
 	{either(is(context.DeadlineExceeded), anyNet), "store.redis.addrs", "no server answers there"},
 })
 
-// tlsCauses are those of the section whose path is given, with a dot at its end.
+// tlsCauses explain TLS errors. path is the TLS section with a final dot, such as "store.redis.tls.".
 func tlsCauses(path string) []cause {
 	return []cause{
 		{as[x509.HostnameError], path + "server_name", "the certificate is for another name"},
@@ -57,13 +57,13 @@ func tlsCauses(path string) []cause {
 	}
 }
 
-// silentHandshake: a server that does not speak TLS waits for the end of what it
-// takes for a long command.
+// silentHandshake explains a timeout when TLS is on. A Redis server without TLS reads the handshake as the start of
+// a long command and never answers.
 var silentHandshake = []cause{{
 	is(context.DeadlineExceeded), "store.redis.tls.enabled", "no answer in time; the server may not speak TLS here",
 }}
 
-// rocketCauses: the first that fits counts.
+// rocketCauses explain the errors of RocketMQ. The first match is used.
 var rocketCauses = []cause{
 	{as[tls.RecordHeaderError], "rocketmq.tls", "the server does not speak TLS here"},
 	{says("code 16: ", "AclException", "access key"), "rocketmq.access_key", "the account was refused"},
@@ -72,9 +72,8 @@ var rocketCauses = []cause{
 	{says("name server "), "rocketmq.name_servers", "no name server answers there"},
 }
 
-// explained puts the setting in front of each error that err joins, and keeps
-// one error per setting: what goes wrong twice is said once. Problems of a
-// table are kept all: each has a statement that mends a part of it.
+// explained puts the configuration key to check in front of each error that err joins. It keeps one error for each
+// key, except for errors about a MySQL table: each of those has its own repair statement.
 func explained(err error, causes []cause) error {
 	var errs []error
 	var seen []string
@@ -92,7 +91,7 @@ func explained(err error, causes []cause) error {
 	return errors.Join(errs...)
 }
 
-// parts returns the errors that err is a plain list of.
+// splitErrors flattens an error made by errors.Join into a list.
 func parts(err error) (list []error) {
 	if err == nil {
 		return nil
@@ -128,7 +127,7 @@ func as[T error](err error) bool {
 	return errors.As(err, &target)
 }
 
-// says matches the text, which is all that servers' errors have.
+// hasText matches errors whose message contains one of the texts. Server errors have no type to match on.
 func says(texts ...string) func(error) bool {
 	return func(err error) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })

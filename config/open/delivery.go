@@ -22,9 +22,9 @@ func Delivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) 
 	return l.Delivery(m)
 }
 
-// absent stands for a configured store where nothing but keys matters.
+// noStore replaces the configured store in a listener that only computes keys.
 type absent struct {
-	store.Store // nil: nobody calls it
+	store.Store // nil: computing keys never calls the store
 	is          config.Store
 }
 
@@ -37,14 +37,14 @@ func Broker(c config.Config, s store.Store, o Options) (*rmqadmin.Broker, error)
 	if err != nil {
 		return nil, err
 	}
-	addresses := newNameServers(c.RocketMQ.NameServers).Resolve() // as the consumers have them
+	addresses := newNameServers(c.RocketMQ.NameServers).Resolve() // the same IP addresses that consumers use
 	if len(addresses) == 0 {
 		addresses = c.RocketMQ.NameServers
 	}
 	return rmqadmin.NewBroker(l, addresses, topicOptions(c.RocketMQ)), nil
 }
 
-// keysOnly returns a listener that computes keys and never consumes. s may be nil.
+// keysOnly returns a listener that computes keys and never consumes. The store may be nil.
 func keysOnly(c config.Config, s store.Store, o Options) (*listener.DedupConcurrentListener, error) {
 	if s == nil {
 		s = absent{is: c.Store}

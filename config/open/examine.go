@@ -34,7 +34,8 @@ func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
 	return all
 }
 
-// starts has a problem for each part of err. Their texts name the setting and the remedy.
+// startFindings turns the error of a store's start-up checks into findings: one problem for each joined error, or
+// one "ok" if there is no error.
 func starts(server string, err error) (all []admin.Finding) {
 	if err == nil {
 		return []admin.Finding{admin.Found(server, "passes the checks that a consumer makes at its start")}
@@ -47,14 +48,15 @@ func starts(server string, err error) (all []admin.Finding) {
 	return all
 }
 
-// examineRedis does not ask for durability of a layer in front.
+// examineRedis checks a Redis store. If Redis is only the cache of a layered store, it skips the checks of eviction,
+// persistence and replicas.
 func examineRedis(ctx context.Context, c config.Redis, front bool) []admin.Finding {
 	c.AllowEviction = c.AllowEviction || front
 	client, s, err := overClient(c, store.MaxDuration)
 	if err != nil {
 		return starts("redis", err)
 	}
-	defer client.Close() // nothing is lost with it
+	defer client.Close()
 	if err = client.Ping(ctx).Err(); err != nil {
 		return starts("redis", explained(err, redisCausesOf(c.TLS.Enabled)))
 	}
@@ -113,7 +115,7 @@ func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
 	if err != nil {
 		return starts("mysql", err)
 	}
-	defer db.Close() // nothing is lost with it
+	defer db.Close()
 	c.Migrate = false
 	all := starts("mysql", startMySQL(ctx, db, s, options, c))
 	if db.PingContext(ctx) != nil {
@@ -159,7 +161,8 @@ func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
 	return starts("sqlite", err)
 }
 
-// clock is only advice: no decision about a message compares two clocks.
+// checkClock compares a server's clock with ours. A difference is only a warning, because no decision about a
+// message compares two clocks.
 func clock(server string, read func() (time.Time, error)) admin.Finding {
 	before := time.Now()
 	there, err := read()

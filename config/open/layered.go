@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// recentTimeout is how long a start may wait for the layer in front.
+// cacheCheckTimeout limits the check of the Redis cache when a layered store is opened.
 const recentTimeout = 3 * time.Second
 
 func layeredStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
@@ -46,20 +46,20 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 		stopFilter()
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		_ = s.Wait(ctx) // a key that recent is not told of costs a statement
+		_ = s.Wait(ctx) // a key missing from the cache only costs one database query
 		return errors.Join(closeRecent(), closeIndex())
 	}, nil
 }
 
-// recentStore returns the layer in front. Consumers work without it, so an error of its
-// server does not keep them from starting.
+// openCache opens the cache of a layered store. If the Redis server fails its check, it only logs an error, because
+// consumers work without the cache.
 func recentStore(ctx context.Context, c config.Store) (layeredstore.Recent, func() error, error) {
 	if c.Layered.Recent == "memory" {
 		s, err := memstore.New(memstore.Options{})
 		return s, func() error { return nil }, err
 	}
-	c.Redis.AllowEviction = true                             // a lost key costs a statement
-	client, s, err := overClient(c.Redis, store.MaxDuration) // nothing is claimed
+	c.Redis.AllowEviction = true                             // an evicted key only costs one database query
+	client, s, err := overClient(c.Redis, store.MaxDuration) // a cache has no leases
 	if err != nil {
 		return nil, nil, err
 	}
@@ -71,7 +71,8 @@ func recentStore(ctx context.Context, c config.Store) (layeredstore.Recent, func
 	return s, client.Close, nil
 }
 
-// layeredRecords reads the index, and removes records from both layers.
+// layeredRecords opens a layered store for a tool: reads go to the database, and forgetting a key also removes it
+// from the Redis cache.
 func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	layers := c.Layered
 	c.Type = layers.Index
@@ -94,7 +95,8 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 	return s, closeBoth, nil
 }
 
-// behindMemory is an index whose layer in front only the consumers' own processes see.
+// behindMemory is the database of a layered store whose cache is in the consumers' memory, where a tool cannot reach
+// it.
 type behindMemory struct {
 	layeredstore.Index
 	keep time.Duration
@@ -103,7 +105,7 @@ type behindMemory struct {
 // Unwrap returns the index.
 func (b behindMemory) Unwrap() store.Store { return b.Index }
 
-// Forget removes the record from the index, and tells what else there is to do.
+// Forget removes the record from the database. It then returns an error that says to restart the consumers.
 func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 	if err := b.Index.Forget(ctx, k); err != nil {
 		return err
@@ -112,7 +114,7 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 		"the key for %v: restart them if it must run sooner", b.keep)
 }
 
-// Cache tells package admin of the layer in front, which it cannot reach.
+// Cache describes the consumers' in-memory cache to package admin.
 func (b behindMemory) Cache() report.Cache {
 	return report.Cache{Retention: b.keep, Memory: "consumers"}
 }

@@ -23,14 +23,14 @@ func LogTo(l *slog.Logger) {
 	}
 	listener.LogTo(l)
 	redis.SetLogger(&redisLog{clientLog{log: l}})
-	_ = mysql.SetLogger(&mysqlLog{clientLog{log: l}}) // which refuses nil only
+	_ = mysql.SetLogger(&mysqlLog{clientLog{log: l}}) // fails only for a nil logger
 }
 
-// repeatEvery is how often the log tells of one kind of failure: while a server
-// cannot be reached go-redis says so several times a second.
+// repeatEvery is the shortest time between two log lines about the same failure. While a server is down, go-redis
+// logs several times a second.
 const repeatEvery = 10 * time.Second
 
-// clientLog is what clients log to that log about failures only.
+// clientLog writes the log lines of the Redis or MySQL client as warnings, and suppresses repeats.
 type clientLog struct {
 	log *slog.Logger
 
@@ -40,24 +40,24 @@ type clientLog struct {
 
 type failure struct {
 	shown      time.Time
-	suppressed int // since then
+	suppressed int // lines left out since the last one was shown
 }
 
 type redisLog struct{ clientLog }
 
-// Printf is what go-redis calls.
+// Printf implements the logger of go-redis.
 func (l *redisLog) Printf(ctx context.Context, format string, v ...any) {
 	l.tell(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
 }
 
 type mysqlLog struct{ clientLog }
 
-// Print is what the driver calls, with a place in its source at the beginning.
+// Print implements the logger of the MySQL driver. The first argument, a source position, identifies repeats.
 func (l *mysqlLog) Print(v ...any) {
 	l.tell(context.Background(), fmt.Sprint(v[:min(1, len(v))]...), "mysql client: "+fmt.Sprint(v...))
 }
 
-// tell logs text, unless one of its kind was logged a moment ago.
+// warn logs a line, unless a line of the same kind was logged within the last ten seconds.
 func (l *clientLog) tell(ctx context.Context, kind, text string) {
 	suppressed, ok := l.show(kind)
 	if !ok {
@@ -70,8 +70,7 @@ func (l *clientLog) tell(ctx context.Context, kind, text string) {
 	l.log.WarnContext(ctx, text, attrs...)
 }
 
-// show reports whether a line is to be logged now, and how many of its kind were
-// not since the last one.
+// allow reports whether a line of this kind may be logged now, and how many were suppressed since the last one.
 func (l *clientLog) show(kind string) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -39,12 +39,12 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 		stopSweep()
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		_ = s.Wait(ctx) // a claim that is cut off costs its key one lease
+		_ = s.Wait(ctx) // at worst, an unreleased claim blocks its key for one lease
 		return db.Close()
 	}, nil
 }
 
-// overPool returns a store and the pool that it is over.
+// newMySQL returns a connection pool and a store that uses the pool. It does not connect yet.
 func overPool(options *mysql.Config, c config.MySQL) (*sql.DB, *mysqlstore.Store, error) {
 	connector, err := mysql.NewConnector(options)
 	if err != nil {
@@ -68,7 +68,7 @@ func overPool(options *mysql.Config, c config.MySQL) (*sql.DB, *mysqlstore.Store
 func storeOptions(c config.MySQL) mysqlstore.Options {
 	o := mysqlstore.Options{Table: c.Table, Retries: c.Retries}
 	if c.Retries == 0 {
-		o.Retries = -1 // which says never
+		o.Retries = -1 // in package mysqlstore, 0 is the default and -1 is no retries
 	}
 	if c.JavaCompatible {
 		o.Skew = c.Skew
@@ -76,7 +76,7 @@ func storeOptions(c config.MySQL) mysqlstore.Options {
 	return o
 }
 
-// startMySQL connects, makes the table if c wants that, and checks everything.
+// startMySQL connects, migrates the table if store.mysql.migrate is set, and checks the server and the table.
 func startMySQL(
 	ctx context.Context, db *sql.DB, s *mysqlstore.Store, options *mysql.Config, c config.MySQL,
 ) error {
@@ -94,9 +94,8 @@ func startMySQL(
 	return explained(err, mysqlCauses(c))
 }
 
-// migrate makes or mends the table over a pool of its own, whose connections wait
-// for an answer as long as ctx lets them: a large table is copied meanwhile, or
-// another instance is at it.
+// migrate creates or updates the table. It uses its own connection pool without a read timeout, because altering a
+// large table, or waiting for another instance to do so, can take long.
 func migrate(ctx context.Context, options *mysql.Config, c config.MySQL) error {
 	patient := options.Clone()
 	patient.ReadTimeout = 0
@@ -107,12 +106,12 @@ func migrate(ctx context.Context, options *mysql.Config, c config.MySQL) error {
 	return errors.Join(s.Migrate(ctx), db.Close())
 }
 
-// sessions is what each connection sets unless the DSN does: how long a statement waits
-// for a row that somebody keeps locked, and that everything is committed at once.
+// sessionDefaults are the MySQL variables that each connection sets unless the DSN overrides them: a short wait for
+// row locks, and autocommit.
 var sessions = map[string]string{"innodb_lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0"}
 
-// driverOptions are those of a DSN with what it leaves out, or of the fields.
-// Neither these options nor a DSN made of them may be printed.
+// driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in timeouts and
+// session variables. The result contains the password: never print it.
 func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	encryption, err := c.TLS.Config()
 	if err != nil {
@@ -140,8 +139,8 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	return o, nil
 }
 
-// refusedDSN tells what the driver tells, unless it repeats what the DSN says,
-// which may be its password.
+// refusedDSN turns the driver's error about a DSN into a configuration problem. It keeps only messages that do not
+// quote the DSN, which contains the password.
 func refusedDSN(err error) error {
 	text := "the driver cannot read it; check the values of its parameters"
 	if reason, ok := strings.CutPrefix(err.Error(), "invalid DSN: "); ok {
@@ -150,13 +149,14 @@ func refusedDSN(err error) error {
 	return config.Problems{{Source: "config", Field: "store.mysql.dsn", Text: text}}
 }
 
-// mysqlCauses: the first that fits counts. What a DSN says is a matter of the DSN.
+// mysqlCauses explain the errors of MySQL. The first match is used. If a DSN is set, errors about the address or the
+// account point to store.mysql.dsn.
 func mysqlCauses(c config.MySQL) []cause {
 	const own, encryption = "store.mysql.", "store.mysql.tls."
 	address, database, username, password := own+"address", own+"database", own+"username", own+"password"
 	refused := "the server refused the user or the password"
 	if !c.TLS.Enabled {
-		refused += ", or wants TLS" // which MariaDB does not tell apart
+		refused += ", or wants TLS" // MariaDB returns the same error for both
 	}
 	if c.DSN != "" {
 		address, database, username, password = own+"dsn", own+"dsn", own+"dsn", own+"dsn"
@@ -189,7 +189,7 @@ func mysqlProblem(field string) func(error) bool {
 	}
 }
 
-// numbered matches what a server answers.
+// hasErrorNumber matches MySQL server errors with one of the given error numbers.
 func numbered(numbers ...uint16) func(error) bool {
 	return func(err error) bool {
 		var answer *mysql.MySQLError

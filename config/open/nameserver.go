@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// lookupTimeout bounds one round of lookups; the client waits for it.
+// lookupTimeout limits the DNS lookups of all name servers together. The RocketMQ client waits for them.
 const lookupTimeout = 5 * time.Second
 
-// nameServers gives the client the IP addresses of name servers: it refuses
-// host names. It asks again every two minutes, so that servers may move.
+// nameServers resolves the host names of name servers for the RocketMQ client, which accepts only IP addresses. The
+// client asks again every two minutes, so the servers may change their addresses.
 type nameServers struct {
 	hosts  []string // host:port
 	lookup func(ctx context.Context, host string) ([]net.IPAddr, error)
 
 	mu   sync.Mutex // guards last
-	last []string   // the answer while no host can be looked up
+	last []string   // the latest successful result, used while DNS fails
 }
 
 func newNameServers(hosts []string) *nameServers {
@@ -34,7 +34,7 @@ func (n *nameServers) Resolve() []string {
 	for _, hostPort := range n.hosts {
 		host, port, err := net.SplitHostPort(hostPort)
 		if err != nil {
-			continue // validated before; a hand-made one is left out
+			continue // cannot happen in a validated configuration
 		}
 		for _, ip := range n.addresses(ctx, host) {
 			if address := net.JoinHostPort(ip, port); !slices.Contains(found, address) {
@@ -53,9 +53,9 @@ func (n *nameServers) Resolve() []string {
 // Description names the hosts in the client's errors.
 func (n *nameServers) Description() string { return "lookup of " + strings.Join(n.hosts, ", ") }
 
-// addresses prefers IPv4, which every broker listens on.
+// addresses returns the IPv4 addresses of a host, or its IPv6 addresses if it has no others.
 func (n *nameServers) addresses(ctx context.Context, host string) []string {
-	found, err := n.lookup(ctx, host) // an IP address is its own answer
+	found, err := n.lookup(ctx, host) // an IP address resolves to itself
 	if err != nil {
 		return nil
 	}

@@ -35,7 +35,7 @@ func Records(ctx context.Context, c config.Store) (store.Store, func() error, er
 }
 
 func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() error, error) {
-	client, s, err := overClient(c, store.MaxDuration) // nothing is claimed
+	client, s, err := overClient(c, store.MaxDuration) // tools need no check of the lease
 	if err != nil {
 		return nil, nil, err
 	}
@@ -61,7 +61,7 @@ func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() erro
 }
 
 func sqliteRecords(ctx context.Context, c config.SQLite) (store.Store, func() error, error) {
-	if _, err := os.Stat(c.File); err != nil { // it would be made
+	if _, err := os.Stat(c.File); err != nil { // opening would create the missing file
 		return nil, nil, fmt.Errorf("store.sqlite.file: %w", err)
 	}
 	s, err := overFile(ctx, c)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-// sqliteCauses: the first that fits counts.
+// sqliteCauses explain the errors of SQLite. The first match is used.
 var sqliteCauses = []cause{
 	{says("Options.Table", `table "`), "store.sqlite.table", "this table cannot be used"},
 	{func(error) bool { return true }, "store.sqlite.file", "this database cannot be used"},
@@ -48,7 +48,7 @@ func overFile(ctx context.Context, c config.SQLite) (*sqlitestore.Store, error) 
 	return s, explained(err, sqliteCauses)
 }
 
-// checkPath refuses a path at which no database file can be.
+// checkPath returns a problem if the SQLite path is a folder, or lies in a folder that does not exist.
 func checkPath(file string) error {
 	isFolder := func(path string) bool {
 		info, err := os.Stat(path)

@@ -16,8 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// startTimeout bounds the first conversation with a server whose context has
-// no deadline.
+// startTimeout limits the first requests to a server if the caller's context has no deadline.
 const startTimeout = 10 * time.Second
 
 // Store opens the store of c, and returns a function that closes it. Close it last, after
@@ -27,7 +26,7 @@ const startTimeout = 10 * time.Second
 // server's settings would lose records. Settings that are only unwise are logged by
 // slog.Default.
 //
-// With store.type layered it starts even if the layer in front cannot be used, and logs an
+// With store.type layered it starts even if the cache cannot be used, and logs an
 // error that names the setting to check.
 //
 // With store.mysql.migrate it creates or updates the table, for as long as ctx allows. With
@@ -63,7 +62,7 @@ func CheckStore(c config.Config) error {
 	if c.Store.Uses("redis") {
 		lease := c.ShortestLease()
 		if c.Store.Type == "layered" {
-			lease = store.MaxDuration // nothing is claimed
+			lease = store.MaxDuration // a cache has no leases
 		}
 		client, _, err := overClient(c.Store.Redis, lease)
 		if err != nil {
@@ -99,12 +98,12 @@ func redisStore(ctx context.Context, c config.Config) (store.Store, func() error
 	return s, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = s.Wait(ctx) // a release that is cut off costs its key one lease
+		_ = s.Wait(ctx) // at worst, an unreleased claim blocks its key for one lease
 		return client.Close()
 	}, nil
 }
 
-// overClient returns a store and the client that it is over.
+// newRedis returns a Redis client and a store that uses the client. It does not connect yet.
 func overClient(c config.Redis, minLease time.Duration) (redis.UniversalClient, *redisstore.Store, error) {
 	options, err := clientOptions(c)
 	if err != nil {
@@ -127,10 +126,9 @@ func overClient(c config.Redis, minLease time.Duration) (redis.UniversalClient, 
 	return client, s, nil
 }
 
-// clientOptions spells the number of tries out, because the configuration was
-// validated for it: three more after the first. The client itself dials once for
-// each: it would otherwise dial until the time for the call is over, and say only
-// that.
+// clientOptions returns the options of the Redis client. It sets three retries, the number that validation assumes
+// when it compares the read timeout with the lease. Each try dials only once, so that a refused connection is
+// reported as such and not as a timeout.
 func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 	encryption, err := c.TLS.Config()
 	if err != nil {
@@ -157,12 +155,13 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		MaxRedirects:          3,
 	}
 	if c.Cluster {
-		o.MaxRetries = 0 // a cluster counts redirections, and would retry within each
+		o.MaxRetries = 0 // the cluster client retries through MaxRedirects; both would multiply
 	}
 	return o, nil
 }
 
-// check returns what endangers records, one error per setting.
+// checkRedis returns an error for each Redis setting that could lose records, and logs the settings that are only
+// unwise.
 func check(ctx context.Context, s *redisstore.Store, encrypted bool) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

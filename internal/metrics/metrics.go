@@ -1,8 +1,5 @@
-// Package metrics counts deliveries for monitoring. Use this when you write an adapter for a system other
-// than Prometheus or OpenTelemetry; packages prommetrics and otelmetrics are those two, each in a module of
-// its own. They show the same numbers, because both count with a [Table].
-//
-// The files alerts.yml and dashboard.json in this folder are for Prometheus and Grafana.
+// Package metrics counts deliveries for packages prommetrics and otelmetrics. Both count with a [Table], so they
+// show the same numbers.
 package metrics
 
 import (
@@ -26,7 +23,7 @@ type Counter struct {
 	Outcome    string // the label outcome; "" if it has none
 }
 
-// Where a counter is in counters.
+// The index of each counter in the array counters.
 const (
 	ran = iota
 	skipped
@@ -57,7 +54,7 @@ var counters = [...]Counter{
 	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
 }
 
-// Counters returns what a [Table] counts. Counters with the same name are neighbours.
+// Counters returns the counters of a [Table]. Counters with the same name are adjacent.
 func Counters() []Counter { return slices.Clone(counters[:]) }
 
 // The two histograms that adapters keep for each topic.
@@ -77,8 +74,8 @@ const MaxTopics = 1000
 // Table counts events by topic. T is what an adapter keeps for each topic. It is safe for concurrent use.
 type Table[T any] struct {
 	prepare func(topic string) T
-	adding  sync.Mutex                         // guards changes of rows
-	rows    atomic.Pointer[map[string]*row[T]] // a map is never changed, so counting needs no lock
+	adding  sync.Mutex                         // serializes the adding of topics
+	rows    atomic.Pointer[map[string]*row[T]] // copied on write, so counting needs no lock
 }
 
 type row[T any] struct {
@@ -96,7 +93,7 @@ func NewTable[T any](prepare func(topic string) T, topics ...string) *Table[T] {
 	return t
 }
 
-// Count counts e, and returns what prepare made for its topic. For a known topic it allocates nothing.
+// Count counts a delivery and returns the adapter's value for its topic. For a known topic it allocates nothing.
 func (t *Table[T]) Count(e *dedup.Event) *T {
 	r := (*t.rows.Load())[e.Key.Topic]
 	if r == nil {
@@ -128,7 +125,8 @@ func (t *Table[T]) add(topic string) *row[T] {
 	t.adding.Lock()
 	defer t.adding.Unlock()
 	rows := *t.rows.Load()
-	if topic = strings.ToValidUTF8(topic, "?"); rows[topic] == nil && len(rows) >= MaxTopics {
+	topic = strings.ToValidUTF8(topic, "?")
+	if rows[topic] == nil && len(rows) >= MaxTopics {
 		topic = "(others)"
 	}
 	if rows[topic] == nil {

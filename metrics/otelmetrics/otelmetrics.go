@@ -90,7 +90,7 @@ func (o *Observer) counters() error {
 
 type observation func(name string, value float64, labels ...attribute.KeyValue)
 
-// register makes an instrument for each gauge, and calls read whenever they are collected.
+// register creates an observable instrument for each gauge, and calls read whenever metrics are collected.
 func (o *Observer) register(all []store.Gauge, read func(observation)) (err error) {
 	var instruments []metric.Observable
 	byName := map[string]metric.Float64Observable{}

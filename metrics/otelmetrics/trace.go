@@ -45,7 +45,8 @@ func NewTracer(p trace.TracerProvider, system, group string) (*Tracer, error) {
 	}}, nil
 }
 
-// running finds the span of a run in its context. It has the key, because a handler may deliver others.
+// running is the context key for the span of a running handler. It includes the message's key, because a handler may
+// deliver other messages with the same context.
 type running struct {
 	tracer *Tracer
 	key    store.Key
@@ -84,7 +85,7 @@ func (t *Tracer) start(ctx context.Context, e *dedup.Event, at time.Time) (conte
 		trace.WithAttributes(attribute.String("messaging.destination.name", e.Key.Topic)))...)
 }
 
-// carrier is the properties of a message, to read or to write.
+// carrier adapts the properties of a message to OpenTelemetry's TextMapCarrier.
 type carrier struct {
 	get func(string) string
 	set func(name, value string)
@@ -92,4 +93,4 @@ type carrier struct {
 
 func (c carrier) Get(name string) string { return c.get(name) }
 func (c carrier) Set(name, value string) { c.set(name, value) }
-func (carrier) Keys() []string           { return nil } // W3C trace context never asks
+func (carrier) Keys() []string           { return nil } // the W3C propagator never calls Keys
