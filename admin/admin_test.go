@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -425,7 +426,7 @@ func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 func TestLatencyIsJudgedByTheLease(t *testing.T) {
 	inShop(t, func(s *shop) {
 		a, _ := admin.New(slow{s.records.(*memstore.Store)}, admin.Options{})
-		for lease, want := range map[time.Duration]admin.Level{time.Second: admin.Warning, time.Minute: admin.Fine} {
+		for lease, want := range map[time.Duration]string{time.Second: diag.Warning, time.Minute: diag.Fine} {
 			if got := a.Examine(s.Context(), lease)[0]; got.Level != want {
 				s.Errorf("lease %v: got %+v, want %s", lease, got, want)
 			}

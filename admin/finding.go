@@ -4,60 +4,25 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Level is how bad a [Finding] is.
-type Level string
-
-// The levels of a finding.
-const (
-	Fine    Level = "ok"
-	Warning Level = "warning" // costs speed, or records if something else fails, too
-	Problem Level = "problem" // somebody must act
-)
-
-// Finding is the result of one check. Those that are Fine have no Why and no Fix.
-type Finding struct {
-	Level Level  `json:"level"`
-	Check string `json:"check"` // such as "latency"
-	What  string `json:"what"`
-	Why   string `json:"why,omitempty"` // why it matters
-	Fix   string `json:"fix,omitempty"` // the command or setting that mends it
-}
-
-// Found returns a finding that is Fine. Call [Finding.If] to judge it.
-func Found(check, format string, args ...any) Finding {
-	return Finding{Level: Fine, Check: check, What: fmt.Sprintf(format, args...)}
-}
-
-// If returns f with this level, reason and fix if bad is true, and f itself otherwise.
-func (f Finding) If(bad bool, level Level, why, fix string) Finding {
-	if bad {
-		f.Level, f.Why, f.Fix = level, why, fix
-	}
-	return f
-}
-
-// Unchecked returns the warning that err has kept a check from being made.
-func Unchecked(check string, err error) Finding {
-	return Finding{Warning, check, "not checked: " + err.Error(), "a problem here would go unnoticed",
-		"try again in a minute, with the addresses and accounts that consumers use"}
-}
+// Finding is the result of one check. Its fields are strings: Level is "ok", "warning" or "problem"; Check names
+// the check, such as "latency"; What is the result. Unless it is "ok", Why tells why it matters and Fix what helps.
+type Finding = diag.Finding
 
 // Examine checks the latency of the store against the shortest lease, and what consumers report. It
 // changes nothing.
 func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
 	s, err := a.Stats(ctx, report.Today())
 	if err != nil {
-		return []Finding{a.latency(ctx, lease), Unchecked("consumers", err)}
+		return []Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
 	}
 	return slices.Concat([]Finding{a.latency(ctx, lease)}, s.Findings(), a.resets(ctx))
 }
@@ -68,12 +33,12 @@ func (a *Admin) resets(ctx context.Context) (all []Finding) {
 	defer cancel()
 	resets, err := report.Resets(ctx, a.noter)
 	if err != nil {
-		return []Finding{Unchecked("offsets", err)}
+		return []Finding{diag.Unchecked("offsets", err)}
 	}
 	for _, r := range resets {
 		if a.covers(r.Application) {
 			why, fix := r.Advice()
-			all = append(all, Found("offsets", "%v ago: %v", r.Age.Round(time.Second), r).If(true, Warning, why, fix))
+			all = append(all, diag.Found("offsets", "%v ago: %v", r.Age.Round(time.Second), r).If(true, diag.Warning, why, fix))
 		}
 	}
 	return all
@@ -85,32 +50,32 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
 		began := time.Now()
 		if _, err := a.record(ctx, k); err != nil {
-			return Unchecked("latency", err)
+			return diag.Unchecked("latency", err)
 		}
 		times[i] = time.Since(began).Round(time.Microsecond)
 	}
 	slices.Sort(times)
 	const calls = 100 // a lease should last at least this many store calls
 	usual := times[len(times)/2]
-	return Found("latency", "the store answers in %v; the shortest lease is %v", usual, lease).
-		If(usual*calls > lease, Warning, "under load a renewal can come too late, and a second consumer runs the key",
+	return diag.Found("latency", "the store answers in %v; the shortest lease is %v", usual, lease).
+		If(usual*calls > lease, diag.Warning, "under load a renewal can come too late, and a second consumer runs the key",
 			fmt.Sprintf("move the store closer, or set lease: %v", (2*calls*usual).Round(time.Second)))
 }
 
 // Findings checks the gauges of the consumers, such as lost records and a full filter.
 func (s *Stats) Findings() []Finding {
-	all := []Finding{Found("consumers", "%d reporting to the store", len(s.Consumers)).
-		If(len(s.Consumers) == 0, Warning, "counts, owners and lost records stay unknown",
+	all := []Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
+		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
 			"start a consumer; in Go code run l.Watch(ctx) beside it")}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
-		all = append(all, Found("filter", "%.0f %% full", 100*fill).
-			If(fill >= settings.FilterAlarm, Warning, "new keys begin to cost a read in the database; no message is at risk",
+		all = append(all, diag.Found("filter", "%.0f %% full", 100*fill).
+			If(fill >= settings.FilterAlarm, diag.Warning, "new keys begin to cost a read in the database; no message is at risk",
 				fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f",
 					2*s.Gauges["filter_keys"])))
 	}
 	for _, g := range zeroGauges {
 		if v, ok := s.Gauges[g.name]; ok {
-			all = append(all, Found(g.check, g.what, v).If(v > 0, Warning, g.why, g.fix))
+			all = append(all, diag.Found(g.check, g.what, v).If(v > 0, diag.Warning, g.why, g.fix))
 		}
 	}
 	return all
@@ -130,21 +95,4 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 		"search the consumers' log for 'sweep:'"},
 	{"reconcile_oldest_seconds", "reconciler", "its oldest open claim is %.0f s old", "that work may be missing",
 		"dedupctl stuck"},
-}
-
-// Subscriptions compares what the members of a group subscribe to. If that differs, the finding has this
-// level and reason. It is for the listeners.
-func Subscriptions(byMember map[string][]string, level Level, why string) Finding {
-	var kinds []string
-	seen := map[string]bool{}
-	for _, member := range slices.Sorted(maps.Keys(byMember)) {
-		if topics := fmt.Sprint(slices.Sorted(slices.Values(byMember[member]))); !seen[topics] {
-			seen[topics], kinds = true, append(kinds, member+" has "+topics)
-		}
-	}
-	if len(kinds) < 2 {
-		return Found("subscriptions", "all members have the same")
-	}
-	return Finding{level, "subscriptions", strings.Join(kinds, ", but "), why,
-		"give all members the same topics, or move some to a group of their own"}
 }

@@ -189,7 +189,7 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 // resetRuns deletes the run counter of a message. Otherwise MaxAttempts would dead-letter the replayed message
 // without running it.
 func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
-	// The cache never has this record.
+	// Bypass the cache, which never holds run counters.
 	if err := forget(ctx, a.index(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 )
 
 func (t *tool) doctor() *cobra.Command {
@@ -25,7 +26,7 @@ func (t *tool) doctor() *cobra.Command {
 					if err := s.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
 						return err
 					}
-					if f.Level == admin.Problem {
+					if f.Level == diag.Problem {
 						verdict = errors.New("doctor: there are problems")
 					}
 				}
@@ -39,29 +40,29 @@ func (t *tool) doctor() *cobra.Command {
 
 func printFinding(w io.Writer, f admin.Finding) {
 	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
-	if f.Level != admin.Fine {
+	if f.Level != diag.Fine {
 		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
 	}
 }
 
 func (s *desk) checkFile(context.Context) (all []admin.Finding) {
 	const check = "configuration"
-	list := func(problems config.Problems, level admin.Level, why string) {
+	list := func(problems config.Problems, level string, why string) {
 		for _, p := range problems {
-			all = append(all, admin.Found(check, "%v", p).
+			all = append(all, diag.Found(check, "%v", p).
 				If(true, level, why, "change that, then run dedupctl config validate "+quoted(s.file)))
 		}
 	}
 	problems, _ := errors.AsType[config.Problems](s.incomplete)
 	switch {
 	case s.onlyStore():
-		all = append(all, admin.Found(check, "it describes only a store").
-			If(true, admin.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
+		all = append(all, diag.Found(check, "it describes only a store").
+			If(true, diag.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
 	case problems != nil:
-		list(problems, admin.Problem, "consumers refuse to start")
+		list(problems, diag.Problem, "consumers refuse to start")
 	default:
-		all = append(all, admin.Found(check, "lease, retention and retries fit together"))
-		list(s.config.Warnings(), admin.Warning, "consumers start, but may not do what you expect")
+		all = append(all, diag.Found(check, "lease, retention and retries fit together"))
+		list(s.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all
 }
@@ -70,7 +71,7 @@ func (s *desk) checkStore(ctx context.Context) []admin.Finding {
 	all := open.Examine(ctx, s.config.Store)
 	a, err := s.admin(ctx)
 	if err != nil {
-		return append(all, admin.Unchecked("consumers", err))
+		return append(all, diag.Unchecked("consumers", err))
 	}
 	return append(all, a.Examine(ctx, s.config.ShortestLease())...)
 }
@@ -80,7 +81,7 @@ func (s *desk) checkBroker(ctx context.Context) []admin.Finding {
 		return nil // checkFile has already reported the incomplete file
 	}
 	if err := s.openBroker(ctx); err != nil {
-		return []admin.Finding{admin.Unchecked("broker", err)}
+		return []admin.Finding{diag.Unchecked("broker", err)}
 	}
 	return s.broker.Examine(ctx)
 }

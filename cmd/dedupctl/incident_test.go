@@ -84,7 +84,7 @@ func (s scene) troubles(t *testing.T) {
 	s.produce(t, "A42", "--tag", "paid")
 	s.answers(t, "ls --status done", "A42")
 	s.produce(t, "A42", "--tag", "paid") // somebody resends it, and nothing happens
-	s.answers(t, "stats", `stopped since .*: 1\n`)
+	s.answers(t, "stats", `prevented since .*: 1\n`)
 	s.produce(t, "hangs")
 	s.answers(t, "ls --status running", "hangs")
 	s.produce(t, "R", "--count", "200")

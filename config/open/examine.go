@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,12 +39,12 @@ func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
 // one "ok" if there is no error.
 func starts(server string, err error) (all []admin.Finding) {
 	if err == nil {
-		return []admin.Finding{admin.Found(server, "passes the checks that a consumer makes at its start")}
+		return []admin.Finding{diag.Found(server, "passes the checks that a consumer makes at its start")}
 	}
 	for _, err := range parts(err) {
 		what, fix, _ := strings.Cut(err.Error(), "; ")
-		all = append(all, admin.Found(server, "%s", what).
-			If(true, admin.Problem, "consumers cannot use this store", cmp.Or(fix, "correct that setting")))
+		all = append(all, diag.Found(server, "%s", what).
+			If(true, diag.Problem, "consumers cannot use this store", cmp.Or(fix, "correct that setting")))
 	}
 	return all
 }
@@ -79,7 +80,7 @@ func examineRedis(ctx context.Context, c config.Redis, front bool) []admin.Findi
 		err = look(ctx, client)
 	}
 	if err != nil {
-		all = append(all, admin.Unchecked("persistence", err))
+		all = append(all, diag.Unchecked("persistence", err))
 	}
 	return all
 }
@@ -94,14 +95,14 @@ func examineMaster(ctx context.Context, master *redis.Client) ([]admin.Finding, 
 	logs, replicas := info["Persistence"]["aof_enabled"], info["Replication"]["connected_slaves"]
 	return []admin.Finding{
 		clock(at, func() (time.Time, error) { return master.Time(ctx).Result() }),
-		admin.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, evicted).
-			If(policy != "noeviction", admin.Warning, "a full memory loses records"+again,
+		diag.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, evicted).
+			If(policy != "noeviction", diag.Warning, "a full memory loses records"+again,
 				"redis-cli CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE"),
-		admin.Found("persistence", "%s has aof_enabled %s", at, logs).
-			If(logs != "1", admin.Warning, "a crash loses records"+again,
+		diag.Found("persistence", "%s has aof_enabled %s", at, logs).
+			If(logs != "1", diag.Warning, "a crash loses records"+again,
 				"redis-cli CONFIG SET appendonly yes, then CONFIG REWRITE"),
-		admin.Found("replicas", "%s has %s", at, replicas).
-			If(replicas == "0", admin.Warning, "while this server is down, all messages wait",
+		diag.Found("replicas", "%s has %s", at, replicas).
+			If(replicas == "0", diag.Warning, "while this server is down, all messages wait",
 				"on a second server: redis-cli REPLICAOF HOST PORT"),
 	}, nil
 }
@@ -131,10 +132,10 @@ func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
 func flushes(ctx context.Context, db *sql.DB) admin.Finding {
 	var flush int
 	if err := db.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush); err != nil {
-		return admin.Unchecked("persistence", err)
+		return diag.Unchecked("persistence", err)
 	}
-	return admin.Found("persistence", "innodb_flush_log_at_trx_commit is %d", flush).
-		If(flush == 0 || flush == 2, admin.Warning, "a crash loses the last second of records, and their keys run again",
+	return diag.Found("persistence", "innodb_flush_log_at_trx_commit is %d", flush).
+		If(flush == 0 || flush == 2, diag.Warning, "a crash loses the last second of records, and their keys run again",
 			"SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 }
 
@@ -144,13 +145,13 @@ func replicates(ctx context.Context, db *sql.DB) admin.Finding {
 		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status', 'wsrep_ready')").Scan(&name, &value)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return admin.Found("replicas", "neither semi-synchronous replication nor Galera is on").
-			If(true, admin.Warning, "a failover to a replica can lose records, and their keys run again",
+		return diag.Found("replicas", "neither semi-synchronous replication nor Galera is on").
+			If(true, diag.Warning, "a failover to a replica can lose records, and their keys run again",
 				"if you fail over: SET GLOBAL rpl_semi_sync_source_enabled = 1 (MariaDB: rpl_semi_sync_master_enabled)")
 	case err != nil:
-		return admin.Unchecked("replicas", err)
+		return diag.Unchecked("replicas", err)
 	}
-	return admin.Found("replicas", "%s is %s", name, value)
+	return diag.Found("replicas", "%s is %s", name, value)
 }
 
 func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
@@ -167,10 +168,10 @@ func clock(server string, read func() (time.Time, error)) admin.Finding {
 	before := time.Now()
 	there, err := read()
 	if err != nil {
-		return admin.Unchecked("clock", err)
+		return diag.Unchecked("clock", err)
 	}
 	off := max(before.Sub(there), time.Until(there), 0).Round(time.Millisecond)
-	return admin.Found("clock", "%s differs from this machine by %v", server, off).
-		If(off > time.Second, admin.Warning, "when a server's clock is corrected in one step, leases end early or late",
+	return diag.Found("clock", "%s differs from this machine by %v", server, off).
+		If(off > time.Second, diag.Warning, "when a server's clock is corrected in one step, leases end early or late",
 			"on both machines: timedatectl set-ntp true")
 }

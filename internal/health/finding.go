@@ -1,11 +1,11 @@
 package health
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+import "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 
 // Finding is the result of one check of a consumer or its brokers.
-type Finding = admin.Finding
+type Finding = diag.Finding
 
 // Problem returns a finding on which somebody must act.
 func Problem(check, what, why, fix string) Finding {
-	return Finding{Level: admin.Problem, Check: check, What: what, Why: why, Fix: fix}
+	return Finding{Level: diag.Problem, Check: check, What: what, Why: why, Fix: fix}
 }

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -41,12 +41,12 @@ func (p Position) Recreated() report.Reset {
 }
 
 // Findings returns a problem for each position of group that is out of range.
-func Findings(group string, positions []Position) (all []admin.Finding) {
+func Findings(group string, positions []Position) (all []diag.Finding) {
 	for _, p := range positions {
 		if r, out := p.OutOfRange(); out {
 			r.Group = group
 			why, fix := r.Advice()
-			all = append(all, admin.Found("offsets", "%v", r).If(true, admin.Problem, why, fix))
+			all = append(all, diag.Found("offsets", "%v", r).If(true, diag.Problem, why, fix))
 		}
 	}
 	return all
@@ -54,8 +54,8 @@ func Findings(group string, positions []Position) (all []admin.Finding) {
 
 // MissingOffsets returns the problem of a group that has read a topic before and has no offsets for it now.
 // command is the broker's tool that sets offsets.
-func MissingOffsets(group, topic, command string) admin.Finding {
-	return admin.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, admin.Problem,
+func MissingOffsets(group, topic, command string) diag.Finding {
+	return diag.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, diag.Problem,
 		"unless the topic is new, consumers refuse to start, or read all of it again with consume_from: first",
 		"say where to go on with "+command)
 }
@@ -78,7 +78,7 @@ type Reporter struct {
 	offsets   int64
 	lastReset time.Time
 	blocked   map[string]int // how many messages cannot be sent, by queue
-	problems  []admin.Finding
+	problems  []diag.Finding
 }
 
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
@@ -123,9 +123,9 @@ func (r *Reporter) Block(queue string) (unblock func()) {
 }
 
 // SetProblems replaces the reasons why the consumer cannot get some or all of its messages. It logs those
-// that are new, and ignores findings below [admin.Problem].
-func (r *Reporter) SetProblems(findings []admin.Finding) {
-	problems := slices.DeleteFunc(slices.Clone(findings), func(f admin.Finding) bool { return f.Level != admin.Problem })
+// that are new, and ignores findings below [diag.Problem].
+func (r *Reporter) SetProblems(findings []diag.Finding) {
+	problems := slices.DeleteFunc(slices.Clone(findings), func(f diag.Finding) bool { return f.Level != diag.Problem })
 	r.mu.Lock()
 	before := r.problems
 	r.problems = problems

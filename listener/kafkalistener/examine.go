@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 )
 
@@ -47,20 +48,20 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 
 // requestFailed returns the doctor's finding for a request that Kafka refused or did not answer.
 func requestFailed(check string, err error) admin.Finding {
-	return admin.Found(check, "Kafka refuses or does not answer: %v", err).
-		If(true, admin.Problem, noRecords, checkAccess)
+	return diag.Found(check, "Kafka refuses or does not answer: %v", err).
+		If(true, diag.Problem, noRecords, checkAccess)
 }
 
 // examineSources checks that the topics exist and that the user may read them.
 func examineSources(found kadm.TopicDetails, names []string) (all []admin.Finding) {
 	for _, name := range names {
-		f := admin.Found("topic", "%s has %d partitions", name, len(found[name].Partitions))
+		f := diag.Found("topic", "%s has %d partitions", name, len(found[name].Partitions))
 		switch {
 		case !found.Has(name):
-			f = admin.Found("topic", "%s does not exist", name).If(true, admin.Problem, noRecords, createTopic+name)
+			f = diag.Found("topic", "%s does not exist", name).If(true, diag.Problem, noRecords, createTopic+name)
 		case denies(found[name].AuthorizedOperations, kadm.OpRead):
-			f = admin.Found("topic", "the user may not read %s", name).
-				If(true, admin.Problem, noRecords, "allow Read on it")
+			f = diag.Found("topic", "the user may not read %s", name).
+				If(true, diag.Problem, noRecords, "allow Read on it")
 		}
 		all = append(all, f)
 	}
@@ -86,17 +87,17 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 		}
 	}
 	for _, name := range o.ownTopics() {
-		f := admin.Found("topic", "%s takes the records that fail", name)
+		f := diag.Found("topic", "%s takes the records that fail", name)
 		switch limit := b.sizeLimit(ctx, name); {
 		case !found.Has(name):
-			f = admin.Found("topic", "%s does not exist", name).
-				If(true, admin.Warning, "records that fail need it", "start a consumer, or "+createTopic+name)
+			f = diag.Found("topic", "%s does not exist", name).
+				If(true, diag.Warning, "records that fail need it", "start a consumer, or "+createTopic+name)
 		case denies(found[name].AuthorizedOperations, kadm.OpWrite):
-			f = admin.Found("topic", "the user may not write to %s", name).
-				If(true, admin.Problem, blocks, "allow Write on it")
+			f = diag.Found("topic", "the user may not write to %s", name).
+				If(true, diag.Problem, blocks, "allow Write on it")
 		case limit > 0 && limit < need:
-			f = admin.Found("topic", "%s takes only records up to %d bytes", name, limit).
-				If(true, admin.Warning, blocks, fmt.Sprintf("set its max.message.bytes to %d or more", 2*need))
+			f = diag.Found("topic", "%s takes only records up to %d bytes", name, limit).
+				If(true, diag.Warning, blocks, fmt.Sprintf("set its max.message.bytes to %d or more", 2*need))
 		}
 		all = append(all, f)
 	}
@@ -131,21 +132,21 @@ func (b *Broker) members(ctx context.Context) []admin.Finding {
 			})
 		}
 	}
-	f := admin.Found("group", "%s has %d members", name, len(group.Members)).
-		If(len(group.Members) == 0, admin.Warning, "records pile up", "start a consumer")
+	f := diag.Found("group", "%s has %d members", name, len(group.Members)).
+		If(len(group.Members) == 0, diag.Warning, "records pile up", "start a consumer")
 	offered := slices.ContainsFunc(balancers(), func(g kgo.GroupBalancer) bool {
 		return g.ProtocolName() == group.Protocol
 	})
 	switch {
 	case denies(group.AuthorizedOperations, kadm.OpRead):
-		f = admin.Found("group", "the user may not join %s", name).
-			If(true, admin.Problem, noRecords, "allow Read on it")
+		f = diag.Found("group", "the user may not join %s", name).
+			If(true, diag.Problem, noRecords, "allow Read on it")
 	case len(group.Members) > 0 && group.Protocol != "" && !offered:
-		f = admin.Found("group", "the members of %s use the balancer %s", name, group.Protocol).
-			If(true, admin.Problem, "new consumers cannot join", "have them offer range too, or stop them")
+		f = diag.Found("group", "the members of %s use the balancer %s", name, group.Protocol).
+			If(true, diag.Problem, "new consumers cannot join", "have them offer range too, or stop them")
 	}
 	return []admin.Finding{
-		f, admin.Subscriptions(subscriptions, admin.Warning, "retries wait at a member that does not know their topic"),
+		f, diag.Subscriptions(subscriptions, diag.Warning, "retries wait at a member that does not know their topic"),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 )
 
@@ -17,10 +17,10 @@ type status struct {
 	*health.Reporter
 	ready chan struct{} // closed when the member is in its group without a problem for the first time
 
-	mu       sync.Mutex                  // guards the fields below
-	topics   []admin.Finding             // the findings of the latest topic check
-	group    []admin.Finding             // why the member is not in its group
-	fetches  map[admin.Finding]time.Time // when each fetch error last occurred
+	mu       sync.Mutex                 // guards the fields below
+	topics   []diag.Finding             // the findings of the latest topic check
+	group    []diag.Finding             // why the member is not in its group
+	fetches  map[diag.Finding]time.Time // when each fetch error last occurred
 	inGroup  bool
 	wasReady bool
 }
@@ -28,23 +28,23 @@ type status struct {
 var _ kgo.HookGroupManageError = (*status)(nil)
 
 func newStatus(r *health.Reporter) *status {
-	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[admin.Finding]time.Time{}}
+	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[diag.Finding]time.Time{}}
 }
 
 // checked stores the result of a topic check. It also drops fetch errors that have not recurred for two checks,
 // because the client repeats a failed fetch within seconds.
-func (s *status) checked(findings []admin.Finding, err error) {
+func (s *status) checked(findings []diag.Finding, err error) {
 	if err != nil {
 		findings = append(findings, requestFailed("topic", err))
 	}
 	s.update(func() {
 		s.topics = findings
-		maps.DeleteFunc(s.fetches, func(_ admin.Finding, at time.Time) bool { return time.Since(at) > 2*checkInterval })
+		maps.DeleteFunc(s.fetches, func(_ diag.Finding, at time.Time) bool { return time.Since(at) > 2*checkInterval })
 	})
 }
 
 func (s *status) fetchFailed(topic string, err error) {
-	f := admin.Found("topic", "%s cannot be read: %v", topic, err).If(true, admin.Problem, noRecords, checkAccess)
+	f := diag.Found("topic", "%s cannot be read: %v", topic, err).If(true, diag.Problem, noRecords, checkAccess)
 	s.update(func() { s.fetches[f] = time.Now() })
 }
 
@@ -54,9 +54,9 @@ func (s *status) joined() {
 
 // OnGroupManageError is called by the client when it cannot join the group or stay in it. It then tries again.
 func (s *status) OnGroupManageError(err error) {
-	f := admin.Found("group", "the consumer cannot join its group: %v", err).If(true, admin.Problem, noRecords,
+	f := diag.Found("group", "the consumer cannot join its group: %v", err).If(true, diag.Problem, noRecords,
 		"check that Kafka is up, the user's rights, the session timeout and the balancers of the other members")
-	s.update(func() { s.group, s.inGroup = []admin.Finding{f}, false })
+	s.update(func() { s.group, s.inGroup = []diag.Finding{f}, false })
 }
 
 func (s *status) update(change func()) {
@@ -65,7 +65,7 @@ func (s *status) update(change func()) {
 	change()
 	all := slices.Concat(s.topics, s.group, slices.Collect(maps.Keys(s.fetches)))
 	s.SetProblems(all)
-	failing := slices.ContainsFunc(all, func(f admin.Finding) bool { return f.Level == admin.Problem })
+	failing := slices.ContainsFunc(all, func(f diag.Finding) bool { return f.Level == diag.Problem })
 	if s.inGroup && !failing && !s.wasReady {
 		s.wasReady = true
 		close(s.ready)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -43,11 +44,11 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Fi
 	}
 	sets, err := b.servers.QueueSets(ctx, topic)
 	if rmq.IsTopicMissing(err) && check == "retry topic" {
-		return []admin.Finding{admin.Found(check, "%s does not exist", topic).
-			If(true, admin.Warning, "failed messages need it", "start a consumer")}, nil
+		return []admin.Finding{diag.Found(check, "%s does not exist", topic).
+			If(true, diag.Warning, "failed messages need it", "start a consumer")}, nil
 	}
 	if err == nil {
-		all = append(all, admin.Found(check, "%s exists", topic))
+		all = append(all, diag.Found(check, "%s exists", topic))
 	}
 	known, _ := b.servers.LoadHistory(ctx, topic) // the doctor reports a store that does not answer
 	for _, p := range b.servers.RouteProblems(ctx, topic, known.Masters, sets, err) {
@@ -96,23 +97,23 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
 		err = json.Unmarshal(body, &list)
 	}
 	if err != nil && !rmq.HasCode(err, remoting.NotOnline) {
-		return []admin.Finding{admin.Unchecked("group", err)}
+		return []admin.Finding{diag.Unchecked("group", err)}
 	}
 	ids := map[string]bool{}
 	for _, c := range list.ConnectionSet {
 		ids[c.ClientID] = true
 	}
-	names := admin.Found("group", "%s has %d members with %d client ids", group, len(list.ConnectionSet), len(ids)).
-		If(len(ids) == 0, admin.Warning, "messages pile up", "start a consumer").
-		If(len(ids) < len(list.ConnectionSet), admin.Problem, "members with one id read the same queues, and nobody "+
+	names := diag.Found("group", "%s has %d members with %d client ids", group, len(list.ConnectionSet), len(ids)).
+		If(len(ids) == 0, diag.Warning, "messages pile up", "start a consumer").
+		If(len(ids) < len(list.ConnectionSet), diag.Problem, "members with one id read the same queues, and nobody "+
 			"reads the rest", "remove rocketmq.instance_name, or give each consumer its own")
 	subscriptions := map[string][]string{}
 	for id := range ids {
 		if subscriptions[id], err = b.subscriptions(ctx, master, group, id); err != nil {
-			return []admin.Finding{names, admin.Unchecked("subscriptions", err)}
+			return []admin.Finding{names, diag.Unchecked("subscriptions", err)}
 		}
 	}
-	return []admin.Finding{names, admin.Subscriptions(subscriptions, admin.Problem,
+	return []admin.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
 		"the broker filters by one of them, so messages are dropped or never read")}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -229,10 +230,10 @@ func (f *Fixture) AwaitDeadLetter(id string) (found Message) {
 // WantProblem checks that dedupctl doctor finds a problem at the broker with all these parts.
 func (f *Fixture) WantProblem(parts ...string) {
 	f.Helper()
-	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), admin.Problem, parts...)
+	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
 }
 
-func (f *Fixture) wantFinding(all []admin.Finding, level admin.Level, parts ...string) {
+func (f *Fixture) wantFinding(all []admin.Finding, level string, parts ...string) {
 	f.Helper()
 	if !slices.ContainsFunc(all, func(got admin.Finding) bool { return got.Level == level && hasAll(got.What, parts) }) {
 		f.Errorf("got the findings %q, want a %s with %q", all, level, parts)
@@ -245,7 +246,7 @@ func (f *Fixture) WantReset(c Consumer, t Topic, cause report.ResetCause, offset
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
 	f.AwaitGauge(c, "offset_reset_distance_total", float64(offsets))
-	f.wantFinding(f.admin().Examine(f.Context(), time.Minute), admin.Warning,
+	f.wantFinding(f.admin().Examine(f.Context(), time.Minute), diag.Warning,
 		f.Driver.Name(t), string(cause), fmt.Sprintf("by %d,", offsets))
 }
 

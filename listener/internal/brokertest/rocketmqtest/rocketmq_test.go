@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -158,7 +159,7 @@ func closedForReading(f *brokertest.Fixture, d *driver) {
 	d.updateTopic(d.name, 1, 2)
 	f.Await("a finding", func() bool {
 		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found admin.Finding) bool {
-			return found.Level == admin.Problem && strings.Contains(found.What, "3 messages")
+			return found.Level == diag.Problem && strings.Contains(found.What, "3 messages")
 		})
 	})
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "set perm") {
