@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 )
 
-// addRevision builds dedupbench at s.Against, a revision of the repository in dir, and lets
-// its "ours" take part under the name of the revision. The program stays in temp.
+// addRevision builds dedupbench at the git revision given with -against, and adds that build's "ours" consumer as
+// a candidate named after the revision. The binary is written to the folder temp.
 func (s *settings) addRevision(ctx context.Context, dir, temp string, log io.Writer) (err error) {
 	tree, program := filepath.Join(temp, "tree"), filepath.Join(temp, "against")
 	if err := command(ctx, dir, "git", "worktree", "add", "--detach", tree, s.Against); err != nil {
@@ -25,16 +23,13 @@ func (s *settings) addRevision(ctx context.Context, dir, temp string, log io.Wri
 	if err := command(ctx, tree, "go", "build", "-o", program, "./cmd/dedupbench"); err != nil {
 		return err
 	}
-	contract, err := os.ReadFile(filepath.Join(tree, "cmd", "dedupbench", "stage.go"))
-	if err != nil {
-		return err
-	}
-	if !strings.Contains(string(contract), "WARMUP") {
-		fmt.Fprintf(log, "dedupbench: %s does not warm up, so nobody does\n", s.Against)
+	searchErr := command(ctx, tree, "git", "grep", "-q", "WARMUP", "--", "cmd/dedupbench")
+	if searchErr != nil {
+		fmt.Fprintf(log, "dedupbench: %s does not warm up, so the warm-up is turned off\n", s.Against)
 		s.Warmup = ""
 	}
-	s.Field = append(s.Field, &contender{
-		Name: s.Against, Command: fmt.Sprintf("DEDUPBENCH_CONTENDER=%s exec '%s' %s", oursName, program, contendVerb),
+	s.Candidates = append(s.Candidates, &candidate{
+		Name: s.Against, Command: fmt.Sprintf("DEDUPBENCH_CONTENDER=%s exec '%s' %s", oursName, program, workerCommand),
 	})
 	return nil
 }
@@ -43,7 +38,7 @@ func command(ctx context.Context, dir, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w\n%s", name, args[0], err, lastLines(string(out)))
+		return fmt.Errorf("%s %s: %w\n%s", name, args[0], err, lastLines(string(out), 10))
 	}
 	return nil
 }

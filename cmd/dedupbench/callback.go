@@ -14,47 +14,47 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// guard protects a handler for the group of a stage.
-type guard func(s stage, handle listener.Handler) (listener.Callback, error)
+// callbackFactory wraps a handler in a candidate's deduplication, for the consumer group of a workload.
+type callbackFactory func(s workload, handle listener.Handler) (listener.Callback, error)
 
-// open connects one of our own contenders to its store. The warm-up and the run that counts
-// share the connections.
-func open(ctx context.Context, s stage, calls *roundTrips) (guard, error) {
+// newCallbackFactory connects a built-in candidate to its store. The warm-up and the measured run share the
+// connections.
+func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (callbackFactory, error) {
 	rows, err := openOrders(ctx, s, calls)
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case s.Contender == plainName:
-		return func(_ stage, handle listener.Handler) (listener.Callback, error) {
-			return each(rows.alone(handle)), nil
+	case s.Candidate == plainName:
+		return func(_ workload, handle listener.Handler) (listener.Callback, error) {
+			return each(rows.withInsert(handle)), nil
 		}, nil
-	case s.Contender == handName && s.Store == inMySQL:
+	case s.Candidate == handName && s.Store == inMySQL:
 		java, err := newJavaSQL(ctx, s, calls)
-		return func(s stage, handle listener.Handler) (listener.Callback, error) {
-			return each(java.once(s.Group, rows.alone(handle))), nil
+		return func(s workload, handle listener.Handler) (listener.Callback, error) {
+			return each(java.deduplicate(s.Group, rows.withInsert(handle))), nil
 		}, err
-	case s.Contender == handName:
+	case s.Candidate == handName:
 		client := redis.NewClient(redisOptions(s, calls))
-		return func(s stage, handle listener.Handler) (listener.Callback, error) {
+		return func(s workload, handle listener.Handler) (listener.Callback, error) {
 			return each(setNX(client, s.Prefix, handle)), nil
 		}, nil
 	}
 	records, err := openStore(ctx, s, calls)
-	return func(s stage, handle listener.Handler) (listener.Callback, error) {
+	return func(s workload, handle listener.Handler) (listener.Callback, error) {
 		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{Linger: s.Linger}}
 		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
 		if err != nil {
 			return nil, err
 		}
 		if s.Transact {
-			return l.Tx(rows.within(handle)), nil
+			return l.Tx(rows.withTxInsert(handle)), nil
 		}
 		return l.Each(handle), nil
 	}, err
 }
 
-// each takes one message after the other.
+// each returns a callback that passes the messages of a batch to the handler one after the other.
 func each(handle listener.Handler) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range msgs {
@@ -66,9 +66,9 @@ func each(handle listener.Handler) listener.Callback {
 	}
 }
 
-var errConsuming = errors.New("another consumer has it")
+var errConsuming = errors.New("another consumer is running the key")
 
-// setNX is what people write who need it today: SETNX in front and SET behind.
+// setNX is the usual hand-written deduplication: SETNX before the handler and SET after it.
 func setNX(client *redis.Client, prefix string, handle listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		name := prefix + m.GetKeys()

@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// consume is the verb; it returns the exit code.
+// consume runs the subcommand "consume" and returns the exit code.
 func consume(ctx context.Context, args []string, out, log io.Writer) int {
 	s, err := parse(args, log)
 	if errors.Is(err, flag.ErrHelp) {
@@ -35,15 +35,15 @@ func consume(ctx context.Context, args []string, out, log io.Writer) int {
 	return 0
 }
 
-// bench is one benchmark on its way.
+// bench holds the state of a running benchmark.
 type bench struct {
 	settings
-	temp   string // folder for whatever contenders leave behind
-	server server
-	log    io.Writer
+	temp    string // the temporary folder of the candidates' processes
+	servers servers
+	log     io.Writer
 }
 
-// measure fills a topic, has all contenders consume it, and prints the table.
+// measure fills a topic, has all candidates consume it, and prints the table.
 func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	temp, err := os.MkdirTemp("", "dedupbench-")
 	if err != nil {
@@ -59,11 +59,11 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 		}
 	}
 	b := &bench{settings: s, temp: temp, log: log}
-	if b.server, err = openServer(ctx, s.stage, s.has(layeredName)); err != nil {
+	if b.servers, err = openServers(ctx, s.workload, s.has(layeredName)); err != nil {
 		return err
 	}
 	defer b.removeTopic(b.Topic)
-	if b.Distinct, err = b.fill(ctx, b.Topic, b.Messages, b.Copies); err != nil {
+	if b.Distinct, err = b.fill(ctx, b.Topic, b.Messages, b.DuplicatePercent); err != nil {
 		return err
 	}
 	if b.Warmup != "" {
@@ -72,36 +72,36 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 			return err
 		}
 	}
-	takeTurns(b.Field, b.Reps, func(who *contender) {
-		if reason := b.play(ctx, who); reason != nil {
-			fmt.Fprintf(log, "dedupbench: %s is invalid: %v\n", who.Name, reason)
-			who.Invalid, err = true, errors.New("a consumer is invalid; the reason is above")
+	runRounds(b.Candidates, b.Reps, func(c *candidate) {
+		if reason := b.runOnce(ctx, c); reason != nil {
+			fmt.Fprintf(log, "dedupbench: %s is invalid: %v\n", c.Name, reason)
+			c.Invalid, err = true, errors.New("a consumer is invalid; the reason is above")
 		}
 	})
 	b.table(out)
 	return err
 }
 
-// takeTurns lets all contenders play so many times, each time beginning with another one,
-// so that a busy minute of the machine hits them alike. One with an invalid run drops out.
-func takeTurns(field []*contender, reps int, play func(*contender)) {
+// runRounds runs every candidate once in each round. Each round starts with a different candidate, so that noise
+// on the machine affects all alike. A candidate with an invalid run is left out of later rounds.
+func runRounds(candidates []*candidate, reps int, run func(*candidate)) {
 	for rep := range reps {
-		for i := range field {
-			if who := field[(rep+i)%len(field)]; !who.Invalid {
-				play(who)
+		for i := range candidates {
+			if c := candidates[(rep+i)%len(candidates)]; !c.Invalid {
+				run(c)
 			}
 		}
 	}
 }
 
-// play has a contender consume the topic once, with a group and records of its own, and
-// keeps the figures. An error says why the run does not count.
-func (b *bench) play(ctx context.Context, who *contender) error {
-	s, id := b.stage, store.NewOwner().String()
-	s.Contender, s.Group, s.Table = who.Name, "dedupbench-"+id, "dedupbench_"+id
+// runOnce has a candidate consume the topic with a new consumer group and no records, and saves the measurements.
+// It returns an error if the run is invalid.
+func (b *bench) runOnce(ctx context.Context, c *candidate) error {
+	s, id := b.workload, store.NewOwner().String()
+	s.Candidate, s.Group, s.Table = c.Name, "dedupbench-"+id, "dedupbench_"+id
 	s.Prefix = s.Group + ":"
-	if b.Profiles != "" { // the name may be that of a branch
-		s.Profile = filepath.Join(b.Profiles, strings.ReplaceAll(who.Name, "/", "-")+".pprof")
+	if b.Profiles != "" { // a branch name can contain slashes
+		s.Profile = filepath.Join(b.Profiles, strings.ReplaceAll(c.Name, "/", "-")+".pprof")
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.Timeout)
 	defer cancel()
@@ -110,25 +110,25 @@ func (b *bench) play(ctx context.Context, who *contender) error {
 	}
 	defer b.removeTopic("%RETRY%" + s.Group)
 	defer b.removeTopic("%RETRY%" + s.warmup().Group)
-	defer b.server.forget(s)
-	redis, mysql := b.server.cpu(ctx)
+	defer b.servers.removeRecords(s)
+	redis, mysql := b.servers.cpu(ctx)
 	began := time.Now()
-	r, cpu, err := who.start(ctx, append(s.env(), "TMPDIR="+b.temp))
+	r, cpu, err := c.start(ctx, append(s.env(), "TMPDIR="+b.temp))
 	took := time.Since(began)
 	if err == nil {
-		err = r.fault(s)
+		err = r.validate(s)
 	}
 	if err != nil {
 		return err
 	}
-	f := r.figures(float64(s.Messages), took, cpu)
-	redisAfter, mysqlAfter := b.server.cpu(ctx)
+	f := r.measurements(float64(s.Messages), took, cpu)
+	redisAfter, mysqlAfter := b.servers.cpu(ctx)
 	f[redisCPU] = (redisAfter - redis) * 1e6 / float64(s.Messages+r.Warmup)
 	f[mysqlCPU] = (mysqlAfter - mysql) * 1e6 / float64(s.Messages+r.Warmup)
-	who.Runs = append(who.Runs, f)
-	fmt.Fprintf(b.log, "dedupbench: %s: %s messages/s\n", who.Name, number(f[rate]))
+	c.Runs = append(c.Runs, f)
+	fmt.Fprintf(b.log, "dedupbench: %s: %s messages/s\n", c.Name, formatNumber(f[rate]))
 	if r.Deferred > 0 {
-		fmt.Fprintf(b.log, "  %d messages came again after seconds, as their duplicate was running\n", r.Deferred)
+		fmt.Fprintf(b.log, "  %d messages were redelivered because their key was running\n", r.Deferred)
 	}
 	return nil
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// settings are the flags of consume. The stage in them is the same for all contenders.
+// settings holds the flags of the subcommand "consume". The embedded workload is the same for all candidates.
 type settings struct {
-	stage
+	workload
 	Size, Reps        int
-	Copies            int // percentage
-	Field             []*contender
+	DuplicatePercent  int
+	Candidates        []*candidate
 	Against, Profiles string
 	Timeout           time.Duration
 }
@@ -37,7 +37,7 @@ const (
 	layeredName = "layered" // ours, with Redis in front of MySQL
 )
 
-// parse reads the flags. What is wrong with their values comes back all at once.
+// parse reads the flags and returns all invalid values in one error.
 func parse(args []string, log io.Writer) (settings, error) {
 	var s settings
 	var own string
@@ -51,12 +51,12 @@ func parse(args []string, log io.Writer) (settings, error) {
 		"dedup, or user:password@tcp(host:port)/database (default: DEDUP_TEST_MARIADB)")
 	f.IntVar(&s.Batch, "batch", 1, "`number` of messages in a callback at most")
 	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
-	f.IntVar(&s.Copies, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
-	f.DurationVar(&s.Work, "work", 0, "`time` that your code takes for a message (it sleeps)")
+	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
+	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
 	f.DurationVar(&s.Linger, "claim-delay", 0,
 		"`time` that a claim of ours may wait for others (default "+listener.DefaultLinger.String()+"; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
-		"your code adds a row to a table of MySQL; ours does it in the transaction of the record")
+		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
 	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in a run")
 	f.IntVar(&s.Size, "size", 200, "`bytes` in a message's body")
@@ -64,10 +64,10 @@ func parse(args []string, log io.Writer) (settings, error) {
 	f.StringVar(&own, "contenders", "",
 		"`names` of our consumers to run (default plain,hand,ours; hand needs redis or mysql; layered is ours with "+
 			"Redis in front of mysql)")
-	f.Func("contender", "`name=command` of your own consumer, see below; may be repeated", s.add)
+	f.Func("contender", "`name=command` of your own consumer; may be repeated", s.add)
 	f.StringVar(&s.Against, "against", "", "git `revision` of this repository; its build of ours takes part, too")
 	f.DurationVar(&s.Timeout, "timeout", 2*time.Minute, "longest `time` of a run")
-	f.StringVar(&s.Profiles, "profiles", "", "`folder` that is there, for a CPU profile of each consumer's last run")
+	f.StringVar(&s.Profiles, "profiles", "", "existing `folder` for a CPU profile of each consumer's last run")
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
@@ -79,20 +79,16 @@ func parse(args []string, log io.Writer) (settings, error) {
 		}
 	}
 	for i, name := range strings.Split(own, ",") {
-		s.Field = slices.Insert(s.Field, i, &contender{Name: name})
+		s.Candidates = slices.Insert(s.Candidates, i, &candidate{Name: name})
 	}
 	return s, errors.Join(s.problems(f.Args())...)
 }
 
-// help prints the flags and how a program of the reader's own takes part.
+// help prints the usage text.
 func help(f *flag.FlagSet) {
 	fmt.Fprintln(f.Output(), "usage: dedupbench consume [flags]")
 	f.PrintDefaults()
-	fmt.Fprint(f.Output(), contract)
-	new(stage).variables().VisitAll(func(v *flag.Flag) {
-		fmt.Fprintf(f.Output(), "  %-22s %s\n", v.Name, v.Usage)
-	})
-	fmt.Fprint(f.Output(), format)
+	fmt.Fprintln(f.Output(), "\ndocs/benchmarks.md describes what the command of a -contender must do.")
 }
 
 func (s *settings) add(text string) error {
@@ -100,13 +96,13 @@ func (s *settings) add(text string) error {
 	if name == "" || command == "" {
 		return errors.New("want name=command")
 	}
-	s.Field = append(s.Field, &contender{Name: name, Command: command})
+	s.Candidates = append(s.Candidates, &candidate{Name: name, Command: command})
 	return nil
 }
 
-// has reports whether the contender of this name, one of our own, takes part.
+// has reports whether the built-in candidate with this name takes part.
 func (s *settings) has(name string) bool {
-	return slices.ContainsFunc(s.Field, func(c *contender) bool { return c.Command == "" && c.Name == name })
+	return slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return c.Command == "" && c.Name == name })
 }
 
 func (s *settings) problems(rest []string) (all []error) {
@@ -121,7 +117,7 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(s.Store != inMySQL || s.MySQL != "", "-mysql is missing; set it or DEDUP_TEST_MARIADB")
 	check(slices.Contains([]string{inRedis, inMySQL, inSQLite, inMemory}, s.Store),
 		"-store is %q, want redis, mysql, sqlite or memory", s.Store)
-	check(s.Copies >= 0 && s.Copies <= 90, "-dup is %d, want 0 to 90", s.Copies)
+	check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 90, "-dup is %d, want 0 to 90", s.DuplicatePercent)
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
@@ -130,8 +126,8 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)
-	check(s.Size >= headSize, "-size is %d, want %d or more", s.Size, headSize)
-	for _, c := range s.Field {
+	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
+	for _, c := range s.Candidates {
 		check(c.Command != "" || slices.Contains([]string{plainName, handName, oursName, layeredName}, c.Name),
 			"-contenders: %q is unknown, want plain, hand, ours or layered", c.Name)
 		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,

@@ -35,8 +35,8 @@ func TestEachStoreNeedsItsServerOnlyAndHandAServer(t *testing.T) {
 		if (err != nil) != (want.missing != "") || err != nil && !strings.HasPrefix(err.Error(), want.missing) {
 			t.Errorf("%s: got %v, want %q", store, err, want.missing)
 		}
-		if last := s.Field[len(s.Field)-1]; len(s.Field) != want.field+1 || last.Name != "java" || last.Command != "java -jar x=y.jar" {
-			t.Errorf("%s: got %d consumers, the last one %v, want %d and java", store, len(s.Field), last, want.field+1)
+		if last := s.Candidates[len(s.Candidates)-1]; len(s.Candidates) != want.field+1 || last.Name != "java" || last.Command != "java -jar x=y.jar" {
+			t.Errorf("%s: got %d consumers, the last one %v, want %d and java", store, len(s.Candidates), last, want.field+1)
 		}
 	}
 }
@@ -51,38 +51,35 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 	}
 }
 
-func TestThePagesShowTheContract(t *testing.T) {
+func TestThePagesListEveryVariable(t *testing.T) {
 	t.Parallel()
 	for _, page := range []string{"benchmarks.md", "benchmarks.zh.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, variable := range new(stage).env() {
+		for _, variable := range new(workload).env() {
 			if name, _, _ := strings.Cut(variable, "="); !strings.Contains(string(text), "`"+name+"`") {
 				t.Errorf("%s lacks %s", page, name)
 			}
 		}
-		if _, example, _ := strings.Cut(format, "\n  {"); !strings.Contains(string(text), strings.Split(example, "\n")[0]) {
-			t.Errorf("%s lacks the line that a consumer may print", page)
-		}
 	}
 }
 
-func TestAStageSurvivesItsEnvironment(t *testing.T) {
+func TestAWorkloadSurvivesItsEnvironment(t *testing.T) {
 	t.Parallel()
-	want := stage{Topic: "orders", Messages: 7, Warmup: "first", Distinct: 5, Work: 1500, MySQL: "root:a=b@tcp(h:1)/x", Store: inMySQL}
+	want := workload{Topic: "orders", Messages: 7, Warmup: "first", Distinct: 5, Work: 1500, MySQL: "root:a=b@tcp(h:1)/x", Store: inMySQL}
 	environment := map[string]string{}
 	for _, variable := range want.env() {
 		name, value, _ := strings.Cut(variable, "=")
 		environment[name] = value
 	}
 	lookup := func(name string) (string, bool) { value, has := environment[name]; return value, has }
-	if got, err := stageOf(lookup); err != nil || got != want {
+	if got, err := workloadFromEnv(lookup); err != nil || got != want {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 	environment["DEDUPBENCH_BATCH"] = "many"
-	if _, err := stageOf(lookup); err == nil || !strings.Contains(err.Error(), `DEDUPBENCH_BATCH is "many"`) {
+	if _, err := workloadFromEnv(lookup); err == nil || !strings.Contains(err.Error(), `DEDUPBENCH_BATCH is "many"`) {
 		t.Errorf("got %v, want the variable that is wrong", err)
 	}
 }

@@ -28,13 +28,13 @@ const (
 	javaUpdate = "UPDATE t_rocketmq_dedup SET expire_time = ?, status = 'CONSUMED'" + javaWhere
 )
 
-// javaSQL takes the steps of the Java library, on a table of its own.
+// javaSQL deduplicates with the SQL statements of the Java library, in a temporary table.
 type javaSQL struct {
 	db    *sql.DB
 	table string
 }
 
-func newJavaSQL(ctx context.Context, s stage, calls *roundTrips) (*javaSQL, error) {
+func newJavaSQL(ctx context.Context, s workload, calls *roundTrips) (*javaSQL, error) {
 	db, err := openMySQL(s.MySQL, calls, s.Callbacks)
 	if err != nil {
 		return nil, err
@@ -43,21 +43,21 @@ func newJavaSQL(ctx context.Context, s stage, calls *roundTrips) (*javaSQL, erro
 	return j, j.exec(ctx, javaTable)
 }
 
-func (j *javaSQL) text(statement string) string {
+func (j *javaSQL) withTable(statement string) string {
 	return strings.Replace(statement, "t_rocketmq_dedup", j.table, 1)
 }
 
 func (j *javaSQL) exec(ctx context.Context, statement string, args ...any) error {
-	_, err := j.db.ExecContext(ctx, j.text(statement), args...)
+	_, err := j.db.ExecContext(ctx, j.withTable(statement), args...)
 	return err
 }
 
-func (j *javaSQL) once(group string, handle listener.Handler) listener.Handler {
+func (j *javaSQL) deduplicate(group string, handle listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		key := []any{group, m.Topic, m.GetTags(), m.GetKeys()}
-		err := j.exec(ctx, javaInsert, append([]any{after(time.Minute)}, key...)...)
+		err := j.exec(ctx, javaInsert, append([]any{expiryMillis(time.Minute)}, key...)...)
 		if refused := new(mysql.MySQLError); errors.As(err, &refused) && refused.Number == 1062 { // duplicate entry
-			return j.look(ctx, key)
+			return j.checkDone(ctx, key)
 		}
 		if err == nil {
 			err = handle(ctx, m)
@@ -65,22 +65,23 @@ func (j *javaSQL) once(group string, handle listener.Handler) listener.Handler {
 		if err != nil {
 			return err
 		}
-		return j.exec(ctx, javaUpdate, append([]any{after(24 * time.Hour)}, key...)...)
+		return j.exec(ctx, javaUpdate, append([]any{expiryMillis(24 * time.Hour)}, key...)...)
 	}
 }
 
-// look returns nil if the message is done.
-func (j *javaSQL) look(ctx context.Context, key []any) error {
-	if err := j.exec(ctx, javaExpire, append(key, after(0))...); err != nil {
+// checkDone returns nil if the key's row says that the message was consumed. Like the Java library, it first
+// deletes the row if it has expired.
+func (j *javaSQL) checkDone(ctx context.Context, key []any) error {
+	if err := j.exec(ctx, javaExpire, append(key, expiryMillis(0))...); err != nil {
 		return err
 	}
 	var status string
-	err := j.db.QueryRowContext(ctx, j.text(javaSelect), key...).Scan(&status)
+	err := j.db.QueryRowContext(ctx, j.withTable(javaSelect), key...).Scan(&status)
 	if err == nil && status != "CONSUMED" {
 		err = errConsuming
 	}
 	return err
 }
 
-// after is a time as the Java library writes it.
-func after(d time.Duration) int64 { return time.Now().Add(d).UnixMilli() }
+// expiryMillis returns now plus a duration in Unix milliseconds, the Java library's format for expiry times.
+func expiryMillis(d time.Duration) int64 { return time.Now().Add(d).UnixMilli() }

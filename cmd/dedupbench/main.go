@@ -3,10 +3,10 @@
 //
 //	dedupbench consume -namesrv HOST:PORT -redis HOST:PORT
 //
-// Three consumers read the same messages in turns: "plain" without deduplication, "hand"
-// with SETNX and SET or the SQL of the Java library, and "ours" with this library.
-// docs/benchmarks.md explains the table. "dedupbench consume -h" lists the flags, and what
-// a consumer of your own must do to take part.
+// Three consumers read the same messages, one after the other: "plain" without deduplication,
+// "hand" with SETNX and SET or the SQL of the Java library, and "ours" with this library.
+// docs/benchmarks.md explains the table and how to measure a consumer of your own.
+// "dedupbench consume -h" lists the flags.
 //
 // The exit code is 1 if a consumer lost a message or ran one twice, and 2 for wrong flags.
 package main
@@ -26,13 +26,13 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is main with all that it touches as parameters; it returns the exit code.
+// run executes the subcommand in args and returns the exit code.
 func run(ctx context.Context, args []string, out, log io.Writer) int {
 	switch {
 	case len(args) > 0 && args[0] == "consume":
 		return consume(ctx, args[1:], out, log)
-	case len(args) == 1 && args[0] == contendVerb:
-		return contend(ctx, out, log)
+	case len(args) == 1 && args[0] == workerCommand:
+		return runWorker(ctx, out, log)
 	}
 	fmt.Fprintln(log, "usage: dedupbench consume -h")
 	return 2

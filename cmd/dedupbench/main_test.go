@@ -15,17 +15,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-// TestMain lets the test binary be a contender, as the program itself is.
+// TestMain lets the test binary act as a candidate's child process.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == contendVerb {
+	if len(os.Args) > 1 && os.Args[1] == workerCommand {
 		os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }
 
-// played runs a small benchmark. It returns the exit code, the row of each consumer
+// runBenchmark runs a small benchmark. It returns the exit code, the row of each consumer
 // without spaces, and the log.
-func played(t *testing.T, args ...string) (code int, rows map[string][]string, log string) {
+func runBenchmark(t *testing.T, args ...string) (code int, rows map[string][]string, log string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	args = append([]string{"consume", "-callbacks", "8", "-messages", "2000", "-reps", "1", "-dup", "20"}, args...)
@@ -44,8 +44,8 @@ func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code, rows, log := played(t, "-namesrv", rmqtest.Start(t).NameServer(), "-store", "memory",
-		"-contender", "again=DEDUPBENCH_CONTENDER=plain '"+self+"' "+contendVerb,
+	code, rows, log := runBenchmark(t, "-namesrv", rmqtest.Start(t).NameServer(), "-store", "memory",
+		"-contender", "again=DEDUPBENCH_CONTENDER=plain '"+self+"' "+workerCommand,
 		"-contender", "broken=echo no luck >&2; exit 3")
 	if code != 1 || rows["again"][rate] != "invalid" || rows["broken"][rate] != "invalid" {
 		t.Errorf("got exit code %d and %v, want 1 and two invalid consumers", code, rows)
@@ -69,7 +69,7 @@ var onServers = []struct{ store, env string }{
 func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
-			code, rows, log := played(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"),
+			code, rows, log := runBenchmark(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"),
 				"-store", c.store, "-"+c.store, storetest.Server(t, c.env), "-batch", "4")
 			if code != 0 || len(rows) != 5 { // with two lines of the head
 				t.Fatalf("got exit code %d and %v, want 0 and three consumers\n%s", code, rows, log)
@@ -84,7 +84,7 @@ func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 }
 
 func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
-	code, rows, log := played(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"), "-store", "mysql",
+	code, rows, log := runBenchmark(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"), "-store", "mysql",
 		"-mysql", storetest.Server(t, "DEDUP_TEST_MARIADB"), "-redis", storetest.Server(t, "DEDUP_TEST_REDIS"),
 		"-tx", "-messages", "400", "-contenders", "plain,ours,layered")
 	if code != 0 || len(rows[layeredName]) < len(rows[oursName]) || rows[layeredName][redisCPU] == "–" {
@@ -92,12 +92,12 @@ func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
 	}
 }
 
-func TestTheRecordsOfARunAreForgotten(t *testing.T) {
+func TestTheRecordsOfARunAreRemoved(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
 			address, id := storetest.Server(t, c.env), store.NewOwner().String()
-			s := stage{Store: c.store, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
-			v, err := openServer(t.Context(), s, false)
+			s := workload{Store: c.store, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
+			v, err := openServers(t.Context(), s, false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +109,7 @@ func TestTheRecordsOfARunAreForgotten(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			v.forget(s)
+			v.removeRecords(s)
 			if v.redis != nil && v.redis.Exists(t.Context(), s.Prefix+"key").Val() != 0 {
 				t.Error("the key is still there")
 			}
@@ -123,7 +123,7 @@ func TestTheRecordsOfARunAreForgotten(t *testing.T) {
 func TestBadUseExitsWith2(t *testing.T) {
 	t.Parallel()
 	for want, args := range map[string][]string{
-		"usage:": nil, "-speed": {"consume", "-speed", "1"}, "not for use by hand": {contendVerb},
+		"usage:": nil, "-speed": {"consume", "-speed", "1"}, "not for use by hand": {workerCommand},
 	} {
 		var out, log bytes.Buffer
 		if code := run(t.Context(), args, &out, &log); code != 2 || !strings.Contains(log.String(), want) {

@@ -9,16 +9,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// orders is the table to which the user's code adds a row with -tx. Nothing in it keeps a
-// second row of an order out. The zero value adds none.
+// orders is the business table into which the handler inserts a row when -tx is set. The table has no unique index
+// on the order. The zero value inserts nothing.
 type orders struct {
 	db     *sql.DB
 	insert string
 }
 
-func (s stage) ordersTable() string { return s.Table + "_orders" }
+func (s workload) ordersTable() string { return s.Table + "_orders" }
 
-func openOrders(ctx context.Context, s stage, calls *roundTrips) (o orders, err error) {
+func openOrders(ctx context.Context, s workload, calls *roundTrips) (o orders, err error) {
 	if !s.Transact {
 		return o, nil
 	}
@@ -30,8 +30,8 @@ func openOrders(ctx context.Context, s stage, calls *roundTrips) (o orders, err 
 	return o, err
 }
 
-// alone adds the row in a commit of its own.
-func (o orders) alone(handle listener.Handler) listener.Handler {
+// withInsert returns a handler that inserts the order in a separate commit before it calls the given handler.
+func (o orders) withInsert(handle listener.Handler) listener.Handler {
 	if o.db == nil {
 		return handle
 	}
@@ -43,8 +43,8 @@ func (o orders) alone(handle listener.Handler) listener.Handler {
 	}
 }
 
-// within adds the row in the transaction of the record.
-func (o orders) within(handle listener.Handler) listener.TxHandler {
+// withTxInsert returns a handler that inserts the order in the transaction of the deduplication record.
+func (o orders) withTxInsert(handle listener.Handler) listener.TxHandler {
 	return func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 		if _, err := tx.ExecContext(ctx, o.insert, m.GetKeys()); err != nil {
 			return err

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ownCPU is not known here.
-func ownCPU() time.Duration { return 0 }
+// processCPU returns 0, because the CPU time is measured only on Unix.
+func processCPU() time.Duration { return 0 }
 
 func isolate(*exec.Cmd) {}

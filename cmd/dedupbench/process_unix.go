@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ownCPU is the processor time that this process has used.
-func ownCPU() time.Duration {
+// processCPU is the processor time that this process has used.
+func processCPU() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -17,7 +17,7 @@ func ownCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// isolate has a command and all that it started end together.
+// isolate puts a command into its own process group, so that cancelling the command also kills its children.
 func isolate(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-// openStore is the store that "ours" uses, as its package recommends it.
-func openStore(ctx context.Context, s stage, calls *roundTrips) (store.Store, error) {
+// openStore opens the store of the candidates "ours" and "layered" with the recommended settings.
+func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store, error) {
 	switch s.Store {
 	case inRedis:
 		return openRedis(s, calls)
@@ -34,7 +34,7 @@ func openStore(ctx context.Context, s stage, calls *roundTrips) (store.Store, er
 		if err != nil {
 			return nil, err
 		}
-		if err := records.Migrate(ctx); err != nil || s.Contender != layeredName {
+		if err := records.Migrate(ctx); err != nil || s.Candidate != layeredName {
 			return records, err
 		}
 		recent, err := openRedis(s, calls)
@@ -48,29 +48,30 @@ func openStore(ctx context.Context, s stage, calls *roundTrips) (store.Store, er
 	return memstore.New(memstore.Options{})
 }
 
-func openRedis(s stage, calls *roundTrips) (*redisstore.Store, error) {
+func openRedis(s workload, calls *roundTrips) (*redisstore.Store, error) {
 	o := redisOptions(s, calls)
 	o.ContextTimeoutEnabled, o.ReadTimeout = true, time.Second
 	return redisstore.New(redis.NewClient(o), redisstore.Options{Prefix: s.Prefix})
 }
 
-// redisOptions are the same for all that use Redis: every callback has a connection, open
-// from the start, and none waits for what only RESP3 has.
-func redisOptions(s stage, calls *roundTrips) *redis.Options {
+// redisOptions returns the Redis client options shared by all candidates: one open connection for each callback,
+// and RESP2, which avoids the client's checks for RESP3 push messages.
+func redisOptions(s workload, calls *roundTrips) *redis.Options {
 	return &redis.Options{
 		Addr: s.Redis, PoolSize: s.Callbacks, MinIdleConns: s.Callbacks, Protocol: 2, Dialer: calls.dial,
 	}
 }
 
-// openMySQL has the driver put values into statements, as the one for Java does: otherwise
-// each statement would be prepared first, which is one more round trip.
+// openMySQL opens a pool that interpolates parameters on the client, as the Java driver does. Preparing each
+// statement would add a round trip.
 func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
 	if !strings.Contains(where, "/") {
-		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1" // as mysqlstore's Check wants it
+		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1" // mysqlstore requires this timeout
 	}
 	cfg, err := mysql.ParseDSN(where)
 	if err != nil {
-		return nil, errors.New("-mysql: want host:port, or user:password@tcp(host:port)/database") // no password
+		// The driver's error is not returned, because it can contain the password.
+		return nil, errors.New("-mysql: want host:port, or user:password@tcp(host:port)/database")
 	}
 	cfg.InterpolateParams, cfg.DialFunc = true, calls.dial
 	connector, err := mysql.NewConnector(cfg)

@@ -9,8 +9,8 @@ import (
 	"text/tabwriter"
 )
 
-// figures are the columns of the table for one run; 0 is what nobody measured.
-type figures [len(titles)]float64
+// measurements holds the table columns of one run. A value of 0 means "not measured".
+type measurements [len(titles)]float64
 
 const (
 	rate = iota
@@ -33,36 +33,38 @@ func (s *settings) table(out io.Writer) {
 	w := tabwriter.NewWriter(out, 0, 0, 0, ' ', tabwriter.Debug|tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
 	line := func(cells ...string) { fmt.Fprintf(w, "\v %s \t\n", strings.Join(cells, " \t ")) }
 	row := func(cells []string) {
-		for n := mysqlCPU; n >= redisCPU; n-- { // a server that took no part has no column
-			if !slices.ContainsFunc(s.Field, func(c *contender) bool { return slices.Max(append(c.column(n), 0)) > 0 }) {
+		for n := mysqlCPU; n >= redisCPU; n-- { // omit the CPU column of an unused server
+			if !slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return slices.Max(append(c.column(n), 0)) > 0 }) {
 				cells = slices.Delete(cells, 5+n, 6+n)
 			}
 		}
 		line(cells...)
 	}
-	row(append([]string{"batch", "callbacks", "duplicates", "your code", "consumer"}, titles[:]...))
+	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, titles[:]...))
 	row(slices.Repeat([]string{"--:"}, 5+len(titles)))
-	load := []string{strconv.Itoa(s.Batch), strconv.Itoa(s.Callbacks), strconv.Itoa(s.Copies) + " %", s.load()}
-	for _, who := range s.Field {
-		row(slices.Concat(load, []string{who.Name}, who.row(s.plainRates())))
+	load := []string{
+		strconv.Itoa(s.Batch), strconv.Itoa(s.Callbacks), strconv.Itoa(s.DuplicatePercent) + " %", s.describeLoad(),
 	}
-	_ = w.Flush() // an output that fails has nobody to tell
+	for _, c := range s.Candidates {
+		row(slices.Concat(load, []string{c.Name}, c.row(s.plainRates())))
+	}
+	_ = w.Flush() // a failed write to the output cannot be reported
 	warmup := ""
 	if s.Warmup != "" {
 		warmup = ", each after a warm-up"
 	}
 	fmt.Fprintf(out, "\nMedian of %d runs of %s messages of %d bytes%s.\n",
-		s.Reps, number(float64(s.Messages)), s.Size, warmup)
+		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
 }
 
-// load says what the callback does, and how often.
-func (s *settings) load() string {
+// describeLoad returns the table cell that shows the handler's duration, the message rate and the linger time.
+func (s *settings) describeLoad() string {
 	text := "no-op"
 	if s.Work > 0 {
 		text = s.Work.String()
 	}
 	if s.Rate > 0 {
-		text += " at " + number(float64(s.Rate)) + "/s"
+		text += " at " + formatNumber(float64(s.Rate)) + "/s"
 	}
 	if s.Linger != 0 {
 		text += ", linger " + max(s.Linger, 0).String()
@@ -71,40 +73,40 @@ func (s *settings) load() string {
 }
 
 func (s *settings) plainRates() (rates []float64) {
-	for _, who := range s.Field {
-		if who.Name == plainName && !who.Invalid {
-			return who.column(rate)
+	for _, c := range s.Candidates {
+		if c.Name == plainName && !c.Invalid {
+			return c.column(rate)
 		}
 	}
 	return nil
 }
 
-func (c *contender) column(n int) (values []float64) {
+func (c *candidate) column(n int) (values []float64) {
 	for _, run := range c.Runs {
 		values = append(values, run[n])
 	}
 	return values
 }
 
-// row is the medians of a contender. Each run is compared with that of plain in the same
-// turn, which had the same noise.
-func (c *contender) row(plain []float64) []string {
+// row returns the table cells with a candidate's medians. Each run's speed is divided by the speed of "plain" in
+// the same round, which saw the same noise.
+func (c *candidate) row(plain []float64) []string {
 	cells := slices.Repeat([]string{"–"}, len(titles))
 	if c.Invalid {
 		cells[rate] = "invalid"
 		return cells
 	}
 	for n := range cells {
-		cells[n] = number(median(c.column(n)))
+		cells[n] = formatNumber(median(c.column(n)))
 	}
 	rates := c.column(rate)
-	cells[lowToHigh] = number(slices.Min(rates)) + "–" + number(slices.Max(rates))
+	cells[lowToHigh] = formatNumber(slices.Min(rates)) + "–" + formatNumber(slices.Max(rates))
 	if len(plain) == len(rates) {
 		ratios := slices.Clone(rates)
 		for i := range ratios {
 			ratios[i] /= plain[i]
 		}
-		cells[toPlain] = number(median(ratios))
+		cells[toPlain] = formatNumber(median(ratios))
 	}
 	return cells
 }
@@ -115,8 +117,8 @@ func median(values []float64) float64 {
 	return (sorted[middle] + sorted[(len(sorted)-1)/2]) / 2
 }
 
-// number prints three digits or more, with groups of thousands.
-func number(v float64) string {
+// formatNumber formats a value with at least three significant digits and thousands separators.
+func formatNumber(v float64) string {
 	switch {
 	case v == 0:
 		return "–"
@@ -130,15 +132,4 @@ func number(v float64) string {
 		digits = digits[:i] + "," + digits[i:]
 	}
 	return digits
-}
-
-// lastLine and lastLines are the ends of what a program printed.
-func lastLine(text string) string {
-	text = strings.TrimSpace(text)
-	return text[strings.LastIndexByte(text, '\n')+1:]
-}
-
-func lastLines(text string) string {
-	lines := strings.Split(strings.TrimSpace(text), "\n")
-	return "  " + strings.Join(lines[max(0, len(lines)-10):], "\n  ")
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-func TestContendersTakeTurnsAndOneThatFailsDropsOut(t *testing.T) {
+func TestCandidatesAlternateAndOneThatFailsDropsOut(t *testing.T) {
 	t.Parallel()
 	order := ""
-	takeTurns([]*contender{{Name: "a"}, {Name: "b"}, {Name: "c"}}, 4, func(who *contender) {
+	runRounds([]*candidate{{Name: "a"}, {Name: "b"}, {Name: "c"}}, 4, func(who *candidate) {
 		order += who.Name
 		who.Invalid = len(order) == 5 // the second turn of c
 	})
@@ -18,15 +18,15 @@ func TestContendersTakeTurnsAndOneThatFailsDropsOut(t *testing.T) {
 	}
 }
 
-func TestTheTableShowsMediansAndRatiosWithinATurn(t *testing.T) {
+func TestTheTableShowsMediansAndRatiosWithinARound(t *testing.T) {
 	t.Parallel()
-	runs := func(rates ...float64) (all []figures) {
+	runs := func(rates ...float64) (all []measurements) {
 		for _, r := range rates {
-			all = append(all, figures{rate: r, cpuTime: 1e6 / r})
+			all = append(all, measurements{rate: r, cpuTime: 1e6 / r})
 		}
 		return all
 	}
-	s := settings{Copies: 20, Reps: 3, Size: 200, Field: []*contender{
+	s := settings{DuplicatePercent: 20, Reps: 3, Size: 200, Candidates: []*candidate{
 		{Name: plainName, Runs: runs(40_000, 50_000, 60_000)}, {Name: oursName, Runs: runs(20_000, 20_000, 18_000)},
 		{Name: "java", Runs: runs(9500), Invalid: true},
 	}}
@@ -52,7 +52,7 @@ func TestNumbersAreShort(t *testing.T) {
 	for want, v := range map[string]float64{
 		"–": 0, "0.04": 0.041, "1.00": 0.999, "10.0": 9.996, "99.9": 99.94, "100": 99.96, "1,000": 999.6, "1,234,568": 1_234_567.8,
 	} {
-		if got := number(v); got != want {
+		if got := formatNumber(v); got != want {
 			t.Errorf("%v: got %q, want %q", v, got, want)
 		}
 	}

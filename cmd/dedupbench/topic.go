@@ -19,22 +19,21 @@ import (
 // queues is the number of queues that get messages.
 const queues = 8
 
-// headSize is how many bytes of a body tell the numbers of the message and its key.
-const headSize = 8
+// headerSize is the length of the body prefix that holds the message number and the key number.
+const headerSize = 8
 
-// sequence is the order of keys in a queue of n messages, with so many percent of copies.
-// Copies come evenly in the second half, or behind half of the keys if most messages are
-// copies. So they are copies of finished work, as most are in practice: one that meets its
-// running original is sent back and comes again after seconds.
-func sequence(n, percent int) (keys []int, distinct int) {
-	copies := n * percent / 100
+// keySequence returns the key numbers for a queue of n messages with the given percentage of duplicates.
+// Duplicates are spread evenly over the later part of the queue, so that their originals are already done. A
+// duplicate of a running message would be redelivered seconds later and distort the measurement.
+func keySequence(n, percent int) (keys []int, distinct int) {
+	duplicates := n * percent / 100
 	head := n / 2
-	if copies > head {
-		head = (n - copies) / 2
+	if duplicates > head {
+		head = (n - duplicates) / 2
 	}
 	for i := range n {
-		place := i - head
-		if copied := place * copies / (n - head); place >= 0 && (place+1)*copies/(n-head) > copied {
+		position := i - head
+		if copied := position * duplicates / (n - head); position >= 0 && (position+1)*duplicates/(n-head) > copied {
 			keys = append(keys, copied%head)
 			continue
 		}
@@ -44,7 +43,7 @@ func sequence(n, percent int) (keys []int, distinct int) {
 	return keys, distinct
 }
 
-// message has the format that the contract promises.
+// message builds a benchmark message in the format that docs/benchmarks.md describes.
 func message(topic string, size, number, key int) *primitive.Message {
 	body := slices.Repeat([]byte("x"), size)
 	binary.BigEndian.PutUint32(body, uint32(number))
@@ -52,19 +51,19 @@ func message(topic string, size, number, key int) *primitive.Message {
 	return primitive.NewMessage(topic, body).WithKeys([]string{"order-" + strconv.Itoa(key)})
 }
 
-// numbers reads a body back.
-func numbers(body []byte) (message, key int) {
+// parseBody returns the message number and the key number from a message body.
+func parseBody(body []byte) (message, key int) {
 	return int(binary.BigEndian.Uint32(body)), int(binary.BigEndian.Uint32(body[4:]))
 }
 
-// oneQueue is a selector that the producer's only user sets before each message.
-type oneQueue struct{ number int }
+// fixedQueue is a queue selector that sends every message to the queue with the given number.
+type fixedQueue struct{ number int }
 
-func (q *oneQueue) Select(_ *primitive.Message, all []*primitive.MessageQueue, _ string) *primitive.MessageQueue {
+func (q *fixedQueue) Select(_ *primitive.Message, all []*primitive.MessageQueue, _ string) *primitive.MessageQueue {
 	return all[q.number%len(all)]
 }
 
-// removeTopic deletes a topic. One that stays does no harm.
+// removeTopic deletes a topic. Errors are ignored, because a leftover topic does not affect later runs.
 func (s *settings) removeTopic(name string) {
 	a, err := admin.NewAdmin(admin.WithResolver(primitive.NewPassthroughResolver([]string{s.NameServer})))
 	if err == nil {
@@ -73,14 +72,13 @@ func (s *settings) removeTopic(name string) {
 	}
 }
 
-// fill makes a topic with so many messages, of which so many percent are copies, and
-// returns the number of keys. Nothing is sent twice: a doubled message would be a copy that
-// nobody expects.
+// fill creates a topic, sends the messages with the given percentage of duplicates, and returns the number of
+// distinct keys. The producer never retries, because a retry could add an unplanned duplicate.
 func (s *settings) fill(ctx context.Context, topic string, messages, percent int) (distinct int, err error) {
 	if err := rmqadmin.CreateTopic(ctx, topic, queues, []string{s.NameServer}, rmqadmin.Options{}); err != nil {
 		return 0, err
 	}
-	queue := new(oneQueue)
+	queue := new(fixedQueue)
 	p, err := rocketmq.NewProducer(
 		producer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),
 		producer.WithGroupName(topic), producer.WithQueueSelector(queue), producer.WithRetry(0),
@@ -93,7 +91,7 @@ func (s *settings) fill(ctx context.Context, topic string, messages, percent int
 	}
 	sent := 0
 	for ; err == nil && queue.number < queues; queue.number++ {
-		keys, fresh := sequence(messages*(queue.number+1)/queues-sent, percent)
+		keys, fresh := keySequence(messages*(queue.number+1)/queues-sent, percent)
 		var msgs []*primitive.Message
 		for i, key := range keys {
 			msgs = append(msgs, message(topic, s.Size, sent+i, distinct+key))

@@ -6,7 +6,7 @@ func TestDuplicatesComeEvenlyAndLongAfterTheirFirst(t *testing.T) {
 	t.Parallel()
 	for _, percent := range []int{0, 1, 20, 50, 90} {
 		for _, n := range []int{40, 41, 2500} {
-			keys, distinct := sequence(n, percent)
+			keys, distinct := keySequence(n, percent)
 			first, behind := map[int]int{}, min(n/2, distinct/2)
 			for i, key := range keys {
 				before, seen := first[key]
@@ -34,7 +34,7 @@ func TestAMessageHasThePromisedFormat(t *testing.T) {
 	if got, want := string(m.Body), "\x00\x00\x01\x02\x00\x00\x00\x11xxxx"; got != want || m.GetKeys() != "order-17" {
 		t.Errorf("got %q with KEYS %s, want %q with order-17", got, m.GetKeys(), want)
 	}
-	if number, key := numbers(m.Body); number != 258 || key != 17 {
+	if number, key := parseBody(m.Body); number != 258 || key != 17 {
 		t.Errorf("got %d and %d back", number, key)
 	}
 }

@@ -8,30 +8,30 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-// broker is where the messages go.
+// broker is the RocketMQ that the demo uses: an in-process one, or a real one given with -namesrv.
 type broker struct {
-	nameServer string
-	local      *rmqtest.Broker // nil: it is a real one
-	delays     []time.Duration // its delay levels; nil: RocketMQ's own
-	patience   time.Duration   // how long nothing may happen
+	nameServer  string
+	local       *rmqtest.Broker // nil for a real broker
+	delays      []time.Duration // the broker's delay levels; nil for RocketMQ's defaults
+	idleTimeout time.Duration   // the demo gives up when the consumers are idle for this long
 }
 
-// quickDelays are the delay levels of the broker in this process. One of them
-// covers a lease: a copy of what a dead consumer was running comes back once.
-func quickDelays() []time.Duration {
+// shortDelays returns the retry delay levels of the in-process broker. One level is just longer than the lease, so
+// that a crashed consumer's message needs only one redelivery.
+func shortDelays() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{50 * ms, 100 * ms, 200 * ms, 500 * ms, time.Second, Lease + 200*ms, 3 * time.Second}
 }
 
 func openBroker(s Settings) (*broker, error) {
 	if s.NameServer != "" {
-		return &broker{nameServer: s.NameServer, patience: 2 * time.Minute}, nil
+		return &broker{nameServer: s.NameServer, idleTimeout: 2 * time.Minute}, nil
 	}
-	local, err := rmqtest.New(rmqtest.Options{DelayLevels: quickDelays(), Seed: s.Seed})
+	local, err := rmqtest.New(rmqtest.Options{DelayLevels: shortDelays(), Seed: s.Seed})
 	if err != nil {
 		return nil, err
 	}
-	return &broker{local.NameServer(), local, quickDelays(), 20 * time.Second}, nil
+	return &broker{local.NameServer(), local, shortDelays(), 20 * time.Second}, nil
 }
 
 func (b *broker) close() {
@@ -40,20 +40,12 @@ func (b *broker) close() {
 	}
 }
 
-// createTopic makes a topic, and the retry topic of the group of the same name:
-// without it the first retry of a new group takes 40 seconds on a real broker.
+// createTopic creates a topic, and the retry topic of the group with the same name. Without the retry topic, a new
+// group's first retry takes 40 seconds on a real broker.
 func (b *broker) createTopic(ctx context.Context, name string, queues int) error {
 	servers := []string{b.nameServer}
 	if err := rmqadmin.CreateTopic(ctx, name, queues, servers, rmqadmin.Options{}); err != nil {
 		return err
 	}
 	return rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{})
-}
-
-// cut breaks the connections of a client. Those to a real broker end with the
-// client itself.
-func (b *broker) cut(instance string) {
-	if b.local != nil {
-		b.local.CutConnections(instance)
-	}
 }

@@ -9,24 +9,23 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrWrong says that an order was lost or charged twice although records were kept.
+// ErrWrong reports that an order was lost or charged twice in the run with deduplication.
 var ErrWrong = errors.New("with dedup an order was lost or charged twice")
 
-// Run plays the demo without records and then with them. It writes its progress to
-// progress and its report to out. The error wraps [ErrWrong] if an order was lost or
-// charged twice although records were kept. Silence the client's log with listener.LogTo
-// first: it reports every connection that the demo cuts.
+// Run runs the simulation without deduplication and then with it. It writes progress lines to progress and the
+// report to out. The error wraps [ErrWrong] if the second run lost or repeated a charge. Silence the RocketMQ
+// client with listener.LogTo first, because it logs every connection that the demo cuts.
 func Run(ctx context.Context, s Settings, records store.Store, out, progress io.Writer) (err error) {
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	name, ledger := "quickstart-"+store.NewOwner().String()[:12], (*book)(nil)
+	name, ledger := "quickstart-"+store.NewOwner().String()[:12], (*ledgerFile)(nil)
 	if s.Ledger != "" {
-		if ledger, err = openBook(s.Ledger); err != nil {
+		if ledger, err = openLedgerFile(s.Ledger); err != nil {
 			return fmt.Errorf("ledger: %w", err)
 		}
-		defer func() { err = errors.Join(err, ledger.close()) }()
-		name = "quickstart-with-ledger" // the keys are those of every such demo
+		defer func() { err = errors.Join(err, ledger.file.Close()) }()
+		name = "quickstart-with-ledger" // a fixed name, so that a resumed demo finds the earlier records
 	}
 	b, err := openBroker(s)
 	if err != nil {
@@ -35,18 +34,18 @@ func Run(ctx context.Context, s Settings, records store.Store, out, progress io.
 	defer b.close()
 	var r Report
 	fmt.Fprintln(progress, "without dedup")
-	if r.Without, err = newScene(s, b, name+"-without", nil, nil, progress).play(ctx); err != nil {
+	if r.Without, err = newSimulation(s, b, name+"-without", nil, nil, progress).run(ctx); err != nil {
 		return fmt.Errorf("without dedup: %w", err)
 	}
 	fmt.Fprintln(progress, "with dedup")
 	if ledger != nil {
 		fmt.Fprintln(progress, ledger)
 	}
-	if r.With, err = newScene(s, b, name+"-with", records, ledger, progress).play(ctx); err != nil {
+	if r.With, err = newSimulation(s, b, name+"-with", records, ledger, progress).run(ctx); err != nil {
 		return fmt.Errorf("with dedup: %w", err)
 	}
 	if err := r.write(out, s.JSON); err != nil {
 		return err
 	}
-	return r.verdict()
+	return r.check()
 }

@@ -7,28 +7,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// ledger is the business: it writes down which order was charged how often, and
-// knows nothing of the store.
+// ledger counts how often each order was charged and which messages were acknowledged, independently of the store.
 type ledger struct {
-	orders   int
-	messages int
-	before   int      // orders that the book has as charged and recorded
-	open     []string // orders that the book has as charged only: the kill came before the record, or before its line
-	book     *book    // nil without a file
+	orders         int
+	recordedBefore int         // orders that an earlier process charged and recorded
+	unrecorded     []string    // orders that an earlier process charged, without a "recorded" line in the file
+	file           *ledgerFile // nil without a file
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	sent     int
-	sending  bool
 	charged  map[string]int  // charges by order
 	finished map[string]bool // message ids that were acknowledged
 	outcomes map[dedup.Outcome]int
-	last     time.Time // when something happened
+	last     time.Time // the time of the consumers' latest activity
 }
 
-// newLedger begins with what the book says of the plan's orders.
-func newLedger(plan []string, b *book) *ledger {
+// newLedger returns a ledger for the planned orders, starting from the charges in the ledger file if there is one.
+func newLedger(plan []string, b *ledgerFile) *ledger {
 	l := &ledger{
-		messages: len(plan), book: b, sending: true, last: time.Now(),
+		file: b, last: time.Now(),
 		charged: map[string]int{}, finished: map[string]bool{}, outcomes: map[dedup.Outcome]int{},
 	}
 	orders := map[string]bool{}
@@ -42,18 +39,18 @@ func newLedger(plan []string, b *book) *ledger {
 		case b.recorded[order]:
 			l.charged[order] = 1
 		case b.charged[order] > 0:
-			l.open = append(l.open, order)
+			l.unrecorded = append(l.unrecorded, order)
 		}
 	}
-	l.orders, l.before = len(orders), len(l.charged)
+	l.orders, l.recordedBefore = len(orders), len(l.charged)
 	return l
 }
 
 func (l *ledger) charge(order string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.book != nil {
-		if err := l.book.write(charged, order); err != nil {
+	if l.file != nil {
+		if err := l.file.write(charged, order); err != nil {
 			return err
 		}
 	}
@@ -82,44 +79,11 @@ func (l *ledger) send() {
 	l.sent++
 }
 
-func (l *ledger) endSending() {
+// progress returns how many messages were acknowledged, and how long no consumer has done anything.
+func (l *ledger) progress() (acknowledged int, idle time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sending = false
-}
-
-// quiet is for how long nothing happens when all is over: late copies of
-// finished messages come with a rebalance, within some milliseconds.
-const quiet = 300 * time.Millisecond
-
-// over reports whether every message was acknowledged.
-func (l *ledger) over() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.sending && len(l.finished) == l.sent && time.Since(l.last) > quiet
-}
-
-// share reports whether a share of the messages, in percent, was acknowledged.
-func (l *ledger) share(percent int) func() bool {
-	return func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return 100*len(l.finished) >= percent*l.messages
-	}
-}
-
-// left is how many of the messages sent are not acknowledged yet.
-func (l *ledger) left() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.sent - len(l.finished)
-}
-
-// silence is for how long nothing has happened.
-func (l *ledger) silence() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return time.Since(l.last)
+	return len(l.finished), time.Since(l.last)
 }
 
 func (l *ledger) result() Result {
@@ -130,8 +94,8 @@ func (l *ledger) result() Result {
 		Skipped: l.outcomes[dedup.Skipped], Deferred: l.outcomes[dedup.Deferred],
 		unfinished: l.sent - len(l.finished),
 	}
-	for _, order := range l.open {
-		if l.charged[order] == 0 { // it was recorded after all, and skipped
+	for _, order := range l.unrecorded {
+		if l.charged[order] == 0 { // the store had recorded the order, so this run skipped it
 			r.Lost--
 		}
 	}
@@ -139,6 +103,6 @@ func (l *ledger) result() Result {
 		r.Ran += times
 		r.Extra += times - 1
 	}
-	r.Ran -= l.before
+	r.Ran -= l.recordedBefore
 	return r
 }

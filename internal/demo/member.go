@@ -20,39 +20,33 @@ import (
 // Lease is how long the orders of a dead consumer stay blocked.
 const Lease = 2 * time.Second
 
-// keepLedger is keep for a demo that may be played on when it was killed.
-const keepLedger = 24 * time.Hour
-
-const (
-	keep = 10 * time.Minute      // how long a charged order is remembered; the story is over long before
-	work = 30 * time.Millisecond // how long it takes to charge an order
-)
+// chargeTime is how long the simulated handler takes to charge an order.
+const chargeTime = 30 * time.Millisecond
 
 // member is one consumer of the group.
 type member struct {
-	*scene
+	*simulation
 	instance string
 	client   rocketmq.PushConsumer
 	dedup    *listener.DedupConcurrentListener // nil without dedup
 
-	gone   atomic.Bool   // the process died
-	buried chan struct{} // closed when the play is over
+	crashed atomic.Bool // set when the consumer's simulated process has died
 }
 
-// callback is what an application changes: charge, and with dedup charge in a
+// callback returns the consumer's RocketMQ callback: the plain charge function, or the same function wrapped by a
 // listener.
 func (m *member) callback() (listener.Callback, error) {
 	if m.records == nil {
 		return m.charge, nil
 	}
-	records := mortal{m.records, &m.gone} // as it is to die; an application has just m.records
+	records := crashableStore{m.records, &m.crashed} // a real application passes its store directly
 	var err error
 	m.dedup, err = listener.NewDedupConcurrentListener(m.name, records, listener.Options{
 		Topics: []listener.Topic{{
 			Name:       m.name,
-			Key:        key.JSON("order.no"),  // what makes two messages the same order
-			MissingKey: key.MissingDeadLetter, // without a number nobody could tell
-			Policy:     dedup.Policy{Lease: Lease, Retention: m.settings.keep()},
+			Key:        key.JSON("order.no"),  // messages with the same order number are duplicates
+			MissingKey: key.MissingDeadLetter, // an order without a number is not charged
+			Policy:     dedup.Policy{Lease: Lease, Retention: m.settings.retention()},
 		}},
 		DelayLevels: m.broker.delays,
 		Guard:       dedup.Options{Observer: m, Logger: slog.New(slog.DiscardHandler)},
@@ -63,8 +57,7 @@ func (m *member) callback() (listener.Callback, error) {
 	return m.dedup.Wrap(m.charge), nil
 }
 
-// charge is the business. The orders that it runs when its process dies are not
-// charged.
+// charge is the demo's business logic. It does not charge the orders that are running when the consumer crashes.
 func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 	for _, msg := range msgs {
 		var body body
@@ -72,11 +65,11 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 			return consumer.ConsumeRetryLater, err
 		}
 		select {
-		case <-time.After(work):
-		case <-ctx.Done(): // the claim was lost: somebody else may charge it by now
+		case <-time.After(chargeTime):
+		case <-ctx.Done(): // the claim was lost, so another consumer may be charging the order
 			return consumer.ConsumeRetryLater, nil
 		}
-		if m.gone.Load() {
+		if m.crashed.Load() {
 			return consumer.ConsumeRetryLater, nil
 		}
 		if err := m.ledger.charge(body.Order.No); err != nil {
@@ -87,8 +80,8 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 }
 
 // join starts a consumer.
-func (s *scene) join() error {
-	m := &member{scene: s, instance: store.NewOwner().String(), buried: make(chan struct{})}
+func (s *simulation) join() error {
+	m := &member{simulation: s, instance: store.NewOwner().String()}
 	cb, err := m.callback()
 	if err != nil {
 		return err
@@ -96,29 +89,29 @@ func (s *scene) join() error {
 	m.client, err = rocketmq.NewPushConsumer(
 		consumer.WithGroupName(s.name),
 		consumer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),
-		consumer.WithInstance(m.instance), // two that share one disturb each other
+		consumer.WithInstance(m.instance), // clients in one process need different instance names
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 	)
 	if err != nil {
 		return err
 	}
-	if err := m.client.Subscribe(s.name, consumer.MessageSelector{}, m.watched(cb)); err != nil {
+	if err := m.client.Subscribe(s.name, consumer.MessageSelector{}, m.countAcks(cb)); err != nil {
 		return err
 	}
 	s.alive = append(s.alive, m)
 	return m.client.Start()
 }
 
-// watched notes which messages cb acknowledges. When the process died nobody
-// learns of that any more.
-func (m *member) watched(cb listener.Callback) listener.Callback {
+// countAcks wraps a callback to count the messages that it acknowledges. After the consumer has crashed, the
+// wrapper blocks until the simulation ends, so that the broker gets no answer.
+func (m *member) countAcks(cb listener.Callback) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		result, err := consumer.ConsumeRetryLater, error(nil)
-		if !m.gone.Load() {
+		if !m.crashed.Load() {
 			result, err = cb(ctx, msgs...)
 		}
-		if m.gone.Load() {
-			<-m.buried
+		if m.crashed.Load() {
+			<-m.ended
 			return consumer.ConsumeRetryLater, nil
 		}
 		if result == consumer.ConsumeSuccess && err == nil {
@@ -132,13 +125,12 @@ func (m *member) watched(cb listener.Callback) listener.Callback {
 
 // Observe counts the outcomes of deliveries.
 func (m *member) Observe(_ context.Context, e dedup.Event) {
-	if !m.gone.Load() {
+	if !m.crashed.Load() {
 		m.ledger.observe(e.Outcome)
 	}
 }
 
-// leave stops the consumer as an application does. With dedup its running
-// callbacks end first.
+// leave shuts the consumer down gracefully. With deduplication, running callbacks finish first.
 func (m *member) leave(ctx context.Context) error {
 	if m.dedup == nil {
 		return m.stop()
@@ -148,18 +140,10 @@ func (m *member) leave(ctx context.Context) error {
 	return m.dedup.Shutdown(ctx, m.client)
 }
 
-// die is the end of the process: nothing that it does counts from now on.
-func (m *member) die() error {
-	m.gone.Store(true)
-	m.broker.cut(m.instance)
-	return m.stop() // so that the client connects no more
-}
-
-// stop shuts the client down when it does not pull any more: it panics, rarely,
-// when it has pulled something while it shuts down. With dedup Shutdown of the
-// listener sees to that.
+// stop suspends the RocketMQ client and then shuts it down. The client can panic if a pull returns during its
+// shutdown.
 func (m *member) stop() error {
 	m.client.Suspend()
-	time.Sleep(100 * time.Millisecond) // nothing tells when a pull is over
+	time.Sleep(100 * time.Millisecond) // the client does not signal the end of a pull
 	return m.client.Shutdown()
 }

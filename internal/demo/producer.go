@@ -14,11 +14,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sendTime is how long the producer takes for all of its messages, if there are
-// not too many of them.
+// sendTime is the time over which the producer spreads its messages.
 const sendTime = 2 * time.Second
 
-// body is that of a message.
+// body is the JSON body of a message.
 type body struct {
 	Order order `json:"order"`
 }
@@ -27,8 +26,8 @@ type order struct {
 	No string `json:"no"`
 }
 
-// plan is every order in turn, and between them those of the last fifty that are
-// sent again.
+// plan returns the order numbers in the sequence in which they are sent. Duplicates repeat one of the latest fifty
+// orders.
 func (s Settings) plan() (plan []string) {
 	number := func(i int) string { return fmt.Sprintf("A-%06d", i+1) }
 	random := rand.New(rand.NewPCG(s.Seed, 0))
@@ -42,7 +41,7 @@ func (s Settings) plan() (plan []string) {
 }
 
 // produce sends the plan at an even pace, each order as a new message.
-func (s *scene) produce(ctx context.Context) error {
+func (s *simulation) produce(ctx context.Context) error {
 	p, err := rocketmq.NewProducer(
 		producer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),
 		producer.WithGroupName(s.name),
@@ -67,11 +66,10 @@ func (s *scene) produce(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
-	s.ledger.endSending()
 	return nil
 }
 
-func (s *scene) send(ctx context.Context, p rocketmq.Producer, no string) error {
+func (s *simulation) send(ctx context.Context, p rocketmq.Producer, no string) error {
 	text, err := json.Marshal(body{order{no}})
 	if err != nil {
 		return err

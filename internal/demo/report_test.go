@@ -32,14 +32,14 @@ func TestThePlanSendsEveryOrderAndAShareOfThemAgain(t *testing.T) {
 	}
 }
 
-func TestTheVerdictIsAboutThePlayWithDedup(t *testing.T) {
+func TestOnlyTheRunWithDedupIsChecked(t *testing.T) {
 	t.Parallel()
 	bad := Result{Extra: 3, Lost: 2, unfinished: 1}
-	if err := (Report{Without: bad}).verdict(); err != nil {
+	if err := (Report{Without: bad}).check(); err != nil {
 		t.Errorf("without dedup anything may happen: got %v", err)
 	}
 	for _, with := range []Result{{Extra: 1}, {Lost: 1}, {unfinished: 1}} {
-		if err := (Report{With: with}).verdict(); !errors.Is(err, ErrWrong) {
+		if err := (Report{With: with}).check(); !errors.Is(err, ErrWrong) {
 			t.Errorf("%+v: got %v, want ErrWrong", with, err)
 		}
 	}

@@ -7,19 +7,18 @@ import (
 	"time"
 )
 
-// Settings are what a user can choose. [Settings.Flags] fills in the defaults.
+// Settings are the demo's options. [Settings.Flags] fills in the defaults.
 type Settings struct {
 	Messages   int    // distinct orders
 	Resend     int    // how many messages are sent again, in percent of the orders
-	Consumers  int    // at the start, 2 or more: two of them leave
-	Seed       uint64 // of what is sent again
+	Consumers  int    // consumers at the start; at least 2, because two leave
+	Seed       uint64 // the random seed that selects the duplicates
 	JSON       bool   // one JSON object instead of the table
 	NameServer string // host:port of a real name server; "": a RocketMQ in this process
 
-	// Ledger is a file that also counts the runs with dedup; "": none. With it, the demo
-	// goes on after it was killed: orders that an earlier demo has charged and recorded
-	// are not charged again. It needs a store that survives the process, so it has no flag
-	// here.
+	// Ledger is the path of a file that saves the charges of the run with deduplication, or "". With it, a killed
+	// demo can be resumed without charging recorded orders again. It needs a persistent store, so Flags defines no
+	// flag for it.
 	Ledger string
 }
 
@@ -28,17 +27,18 @@ func (s *Settings) Flags(f *flag.FlagSet) {
 	f.IntVar(&s.Messages, "messages", 1000, "how many orders there are")
 	f.IntVar(&s.Resend, "resend", 30, "how many messages the producer sends again, in `percent` of the orders")
 	f.IntVar(&s.Consumers, "consumers", 2, "how many consumers there are at the start, 2 to 20")
-	f.Uint64Var(&s.Seed, "seed", 1, "of what is random: which orders are sent again")
+	f.Uint64Var(&s.Seed, "seed", 1, "random seed that selects the orders to send again")
 	f.BoolVar(&s.JSON, "json", false, "write one JSON object instead of the table")
 	f.StringVar(&s.NameServer, "namesrv", "", "`host:port` of a real RocketMQ name server instead of one in this\n"+
 		"process; its retry delays make it take longer, and two topics of one run stay there")
 }
 
-func (s Settings) keep() time.Duration {
+// retention returns how long the demo's records live: a day if the demo can be resumed, otherwise only briefly.
+func (s Settings) retention() time.Duration {
 	if s.Ledger != "" {
-		return keepLedger
+		return 24 * time.Hour
 	}
-	return keep
+	return 10 * time.Minute
 }
 
 // Validate reports every setting that is out of bounds.

@@ -34,7 +34,7 @@ func (forgetful) Claim(_ context.Context, claims []store.Claim) {
 	}
 }
 
-// boastful says of everything that it is done.
+// boastful reports every key as done.
 type boastful struct{ store.Store }
 
 func (boastful) Claim(_ context.Context, claims []store.Claim) {

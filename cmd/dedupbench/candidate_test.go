@@ -13,18 +13,18 @@ import (
 
 func TestAProgramIsMeasuredByItsReportOrAsAWhole(t *testing.T) {
 	t.Parallel()
-	who := contender{Command: `echo starting; echo "{\"seconds\":0.5,\"cpu_us\":4000,\"trips\":$DEDUPBENCH_KEYS}"`}
-	r, _, err := who.start(t.Context(), stage{Distinct: 400}.env())
+	who := candidate{Command: `echo starting; echo "{\"seconds\":0.5,\"cpu_us\":4000,\"trips\":$DEDUPBENCH_KEYS}"`}
+	r, _, err := who.start(t.Context(), workload{Distinct: 400}.env())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := r.figures(1000, time.Minute, 0); f[rate] != 2000 || f[cpuTime] != 4 || f[trips] != 0.4 {
+	if f := r.measurements(1000, time.Minute, 0); f[rate] != 2000 || f[cpuTime] != 4 || f[trips] != 0.4 {
 		t.Errorf("with a report: got %v, want 2000/s, 4 µs and 0.4 trips", f)
 	}
-	if f := (report{}).figures(1000, 2*time.Second, time.Millisecond); f[rate] != 500 || f[cpuTime] != 1 || f[p50] != 0 {
+	if f := (report{}).measurements(1000, 2*time.Second, time.Millisecond); f[rate] != 500 || f[cpuTime] != 1 || f[p50] != 0 {
 		t.Errorf("without one: got %v, want 500/s and 1 µs", f)
 	}
-	silent := contender{Command: "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done"}
+	silent := candidate{Command: "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done"}
 	if _, cpu, err := silent.start(t.Context(), nil); err != nil || cpu < 10*time.Millisecond {
 		t.Errorf("got %v of processor time and %v, want a loop's", cpu, err)
 	}
@@ -42,7 +42,7 @@ func TestARunThatLosesOrDoublesDoesNotCount(t *testing.T) {
 		"2 runs beyond the firs": {handName, report{Extra: 2}},
 		"0 runs beyond the firs": {plainName, report{}}, // it must run all duplicates
 	} {
-		err := c.r.fault(stage{Contender: c.who, Messages: 1000, Distinct: 800})
+		err := c.r.validate(workload{Candidate: c.who, Messages: 1000, Distinct: 800})
 		if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s, %+v: got %v, want %q", c.who, c.r, err, want)
 		}
@@ -54,7 +54,7 @@ func TestAProgramThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	began := time.Now()
-	who := contender{Command: "echo waiting >&2; sleep 60 & sleep 60; true"}
+	who := candidate{Command: "echo waiting >&2; sleep 60 & sleep 60; true"}
 	_, _, err := who.start(ctx, nil)
 	if err == nil || !strings.Contains(err.Error(), "deadline exceeded") || !strings.HasSuffix(err.Error(), "\n  waiting") {
 		t.Errorf("got %v, want the deadline and what it said", err)
@@ -68,22 +68,22 @@ func TestAnotherRevisionTakesPart(t *testing.T) {
 	t.Parallel()
 	repository, temp := t.TempDir(), t.TempDir()
 	create := `git init -q && mkdir -p cmd/dedupbench && cd cmd/dedupbench && echo 'module example.org/x' >../../go.mod &&
-		echo 'package main; import "os"; func main() { println(os.Getenv("DEDUPBENCH_CONTENDER"), os.Args[1]); os.Exit(1) }' >stage.go &&
-		git add ../.. && git -c user.name=x -c user.email=x commit -qm first && rm stage.go`
+		echo 'package main; import "os"; func main() { println(os.Getenv("DEDUPBENCH_CONTENDER"), os.Args[1]); os.Exit(1) }' >workload.go &&
+		git add ../.. && git -c user.name=x -c user.email=x commit -qm first && rm workload.go`
 	if err := command(t.Context(), repository, "sh", "-c", create); err != nil {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	s := settings{Against: "HEAD", stage: stage{Warmup: "topic"}}
+	s := settings{Against: "HEAD", workload: workload{Warmup: "topic"}}
 	if err := s.addRevision(t.Context(), repository, temp, &log); err != nil {
 		t.Fatal(err)
 	}
 	if s.Warmup != "" || !strings.Contains(log.String(), "HEAD does not warm up") {
 		t.Errorf("got the warm-up %q and %q, want none, as the revision has none", s.Warmup, log.String())
 	}
-	_, _, err := s.Field[0].start(t.Context(), nil)
-	if err == nil || !strings.HasSuffix(err.Error(), "ours contend") || s.Field[0].Name != "HEAD" {
-		t.Errorf("%s: got %v, want its ours to contend", s.Field[0].Name, err)
+	_, _, err := s.Candidates[0].start(t.Context(), nil)
+	if err == nil || !strings.HasSuffix(err.Error(), "ours contend") || s.Candidates[0].Name != "HEAD" {
+		t.Errorf("%s: got %v, want its ours to contend", s.Candidates[0].Name, err)
 	}
 	trees, err := exec.Command("git", "-C", repository, "worktree", "list").Output()
 	if left, _ := filepath.Glob(filepath.Join(temp, "tree")); err != nil || len(left) > 0 || strings.Count(string(trees), "\n") != 1 {

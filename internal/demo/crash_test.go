@@ -11,14 +11,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-func TestADeadConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
+func TestACrashedConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var gone atomic.Bool
-	s, ctx := single.Of(mortal{records, &gone}), t.Context()
+	s, ctx := single.Of(crashableStore{records, &gone}), t.Context()
 	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Owner: store.NewOwner()}
 	request := func(id string, token store.Owner) store.Claim {
 		key := store.Key{Application: "demo", Topic: "orders", ID: id}
@@ -38,7 +38,7 @@ func TestADeadConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		"renew":   s.Renew(ctx, held.Key, held.Owner),
 		"release": s.Release(ctx, held.Key, held.Owner, true),
 	} {
-		if !errors.Is(err, errGone) || store.ErrorClassOf(err) != store.NotRetryable {
+		if !errors.Is(err, errCrashed) || store.ErrorClassOf(err) != store.NotRetryable {
 			t.Errorf("dead: %s: got %v, want a permanent refusal", op, err)
 		}
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-func clock() clocks { return clocks{at: time.Now()} }
+func clock() snapshot { return snapshot{at: time.Now()} }
 
 // deliver hands messages to a callback, each the first and only one of its key.
 func deliver(t *testing.T, cb listener.Callback, from, to int) {
 	t.Helper()
 	var msgs []*primitive.MessageExt
 	for n := from; n < to; n++ {
-		msgs = append(msgs, &primitive.MessageExt{Message: *message("orders", headSize, n, n)})
+		msgs = append(msgs, &primitive.MessageExt{Message: *message("orders", headerSize, n, n)})
 	}
 	_, _ = cb(t.Context(), msgs...) // its answer is for the broker
 }
@@ -30,12 +30,12 @@ func answer(result consumer.ConsumeResult) listener.Callback {
 
 func TestARunIsOverWhenEveryMessageIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	count := newTally(stage{Messages: 5, Distinct: 5}, clock)
-	good := count.around(each(count.handle))
+	count := newRecorder(workload{Messages: 5, Distinct: 5}, clock)
+	good := count.wrap(each(count.handle))
 	deliver(t, good, 0, 1)
 	deliver(t, good, 0, 1) // the broker delivers it again
-	deliver(t, count.around(answer(consumer.ConsumeRetryLater)), 1, 4)
-	deliver(t, count.around(answer(consumer.ConsumeSuccess)), 4, 5) // drops it
+	deliver(t, count.wrap(answer(consumer.ConsumeRetryLater)), 1, 4)
+	deliver(t, count.wrap(answer(consumer.ConsumeSuccess)), 4, 5) // drops it
 	select {
 	case <-count.done:
 		t.Fatal("it is over although three messages are not acknowledged")
@@ -51,8 +51,8 @@ func TestARunIsOverWhenEveryMessageIsAcknowledged(t *testing.T) {
 func TestAddedTimeIsThatWithoutUserCode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		count := newTally(stage{Messages: 3, Distinct: 3, Work: time.Millisecond}, clock)
-		deliver(t, count.around(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		count := newRecorder(workload{Messages: 3, Distinct: 3, Work: time.Millisecond}, clock)
+		deliver(t, count.wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			time.Sleep(3 * time.Millisecond) // before
 			ends := make(chan error)
 			for i, m := range msgs { // each begins before the last one ends
@@ -76,8 +76,8 @@ func TestAddedTimeIsThatWithoutUserCode(t *testing.T) {
 func TestTheOfferedRateIsKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		count := newTally(stage{Messages: 100, Distinct: 100, Rate: 1000}, clock)
-		cb := count.around(each(count.handle))
+		count := newRecorder(workload{Messages: 100, Distinct: 100, Rate: 1000}, clock)
+		cb := count.wrap(each(count.handle))
 		for n := 0; n < 100; n += 2 {
 			go deliver(t, cb, n, n+2)
 		}

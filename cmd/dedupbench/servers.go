@@ -12,13 +12,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// server keeps the contenders' records. It has the servers that they use.
-type server struct {
+// servers holds connections to the Redis and MySQL servers under test, to read their CPU time and to clean up.
+type servers struct {
 	redis *redis.Client
 	mysql *sql.DB
 }
 
-func openServer(ctx context.Context, s stage, layered bool) (v server, err error) {
+func openServers(ctx context.Context, s workload, layered bool) (v servers, err error) {
 	if s.Store == inRedis || layered {
 		v.redis = redis.NewClient(&redis.Options{Addr: s.Redis})
 		err = v.redis.Ping(ctx).Err()
@@ -35,7 +35,7 @@ func openServer(ctx context.Context, s stage, layered bool) (v server, err error
 }
 
 // cpu is the processor time in seconds that each server has used, 0 if that is unknown.
-func (v server) cpu(ctx context.Context) (redis, mysql float64) {
+func (v servers) cpu(ctx context.Context) (redis, mysql float64) {
 	if v.redis != nil {
 		info := v.redis.InfoMap(ctx, "cpu")
 		redis = seconds(info.Item("CPU", "used_cpu_user")) + seconds(info.Item("CPU", "used_cpu_sys"))
@@ -46,8 +46,9 @@ func (v server) cpu(ctx context.Context) (redis, mysql float64) {
 	return redis, mysql
 }
 
-// mysqlCPU asks Linux, as MySQL does not tell it. It knows a server on this machine only.
-func (v server) mysqlCPU(ctx context.Context) float64 {
+// mysqlCPU reads the MySQL server's CPU time from /proc, because MySQL does not report it. It returns 0 for a
+// server on another machine.
+func (v servers) mysqlCPU(ctx context.Context) float64 {
 	var host, file string
 	err := v.mysql.QueryRowContext(ctx, "SELECT @@hostname, @@pid_file").Scan(&host, &file)
 	if own, _ := os.Hostname(); err != nil || host != own {
@@ -65,12 +66,13 @@ func (v server) mysqlCPU(ctx context.Context) float64 {
 }
 
 func seconds(text string) float64 {
-	v, _ := strconv.ParseFloat(text, 64) // 0 is unknown
+	v, _ := strconv.ParseFloat(text, 64) // 0 means that the time is unknown
 	return v
 }
 
-// forget removes the records of a run. Records that it cannot remove do no harm.
-func (v server) forget(s stage) {
+// removeRecords deletes the Redis keys and MySQL tables of a run. Errors are ignored: leftovers only take up
+// space.
+func (v servers) removeRecords(s workload) {
 	ctx := context.Background()
 	if v.mysql != nil {
 		_, _ = v.mysql.ExecContext(ctx, "DROP TABLE IF EXISTS "+s.Table+", "+s.ordersTable())

@@ -17,19 +17,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// contendVerb makes this program one contender; consume starts it so.
-const contendVerb = "contend"
+// workerCommand is the hidden subcommand that runs one built-in candidate in a child process. Its name must not
+// change, because -against passes it to builds of older revisions.
+const workerCommand = "contend"
 
-// contend consumes the topic of the stage in its environment and prints a report. It stops
-// and closes nothing, as the end of the process does that.
-func contend(ctx context.Context, out, log io.Writer) int {
-	s, err := stageOf(os.LookupEnv)
+// runWorker consumes the workload described by the environment variables and prints a JSON report. It leaves
+// consumers and connections open, because the process exits next.
+func runWorker(ctx context.Context, out, log io.Writer) int {
+	s, err := workloadFromEnv(os.LookupEnv)
 	if err != nil {
-		fmt.Fprintf(log, "dedupbench: %s is not for use by hand: %v\n", contendVerb, err)
+		fmt.Fprintf(log, "dedupbench: %s is not for use by hand: %v\n", workerCommand, err)
 		return 2
 	}
 	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn})))
-	r, err := perform(ctx, s)
+	r, err := runWorkload(ctx, s)
 	if err == nil {
 		err = json.NewEncoder(out).Encode(r)
 	}
@@ -40,11 +41,11 @@ func contend(ctx context.Context, out, log io.Writer) int {
 	return 0
 }
 
-// perform consumes all messages of the stage, after those of the warm-up.
-func perform(ctx context.Context, s stage) (r report, err error) {
+// runWorkload consumes the warm-up topic and then the measured topic.
+func runWorkload(ctx context.Context, s workload) (r report, err error) {
 	calls := new(roundTrips)
-	now := func() clocks { return clocks{time.Now(), ownCPU(), calls.count.Load()} }
-	protect, err := open(ctx, s, calls)
+	now := func() snapshot { return snapshot{time.Now(), processCPU(), calls.count.Load()} }
+	protect, err := newCallbackFactory(ctx, s, calls)
 	if err != nil {
 		return r, err
 	}
@@ -69,9 +70,10 @@ func perform(ctx context.Context, s stage) (r report, err error) {
 	return r, err
 }
 
-// consumeAll returns when all messages are acknowledged. The consumer goes on without any.
-func consumeAll(ctx context.Context, s stage, protect guard, now func() clocks) (r report, err error) {
-	t := newTally(s, now)
+// consumeAll starts a consumer and returns its report once every message is acknowledged. The consumer is left
+// running, idle.
+func consumeAll(ctx context.Context, s workload, protect callbackFactory, now func() snapshot) (r report, err error) {
+	t := newRecorder(s, now)
 	cb, err := protect(s, t.handle)
 	if err != nil {
 		return r, err
@@ -84,7 +86,7 @@ func consumeAll(ctx context.Context, s stage, protect guard, now func() clocks) 
 		consumer.WithConsumeGoroutineNums(s.Callbacks),
 	)
 	if err == nil {
-		err = c.Subscribe(s.Topic, consumer.MessageSelector{}, t.around(cb))
+		err = c.Subscribe(s.Topic, consumer.MessageSelector{}, t.wrap(cb))
 	}
 	if err == nil {
 		err = c.Start()

@@ -12,10 +12,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-func TestABookTellsTheNextProcessWhatWasRecorded(t *testing.T) {
+func TestALedgerFileTellsTheNextProcessWhatWasRecorded(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "ledger")
-	first := openedBook(t, path)
+	first := openTestLedger(t, path)
 	l := newLedger([]string{"A", "B", "C"}, first)
 	for _, order := range []string{"A", "B"} {
 		if err := l.charge(order); err != nil {
@@ -27,11 +27,11 @@ func TestABookTellsTheNextProcessWhatWasRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := store.Key{Application: "demo", Topic: "orders", ID: "A"}
-	if _, err := single.Of(noted{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
+	if _, err := single.Of(ledgerStore{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 
-	second := openedBook(t, path)
+	second := openTestLedger(t, path)
 	if got, want := second.String(), "1 orders were charged and recorded before, 1 charged only"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -52,17 +52,17 @@ func TestAFileThatIsNoLedgerIsLeftAlone(t *testing.T) {
 	if err := os.WriteFile(path, []byte("Dear Sirs\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openBook(path); err == nil || !strings.Contains(err.Error(), "is not the ledger of a demo") {
+	if _, err := openLedgerFile(path); err == nil || !strings.Contains(err.Error(), "is not the ledger of a demo") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
 
-func openedBook(t *testing.T, path string) *book {
+func openTestLedger(t *testing.T, path string) *ledgerFile {
 	t.Helper()
-	b, err := openBook(path)
+	b, err := openLedgerFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = b.close() })
+	t.Cleanup(func() { _ = b.file.Close() })
 	return b
 }

@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// contender is a way to consume the topic: one of this program's own, or a command.
-type contender struct {
+// candidate is one of the consumers being compared: a built-in one, or a shell command given with -contender.
+type candidate struct {
 	Name, Command string
-	Runs          []figures
+	Runs          []measurements
 	Invalid       bool
 }
 
-// report is the line that a contender may print; format explains it.
+// report is the JSON line that a candidate may print last. docs/benchmarks.md describes the fields.
 type report struct {
 	Messages int     `json:"messages"`
 	Lost     int     `json:"lost"`
 	Extra    int     `json:"extra"`
-	Deferred int     `json:"deferred"` // messages that were sent back and came again
+	Deferred int     `json:"deferred"` // messages that were redelivered
 	Warmup   int     `json:"warmup"`
 	Seconds  float64 `json:"seconds"`
 	CPU      float64 `json:"cpu_us"`
@@ -33,13 +33,13 @@ type report struct {
 	Trips    int     `json:"trips"`
 }
 
-// start runs the program to its end and returns its report and processor time.
-func (c *contender) start(ctx context.Context, env []string) (r report, cpu time.Duration, err error) {
+// start runs the candidate's process until it exits, and returns its report and its CPU time.
+func (c *candidate) start(ctx context.Context, env []string) (r report, cpu time.Duration, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return r, 0, err
 	}
-	cmd := exec.CommandContext(ctx, self, contendVerb)
+	cmd := exec.CommandContext(ctx, self, workerCommand)
 	if c.Command != "" {
 		cmd = exec.CommandContext(ctx, "sh", "-c", c.Command)
 	}
@@ -49,18 +49,18 @@ func (c *contender) start(ctx context.Context, env []string) (r report, cpu time
 	cmd.Stdout, cmd.Stderr = &out, &log
 	cmd.Env = append(os.Environ(), env...)
 	if err := errors.Join(cmd.Run(), context.Cause(ctx)); err != nil {
-		return r, 0, fmt.Errorf("%w\n%s", err, lastLines(log.String()))
+		return r, 0, fmt.Errorf("%w\n%s", err, lastLines(log.String(), 10))
 	}
-	if line := lastLine(out.String()); strings.HasPrefix(line, "{") {
+	if line := strings.TrimSpace(lastLines(out.String(), 1)); strings.HasPrefix(line, "{") {
 		err = json.Unmarshal([]byte(line), &r)
 	}
 	return r, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
 }
 
-// fault says what went wrong in a run that ended well.
-func (r report) fault(s stage) error {
+// validate returns an error if the report shows lost messages or an unexpected number of duplicate runs.
+func (r report) validate(s workload) error {
 	extra := 0
-	if s.Contender == plainName {
+	if s.Candidate == plainName {
 		extra = s.Messages - s.Distinct
 	}
 	switch {
@@ -74,8 +74,9 @@ func (r report) fault(s stage) error {
 	return nil
 }
 
-// figures are those that the contender reported, or else those of its whole process.
-func (r report) figures(messages float64, took, cpu time.Duration) (f figures) {
+// measurements converts a report to table columns. If the report has no times, the duration and CPU time of the
+// whole process are used.
+func (r report) measurements(messages float64, took, cpu time.Duration) (f measurements) {
 	f[rate], f[cpuTime] = messages/took.Seconds(), cpu.Seconds()*1e6/messages
 	if r.Seconds > 0 {
 		f[rate] = messages / r.Seconds
@@ -85,4 +86,10 @@ func (r report) figures(messages float64, took, cpu time.Duration) (f figures) {
 	}
 	f[p50], f[p99], f[trips] = r.P50, r.P99, float64(r.Trips)/messages
 	return f
+}
+
+// lastLines returns the last n lines of a program's output, indented.
+func lastLines(text string, n int) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return "  " + strings.Join(lines[max(0, len(lines)-n):], "\n  ")
 }

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+// recorder measures a consumer independently of its store: which messages were acknowledged, how often each key
+// ran, and how long callbacks took. The measurement lasts from the first callback to the last acknowledgement.
+type recorder struct {
+	workload
+	now  func() snapshot
+	runs []atomic.Int32 // handler calls, indexed by key number
+	done chan struct{}  // closed when every message is acknowledged
+
+	mu         sync.Mutex // guards the fields below
+	acked      []bool     // indexed by message number
+	left       int        // messages that are not acknowledged yet
+	paced      int        // messages that the rate limit has scheduled
+	deferred   int        // messages in callbacks that asked for another delivery
+	begun, end snapshot
+	added      []time.Duration // the duration of each callback, minus the time spent in the handler
+}
+
+// snapshot is a reading of the wall clock, the CPU time and the round-trip counter.
+type snapshot struct {
+	at    time.Time
+	cpu   time.Duration // of this process
+	trips int64
+}
+
+func newRecorder(s workload, now func() snapshot) *recorder {
+	return &recorder{
+		workload: s, now: now, runs: make([]atomic.Int32, s.Distinct), done: make(chan struct{}),
+		acked: make([]bool, s.Messages), left: s.Messages, added: make([]time.Duration, 0, s.Messages),
+	}
+}
+
+// wrap returns a callback that applies the rate limit, calls the given callback, and records its duration and
+// result.
+func (t *recorder) wrap(cb listener.Callback) listener.Callback {
+	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		t.waitForRate(len(msgs))
+		own := new(handlerTimer)
+		if t.Work > 0 {
+			ctx = context.WithValue(ctx, handlerTimerKey{}, own)
+		}
+		began := time.Now()
+		result, err := cb(ctx, msgs...)
+		added := time.Since(began) - own.sum
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.added = append(t.added, added)
+		if err != nil || result != consumer.ConsumeSuccess {
+			t.deferred += len(msgs)
+		} else {
+			t.acknowledge(msgs)
+		}
+		return result, err
+	}
+}
+
+// waitForRate sleeps until the rate limit allows the next n messages to start.
+func (t *recorder) waitForRate(n int) {
+	t.mu.Lock()
+	if t.begun.at.IsZero() {
+		t.begun = t.now()
+	}
+	due := t.begun.at
+	if t.Rate > 0 {
+		due = due.Add(time.Duration(t.paced) * time.Second / time.Duration(t.Rate))
+	}
+	t.paced += n
+	t.mu.Unlock()
+	time.Sleep(time.Until(due))
+}
+
+// acknowledge marks messages as acknowledged, and ends the measurement after the last one. The caller holds the
+// mutex.
+func (t *recorder) acknowledge(msgs []*primitive.MessageExt) {
+	if t.left == 0 {
+		return
+	}
+	for _, m := range msgs {
+		if n, _ := parseBody(m.Body); !t.acked[n] {
+			t.acked[n] = true
+			t.left--
+		}
+	}
+	if t.left == 0 {
+		t.end = t.now()
+		close(t.done)
+	}
+}
+
+// handle is the handler that every candidate calls. It counts the run, simulates the work and never fails.
+func (t *recorder) handle(ctx context.Context, m *primitive.MessageExt) error {
+	_, key := parseBody(m.Body)
+	t.runs[key].Add(1)
+	if own, ok := ctx.Value(handlerTimerKey{}).(*handlerTimer); ok {
+		own.sleep(t.Work)
+	}
+	return nil
+}
+
+// report returns the results of a finished run.
+func (t *recorder) report() report {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := report{
+		Messages: t.Messages - t.left, Deferred: t.deferred,
+		Seconds: t.end.at.Sub(t.begun.at).Seconds(), CPU: micros(t.end.cpu - t.begun.cpu),
+		Trips: int(t.end.trips - t.begun.trips),
+	}
+	for i := range t.runs {
+		n := int(t.runs[i].Load())
+		r.Lost, r.Extra = r.Lost+max(0, 1-n), r.Extra+max(0, n-1)
+	}
+	slices.Sort(t.added)
+	r.P50, r.P99 = micros(t.added[len(t.added)/2]), micros(t.added[len(t.added)*99/100])
+	return r
+}
+
+func micros(d time.Duration) float64 { return d.Seconds() * 1e6 }
+
+type handlerTimerKey struct{}
+
+// handlerTimer measures the time that one callback spends in the handler. Handler calls that overlap are counted
+// once.
+type handlerTimer struct {
+	mu      sync.Mutex // guards the fields below
+	running int
+	since   time.Time
+	sum     time.Duration
+}
+
+func (o *handlerTimer) sleep(work time.Duration) {
+	o.mu.Lock()
+	o.running++
+	if o.running == 1 {
+		o.since = time.Now()
+	}
+	o.mu.Unlock()
+	time.Sleep(work)
+	o.mu.Lock()
+	o.running--
+	if o.running == 0 {
+		o.sum += time.Since(o.since)
+	}
+	o.mu.Unlock()
+}

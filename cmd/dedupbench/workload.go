@@ -1,0 +1,73 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"time"
+)
+
+// workload describes one run. It is passed to the candidate's process in the DEDUPBENCH_ environment variables,
+// which docs/benchmarks.md lists.
+type workload struct {
+	NameServer, Topic, Group string
+	Warmup                   string // a topic to consume before the measurement; "" for none
+	Messages, Distinct       int    // the number of messages, and of different keys among them
+	Batch, Callbacks, Rate   int
+	Work, Linger             time.Duration
+	Transact                 bool
+	Store, Redis, MySQL      string
+	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
+	Candidate, Profile       string
+}
+
+// variables binds each field to a flag that is named like its environment variable. The flags do the parsing and
+// formatting. Builds of other revisions and users' programs read the variables too, so never rename one.
+func (s *workload) variables() *flag.FlagSet {
+	f := flag.NewFlagSet("", flag.ContinueOnError)
+	for name, field := range map[string]*string{
+		"NAMESRV": &s.NameServer, "TOPIC": &s.Topic, "WARMUP": &s.Warmup, "GROUP": &s.Group,
+		"STORE": &s.Store, "REDIS": &s.Redis, "PREFIX": &s.Prefix, "MYSQL": &s.MySQL, "TABLE": &s.Table,
+		"CONTENDER": &s.Candidate, "PROFILE": &s.Profile,
+	} {
+		f.StringVar(field, "DEDUPBENCH_"+name, *field, "")
+	}
+	for name, field := range map[string]*int{
+		"MESSAGES": &s.Messages, "KEYS": &s.Distinct, "BATCH": &s.Batch, "CALLBACKS": &s.Callbacks, "RATE": &s.Rate,
+	} {
+		f.IntVar(field, "DEDUPBENCH_"+name, *field, "")
+	}
+	f.DurationVar(&s.Work, "DEDUPBENCH_WORK", s.Work, "")
+	f.DurationVar(&s.Linger, "DEDUPBENCH_CLAIM_DELAY", s.Linger, "")
+	f.BoolVar(&s.Transact, "DEDUPBENCH_TX", s.Transact, "")
+	return f
+}
+
+// warmup returns the workload of the warm-up: a fifth of the messages, with a separate topic, group and key
+// prefix.
+func (s workload) warmup() workload {
+	s.Topic, s.Group, s.Prefix = s.Warmup, s.Group+"-warmup", s.Prefix+"warmup:"
+	s.Messages /= 5
+	s.Distinct = s.Messages
+	return s
+}
+
+// env returns the workload as NAME=value environment variables.
+func (s workload) env() (all []string) {
+	s.variables().VisitAll(func(f *flag.Flag) { all = append(all, f.Name+"="+f.Value.String()) })
+	return all
+}
+
+// workloadFromEnv reads a workload from the environment variables.
+func workloadFromEnv(lookup func(string) (string, bool)) (s workload, err error) {
+	variables := s.variables()
+	variables.VisitAll(func(f *flag.Flag) {
+		if text, has := lookup(f.Name); has && f.Value.Set(text) != nil {
+			err = errors.Join(err, fmt.Errorf("%s is %q", f.Name, text))
+		}
+	})
+	if err == nil && s.Messages == 0 {
+		err = errors.New("DEDUPBENCH_MESSAGES is missing")
+	}
+	return s, err
+}
