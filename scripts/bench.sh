@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Measures whole consumers and prints tables for docs/benchmarks.md, docs/layers.md and sample/README.md.
+# Measures whole consumers and prints tables for docs/benchmarks.md and docs/layers.md.
 #
 #   scripts/bench.sh          print them
 #   scripts/bench.sh -write   and put them into the pages
 #
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, DEDUP_BENCH_MESSAGES (20000) the messages in a
-# run, and DEDUP_BENCH_TIME (2s) the time for each row of sample/README.md.
+# run, and DEDUP_BENCH_TIME (2s) the time for each row of the table of transactions.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -96,4 +96,4 @@ awk 'BEGIN { print "| | trips | tx/s | x-plain |\n|---|--:|--:|--:|" }
     printf "| %s | %.2f | %d | %.2f |\n", $1, $5, $7, $9
   }
   END { print "" }' "$work/modes" >"$work/rows"
-publish bench sample/README.md <"$work/rows"
+publish bench docs/benchmarks.md <"$work/rows"

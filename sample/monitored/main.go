@@ -49,8 +49,8 @@ func main() {
 func run(ctx context.Context, dir string, port net.Listener) {
 	index := must(sqlitestore.Open(ctx, filepath.Join(dir, "records.db"), sqlitestore.Options{}))
 	defer index.Close()
-	keeper := must(filter.NewManager(index, 10_000, filter.ManagerOptions{}))
-	records := must(layeredstore.New(index, nil, layeredstore.Options{Filter: keeper}))
+	filters := must(filter.NewManager(index, 10_000, filter.ManagerOptions{}))
+	records := must(layeredstore.New(index, nil, layeredstore.Options{Filter: filters}))
 	sweeper := must(sweep.New(index, sweep.Options{}))
 	reconciler := must(reconcile.New(records, reconcile.Options{Application: "billing", Verifier: lookUp, Retry: resend}))
 	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
@@ -69,7 +69,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	watch := func(ctx context.Context) error { return l.Watch(ctx, "billing") }
-	for _, service := range []func(context.Context) error{watch, keeper.Run, sweeper.Run, reconciler.Run} {
+	for _, service := range []func(context.Context) error{watch, filters.Run, sweeper.Run, reconciler.Run} {
 		background.Go(func() { check(service(ctx)) })
 	}
 	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, IdleTimeout: time.Minute}
@@ -91,7 +91,7 @@ func charge(order int) error {
 	return dedup.Permanent(dedup.WithClass("currency is empty", err))
 }
 
-// No order here is ever left half done; sample/reconcile shows what these two do.
+// The reconciler is here only for its metrics. sample/reconcile has real versions of these two functions.
 func lookUp(context.Context, store.Key) (store.Finding, error) { return store.FindingUnknown, nil }
 func resend(context.Context, store.Key) error                  { return errors.ErrUnsupported }
 

@@ -1,8 +1,7 @@
 // Command quickstart shows in a few seconds what this library does; it needs only
 // Go. A producer sends orders, many of them twice, while one consumer joins, one is
 // stopped and one crashes: first without the library, then with it. Use this when you
-// look at this module for the first time. Your application needs only the function
-// callback in demo/member.go.
+// look at this module for the first time. For code to copy, see sample/consumer.
 //
 //	go run ./sample/quickstart
 //
@@ -28,7 +27,7 @@ func main() {
 	var s demo.Settings
 	s.Flags(flag.CommandLine)
 	flag.Parse()
-	listener.LogTo(slog.New(slog.DiscardHandler)) // the client tells of every cut connection
+	listener.LogTo(slog.New(slog.DiscardHandler)) // the client logs every connection that the demo cuts
 
 	err := s.Validate()
 	if flag.NArg() > 0 {

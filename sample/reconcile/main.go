@@ -1,128 +1,112 @@
-// Command reconcile has records in one database and orders in another, so no
-// transaction covers both. A consumer is killed again and again after it has applied an
-// order and before this is recorded. The next consumer asks a Verifier whether the order
-// was applied. Other orders come without a message and their process dies, so no broker
-// delivers them again; a reconciler finishes those. Use this when you want code to copy:
-// you need verify, newConsumer, newReconciler and sample/mysql/database.
-//
-//	go run ./sample/reconcile -namesrv 127.0.0.1:9876 -records 'root@tcp(127.0.0.1:3306)/dedup' \
-//	  -shop 'root@tcp(127.0.0.2:3306)/shop'
-//
-// The last line counts the kills, the work of the reconciler, and the rows of the tables,
-// which have no unique index: extra orders were applied twice, lost ones never, and
-// unfinished ones are not recorded as done. If one of these is not 0, the exit code is 1.
+// Command reconcile keeps its records in Redis and its orders in MySQL, so no transaction covers both.
+// After a crash, a Verifier looks up whether the order was saved, and a reconciler finishes the orders whose
+// message is never redelivered. Use this when your handler works in another system that you can query.
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"flag"
-	"fmt"
-	"os"
+	"database/sql"
+	"encoding/json"
+	"log"
+	"os/signal"
 	"sync"
-	"time"
+	"syscall"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/stage"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/mysql/database"
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+	_ "github.com/go-sql-driver/mysql" // registers the driver
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// settings are the flags. The name of the run is that of topic and group, and of its
-// rows in the tables.
-type settings struct {
-	stage.Run
-	records, shop string
-	orders        int
+// A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
+const dsn = "root@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=10s&writeTimeout=5s"
+
+// shop stands for the other system.
+type shop struct {
+	db       *sql.DB
+	producer rocketmq.Producer
+}
+
+func (s shop) saveOrder(ctx context.Context, _ *primitive.MessageExt) error {
+	run, _ := dedup.FromContext(ctx)
+	_, err := s.db.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", run.Key.ID)
+	return err
+}
+
+// verify reports whether an interrupted run has saved its order.
+func (s shop) verify(ctx context.Context, k store.Key) (store.Finding, error) {
+	var saved bool
+	err := s.db.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM orders WHERE no = ?", k.ID).Scan(&saved)
+	switch {
+	case err != nil:
+		return store.FindingUnknown, err
+	case saved:
+		return store.Happened, nil
+	}
+	return store.NotHappened, nil
+}
+
+// resend publishes the message of an unsaved order again. The tag is part of the key, so it must be the same.
+func (s shop) resend(ctx context.Context, k store.Key) error {
+	body, err := json.Marshal(map[string]any{"order": map[string]string{"no": k.ID}})
+	if err != nil {
+		return err
+	}
+	_, err = s.producer.SendSync(ctx, primitive.NewMessage(k.Topic, body).WithTag(k.Tag))
+	return err
 }
 
 func main() {
-	records := stage.DSN("records", "of the `database` with the records", "RECORDS_DSN")
-	shop := flag.String("shop", "", "of the `database` with the orders, on any server, or the variable SHOP_DSN\n"+
-		"(default that of the records)")
-	orders := flag.Int("orders", 100, "how many orders there are; every fourth comes without a message")
-	stage.Main(func(ctx context.Context, r stage.Run) error {
-		return run(ctx, settings{r, *records, cmp.Or(*shop, os.Getenv("SHOP_DSN"), *records), *orders})
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	s := openShop(ctx)
+	records, err := redisstore.New(redis.NewClient(redisstore.ClientOptions("127.0.0.1:6379")), redisstore.Options{})
+	check(err)
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
+		Key:        key.JSON("order.no"),
+		MissingKey: key.MissingDeadLetter,
+		Policy:     dedup.Policy{Verifier: s.verify},
 	})
+	check(err)
+	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	check(err)
+	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, s.saveOrder))
+
+	r, err := reconcile.New(records, reconcile.Options{Application: "billing", Verifier: s.verify, Retry: s.resend})
+	check(err)
+	var wg sync.WaitGroup
+	wg.Go(func() { check(r.Run(ctx)) })
+	check(c.Start())
+	<-ctx.Done()
+	check(l.Shutdown(context.Background(), c))
+	wg.Wait()
+	check(s.producer.Shutdown())
 }
 
-func run(ctx context.Context, s settings) (err error) {
-	db, records, err := database.Records(ctx, s.records, 16)
+func openShop(ctx context.Context) shop {
+	db, err := sql.Open("mysql", dsn)
 	if err != nil {
-		return fmt.Errorf("-records: %w", err)
+		log.Fatal("the DSN is malformed") // err can contain the password
 	}
-	defer func() { err = errors.Join(err, records.Wait(ctx), db.Close()) }()
-	shop, err := openShop(ctx, s)
-	if err != nil {
-		return fmt.Errorf("-shop: %w", err)
-	}
-	defer func() { err = errors.Join(err, shop.db.Close()) }()
-	switch s.Part {
-	case consuming:
-		return consume(s, shop, records)
-	case checkingOut:
-		return checkOut(ctx, s, shop, records)
-	}
-	return lead(ctx, s, shop, records)
+	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS orders (no VARCHAR(64) NOT NULL, KEY (no))")
+	check(err)
+	p, err := rocketmq.NewProducer(producer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	check(err)
+	check(p.Start())
+	return shop{db, p}
 }
 
-// consume is the process that is killed.
-func consume(s settings, shop *shop, records store.Store) error {
-	stop, err := newConsumer(s, records, shop)
+func check(err error) {
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	stage.AwaitLeave()
-	return stop()
-}
-
-// lead sends the orders, has others apply them, and reconciles.
-func lead(ctx context.Context, s settings, shop *shop, records *mysqlstore.Store) error {
-	if err := s.CreateTopics(ctx, s.Name); err != nil {
-		return err
-	}
-	producer, err := s.Producer()
-	if err != nil {
-		return err
-	}
-	p := publisher{producer}
-	defer func() { _ = p.Shutdown() }() // it has nothing of ours left
-	for i := range s.orders {
-		if byCheckOut(i) {
-			continue
-		}
-		if err := p.publish(ctx, s.key(i)); err != nil {
-			return err
-		}
-	}
-	r, err := newReconciler(s, records, shop, p)
-	if err != nil {
-		return err
-	}
-	if _, err := once(ctx, s, checkingOut); err != nil {
-		return err
-	}
-	kills, err := finish(ctx, s, shop, records, r)
-	return errors.Join(err, conclude(ctx, shop, records, kills+1, r.Stats()))
-}
-
-// finish has a consumer process and the reconciler work until every order is
-// applied and marked.
-func finish(
-	ctx context.Context, s settings, shop *shop, records store.Inspector, r *reconcile.Reconciler,
-) (kills int, err error) {
-	ctx, leave := context.WithTimeout(ctx, 5*time.Minute)
-	var beside sync.WaitGroup
-	var reconciled, consumed error
-	beside.Go(func() { reconciled = r.Run(ctx) })
-	beside.Go(func() {
-		defer leave() // without a consumer there is nothing to wait for
-		kills, consumed = again(ctx, s, consuming)
-	})
-	waiting := await(ctx, shop, records)
-	leave()
-	beside.Wait()
-	return kills, errors.Join(reconciled, consumed, waiting)
 }

@@ -16,7 +16,7 @@ import (
 // Shop books orders and takes their item out of stock, in two tables of the database
 // that has the records. Each of its Book methods is a handler for SubscribeTx.
 type Shop struct {
-	Orders, Stock string // tables
+	Orders, Stock string // the names of the tables
 
 	sqlx *sqlx.DB
 	gorm *gorm.DB
@@ -28,10 +28,10 @@ type Order struct {
 	Item string `db:"item"`
 }
 
-// Item is what all orders are about.
+// Item is the only product that the shop sells.
 const Item = "pen"
 
-// NewShop returns a shop on pool. Pass the pool of the records: the transaction is theirs.
+// NewShop returns a shop that uses the given tables. Pass the same connection pool as to the store.
 func NewShop(pool *sql.DB, orders, stock string) (*Shop, error) {
 	g, err := openGORM(pool)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Shop) BookBySQL(ctx context.Context, tx *sql.Tx, m *primitive.MessageEx
 	return err
 }
 
-// alreadyBooked marks the error of the primary key of the orders.
+// alreadyBooked turns a duplicate-key error from the orders table into dedup.AlreadyDone.
 func alreadyBooked(err error) error {
 	if e := (*mysql.MySQLError)(nil); errors.As(err, &e) && e.Number == 1062 {
 		return dedup.AlreadyDone(err)

@@ -1,4 +1,4 @@
-// Package clients has consumers with other clients than those that have a listener here: Sarama and
+// Package clients has consumers for clients that have no listener in this library: Sarama and
 // kafka-go for Kafka, and the gRPC client of RocketMQ 5. Use this when you consume with one of them:
 // copy its file and once.go.
 package clients
@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// once runs work unless the order is done, and tries again until it is. Commit the offset when it
-// returns nil. Its error is that of ctx.
+// once runs the work unless the order is done, and retries until it succeeds or ctx ends. Commit the offset when
+// once returns nil.
 func once(ctx context.Context, guard *dedup.Guard, order string, work func(context.Context) error) error {
 	key := store.Key{Application: "billing", Topic: "orders", ID: order}
 	for {

@@ -13,11 +13,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// openGORM opens GORM once, on the pool of the records. What a program sets here
-// counts in transactions, too.
+// openGORM opens GORM on the store's connection pool. Its settings also apply inside the messages' transactions.
 func openGORM(pool *sql.DB) (*gorm.DB, error) {
 	return gorm.Open(mysql.New(mysql.Config{Conn: pool}), &gorm.Config{
-		TranslateError: true, // the errors of the server become GORM's, such as ErrDuplicatedKey
+		TranslateError: true, // converts the server's errors to GORM's, such as ErrDuplicatedKey
 		Logger:         logger.Discard,
 	})
 }
@@ -27,7 +26,7 @@ func openGORM(pool *sql.DB) (*gorm.DB, error) {
 // its Transaction uses a savepoint. Do not open a new gorm.DB for each transaction: it would
 // parse every model again.
 func GORM(ctx context.Context, g *gorm.DB, tx *sql.Tx) *gorm.DB {
-	session := g.Session(&gorm.Session{NewDB: true, Context: ctx}) // Context gives it a Statement of its own
+	session := g.Session(&gorm.Session{NewDB: true, Context: ctx}) // setting Context clones the Statement
 	session.Statement.ConnPool = tx
 	return session
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// SaramaHandler charges each order once. Pass it to Consume of a sarama.ConsumerGroup, and call that
-// again when it returns: it does at every rebalance. Sarama calls ConsumeClaim for each partition in a
-// goroutine of its own.
+// SaramaHandler charges each order once. Pass it to Consume of a sarama.ConsumerGroup, and call Consume again
+// whenever it returns, as it does at every rebalance. Sarama calls ConsumeClaim in a separate goroutine for each
+// partition.
 type SaramaHandler struct {
 	Guard  *dedup.Guard
 	Charge func(context.Context, *sarama.ConsumerMessage) error

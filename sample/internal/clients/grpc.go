@@ -10,19 +10,19 @@ import (
 
 // View is a message of RocketMQ 5; *golang.MessageView of its gRPC client is one.
 type View interface {
-	GetTopic() string  // without namespace
-	GetKeys() []string // that the producer has set
-	GetBody() []byte   // of the message
+	GetTopic() string  // the topic, without the namespace
+	GetKeys() []string // the keys that the producer set
+	GetBody() []byte   // the message body
 }
 
 // SimpleConsumer is the part of golang.SimpleConsumer that acknowledges.
 type SimpleConsumer[M View] interface {
-	Ack(ctx context.Context, m M) error                 // the message does not come again
-	ChangeInvisibleDuration(m M, d time.Duration) error // it comes again after d
+	Ack(ctx context.Context, m M) error                 // acknowledges the message
+	ChangeInvisibleDuration(m M, d time.Duration) error // redelivers the message after a delay
 }
 
 // HandleView charges the order of one message that the consumer has received. If another process is
-// charging it, the message comes again when that must have ended.
+// charging it, the message is redelivered after that process's lease.
 func HandleView[M View](
 	ctx context.Context, c SimpleConsumer[M], guard *dedup.Guard, m M, charge func(context.Context, M) error,
 ) error {

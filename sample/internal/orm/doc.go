@@ -1,15 +1,14 @@
 // Package orm has handlers that write with sqlx, GORM or plain database/sql, in one
-// transaction with the record of the message. Use this when your code has one of them and
-// must save each order exactly once: copy [SQLX] or [GORM]. It is its own module, so that
-// the library depends on neither.
+// transaction with the record of the message. Use this when your code uses one of them and
+// must save each order exactly once: copy [SQLX] or [GORM].
 //
 // With every library:
 //
 //   - Write through the transaction and begin none of your own. Savepoints are allowed.
 //     Never call Commit or Rollback, and create no tables: MySQL commits before that.
 //   - Return every error. After a deadlock or a lock timeout nothing is committed, and the
-//     message comes again. Open the pool with mysqlstore.Connector, so that this holds even
+//     message is retried. Open the pool with mysqlstore.Connector, so that this holds even
 //     if a handler ignores an error.
 //   - If a unique index of your table says that the work is done, return dedup.AlreadyDone.
-//     The message then does not come again.
+//     The message is then acknowledged.
 package orm
