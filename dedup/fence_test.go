@@ -72,7 +72,7 @@ func TestAFenceThatCannotBeDrawnIsNone(t *testing.T) {
 		f.Next(storetest.FencingToken, storetest.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		b.Deliver(t.Context(), d, func(ctx context.Context) error {
-			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, storetest.ErrCutBefore) {
+			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, storetest.ErrInjected) {
 				t.Errorf("got %d, %v; want the store's error", n, err)
 			}
 			if n, err := dedup.FencingToken(ctx); n == 0 || err != nil {

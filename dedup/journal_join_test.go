@@ -45,7 +45,7 @@ func TestTwoSuccessesOfOneKeyAreOneInTheJournal(t *testing.T) {
 		var both sync.WaitGroup
 		for range 2 {
 			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}
-			both.Go(func() { want(t, b.Deliver(t.Context(), d, holdFor(time.Second)), dedup.Ran, storetest.ErrCutBefore) })
+			both.Go(func() { want(t, b.Deliver(t.Context(), d, holdFor(time.Second)), dedup.Ran, storetest.ErrInjected) })
 		}
 		both.Wait()
 		if got := b.Stats().PendingWrites; got != 1 {
@@ -78,7 +78,7 @@ func TestAFlushDoesNotWaitForTheNextTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
-		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrCutBefore)
+		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrInjected)
 		began := time.Now()
 		if b.endUnrecorded(t, 1); time.Since(began) > 10*time.Millisecond {
 			t.Errorf("the flush took %v", time.Since(began))
@@ -90,7 +90,7 @@ func TestAPanicOfTheStoreLeavesASuccessInTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
-		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrCutBefore)
+		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrInjected)
 		l.mu.Lock()
 		l.away = struct{ store.Store }{} // each call panics
 		l.mu.Unlock()

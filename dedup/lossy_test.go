@@ -28,9 +28,9 @@ type lossy struct {
 func newLossy(t *testing.T, f *storetest.Faults) (*bench, *lossy) {
 	l := &lossy{claims: map[store.Owner]int{}, releasedTokens: map[store.Owner]bool{}}
 	b := newBench(t, func(s store.Store) store.Store {
-		l.Store, l.away = s.(*memstore.Store), storetest.Flaky(s, &storetest.Faults{
+		l.Store, l.away = s.(*memstore.Store), (&storetest.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
-		})
+		}).Wrap(s)
 		return struct{ store.Store }{l} // not Instant
 	})
 	return b, l

@@ -54,8 +54,8 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most = store.MaxDuration
 		f := &storetest.Faults{}
-		b := newBench(t, func(s store.Store) store.Store { return storetest.Flaky(s, f) })
-		g, err := dedup.New(storetest.Flaky(b.store, f), dedup.Options{
+		b := newBench(t, func(s store.Store) store.Store { return f.Wrap(s) })
+		g, err := dedup.New(f.Wrap(b.store), dedup.Options{
 			CallTimeout: most, ClaimTimeout: most, SettleTimeout: most,
 		})
 		if err != nil {

@@ -16,11 +16,11 @@ import (
 
 func newFlaky(t *testing.T) (*bench, *storetest.Faults) {
 	f := &storetest.Faults{Delay: time.Minute}
-	return newBench(t, func(s store.Store) store.Store { return storetest.Flaky(s, f) }), f
+	return newBench(t, func(s store.Store) store.Store { return f.Wrap(s) }), f
 }
 
 // down cuts every call from now on, up to a number that no test reaches.
-func down(f *storetest.Faults, kind storetest.Fault, ops ...storetest.Op) {
+func down(f *storetest.Faults, kind storetest.Fault, ops ...string) {
 	for _, op := range ops {
 		for range 500 {
 			f.Next(op, kind)
@@ -218,7 +218,7 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 				down(f, storetest.CutBefore, storetest.Claim)
 				b := newBench(t, func(s store.Store) store.Store {
 					slow.Store = s.(*memstore.Store)
-					return storetest.Flaky(slow, f)
+					return f.Wrap(slow)
 				})
 				p := dedup.Policy{Lease: time.Second, MaxConsumeTime: time.Hour, OnStoreDown: c.outage}
 				if c.abort {

@@ -33,7 +33,7 @@ func TestASuccessThatCannotBeRecordedIsStillASuccess(t *testing.T) {
 		p.OnStoreDown = dedup.RetryLater
 		began := time.Now()
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
-		want(t, r, dedup.Ran, storetest.ErrCutBefore)
+		want(t, r, dedup.Ran, storetest.ErrInjected)
 		if !r.Unrecorded {
 			t.Errorf("got %+v, want unrecorded", r)
 		}

@@ -150,7 +150,7 @@ func routed(ctx context.Context, nameServer producer.Option, body []byte) {
 	check(err)
 }
 
-func filtered(ctx context.Context, index *mysqlstore.Store, recent layeredstore.Recent) {
+func filtered(ctx context.Context, index *mysqlstore.Store, recent store.Store) {
 	orders, err := filter.NewManager(index, 10_000_000, filter.ManagerOptions{})
 	check(err)
 	records, err := layeredstore.New(index, recent, layeredstore.Options{Filter: orders})
@@ -162,7 +162,7 @@ func filtered(ctx context.Context, index *mysqlstore.Store, recent layeredstore.
 	check(err)
 }
 
-func shared(client redis.UniversalClient, index *mysqlstore.Store) layeredstore.Filter {
+func shared(client redis.UniversalClient, index *mysqlstore.Store) *redisfilter.Filter {
 	orders, err := redisfilter.New(client, "orders", index, 1_000_000_000, redisfilter.Options{MaxBytes: 4 << 30})
 	check(err)
 	return orders

@@ -16,9 +16,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // BenchmarkDeliveryWithRedis delivers as the client does: every batch in a new
@@ -26,7 +26,7 @@ import (
 func BenchmarkDeliveryWithRedis(b *testing.B) {
 	const callbacks = 64
 	client := redis.NewClient(&redis.Options{
-		Addr: storetest.Server(b, "DEDUP_TEST_REDIS"), ContextTimeoutEnabled: true, ReadTimeout: time.Second,
+		Addr: testserver.Shared(b, "DEDUP_TEST_REDIS"), ContextTimeoutEnabled: true, ReadTimeout: time.Second,
 		PoolSize: callbacks, Protocol: 2,
 	})
 	b.Cleanup(func() { _ = client.Close() })

@@ -17,10 +17,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // victimTask is the environment variable that makes the test binary a consumer
@@ -178,7 +178,7 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 			s := newScene(t, realBroker, 4)
 			if kind == "MariaDB" {
 				s.Table = "test_" + store.NewOwner().String()
-				s.keepRecordsInMySQL(storetest.Server(t, "DEDUP_TEST_MARIADB"))
+				s.keepRecordsInMySQL(testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 				defer s.dropTable()
 			}
 			task, err := json.Marshal(s.place)

@@ -7,7 +7,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // stage is the broker on which a test plays its scenes.
@@ -52,8 +51,8 @@ func (on stage) longLease() time.Duration {
 func (s *scene) enter() {
 	s.t.Helper()
 	if s.stage == realBroker {
-		s.NameServer, s.Levels = storetest.Server(s.t, "DEDUP_TEST_NAMESRV"), testLevels()
-		s.keepRecordsIn(storetest.Server(s.t, "DEDUP_TEST_REDIS"))
+		s.NameServer, s.Levels = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV"), testLevels()
+		s.keepRecordsIn(testserver.Shared(s.t, "DEDUP_TEST_REDIS"))
 		return
 	}
 	s.rmq = rmqtest.Start(s.t)

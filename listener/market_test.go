@@ -14,10 +14,10 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // market is business data in the database of the records. Its orders are there,
@@ -39,7 +39,7 @@ func onDatabases(t *testing.T, test func(t *testing.T, address string)) {
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
-			test(t, storetest.Server(t, server.env))
+			test(t, testserver.Shared(t, server.env))
 		})
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // wire counts round trips: writes, of which these clients send one for each.
@@ -82,7 +82,7 @@ func BenchmarkMode(b *testing.B) {
 func benchMarket(b *testing.B, w *wire) *market {
 	b.Helper()
 	config := mysql.NewConfig()
-	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", storetest.Server(b, "DEDUP_TEST_MARIADB"), "dedup"
+	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", testserver.Shared(b, "DEDUP_TEST_MARIADB"), "dedup"
 	config.InterpolateParams = true
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	config.DialFunc = w.dial
@@ -96,7 +96,7 @@ func benchMarket(b *testing.B, w *wire) *market {
 func (m *market) besideInRedis(w *wire) delivery {
 	m.t.Helper()
 	client := redis.NewClient(&redis.Options{
-		Addr: storetest.Server(m.t, "DEDUP_TEST_REDIS"), ContextTimeoutEnabled: true, ReadTimeout: time.Second,
+		Addr: testserver.Shared(m.t, "DEDUP_TEST_REDIS"), ContextTimeoutEnabled: true, ReadTimeout: time.Second,
 		Dialer: w.dial, Protocol: 2,
 	})
 	m.t.Cleanup(func() { _ = client.Close() }) // nothing is left to lose

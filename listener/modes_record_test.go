@@ -109,14 +109,14 @@ func (m *market) abandon(no string, after bool) {
 }
 
 // verify looks the order up.
-func (m *market) verify(ctx context.Context, k store.Key) (reconcile.Finding, error) {
+func (m *market) verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	var status string
 	err := m.db.QueryRowContext(ctx, "SELECT status FROM "+m.orders+" WHERE no = ?", k.ID).Scan(&status)
 	switch {
 	case err != nil:
-		return reconcile.Unknown, err
+		return store.FindingUnknown, err
 	case status == "booked":
-		return reconcile.Happened, nil
+		return store.Happened, nil
 	}
-	return reconcile.NotHappened, nil
+	return store.NotHappened, nil
 }

@@ -8,17 +8,17 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // openShards opens two databases, on different servers, and a store over both that
 // picks by the last digit of the order.
 func openShards(t *testing.T) (even, odd *market, records *mysqlstore.Sharded) {
 	t.Helper()
-	even = openMarket(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), "")
-	odd = openMarket(t, storetest.Server(t, "DEDUP_TEST_NEWEST_MYSQL"), "")
+	even = openMarket(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
+	odd = openMarket(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "")
 	pick := func(k store.Key) int { return int(k.ID[len(k.ID)-1]) % 2 }
 	records, err := mysqlstore.NewSharded(pick, even.records, odd.records)
 	if err != nil {

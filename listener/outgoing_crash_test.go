@@ -11,10 +11,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // stepTask is the environment variable that makes the test binary a consumer of
@@ -112,7 +112,7 @@ func TestAStepThatDiesIsHandedOverOnce(t *testing.T) {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
 			c := newChain(t, realBroker)
-			c.MySQL = storetest.Server(t, "DEDUP_TEST_MARIADB")
+			c.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 			v := c.startStep(point)
 			c.send("A-1")
 			eventually(t, "the process is there", func() bool { return len(v.running()) > 0 })

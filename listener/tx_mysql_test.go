@@ -18,11 +18,11 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // noLog is a guard without a log.
@@ -37,7 +37,7 @@ type shop struct {
 
 func openShop(t *testing.T) (*shop, *mysqlstore.Store) {
 	t.Helper()
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	db := sql.OpenDB(mysqlstore.Connector(connectorTo(t, address, "")))
 	db.SetMaxOpenConns(24)
 	db.SetMaxIdleConns(24)

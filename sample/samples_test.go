@@ -24,10 +24,10 @@ import (
 	_ "github.com/go-sql-driver/mysql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // Each sample gets every order twice, is restarted, and gets the same orders a third time before some new ones.
@@ -143,7 +143,7 @@ func (f *fixture) build(sample, topic string) (program string) {
 		"127.0.0.1:6379": "DEDUP_TEST_REDIS", "127.0.0.1:3306": "DEDUP_TEST_MARIADB",
 	} {
 		if strings.Contains(text, address) {
-			text = strings.ReplaceAll(text, address, storetest.Server(f.t, env))
+			text = strings.ReplaceAll(text, address, testserver.Shared(f.t, env))
 		}
 	}
 	if strings.Contains(text, "@tcp(") {
@@ -162,7 +162,7 @@ func (f *fixture) build(sample, topic string) (program string) {
 
 func (f *fixture) createDatabase() {
 	var err error
-	f.db, err = sql.Open("mysql", "root@tcp("+storetest.Server(f.t, "DEDUP_TEST_MARIADB")+")/")
+	f.db, err = sql.Open("mysql", "root@tcp("+testserver.Shared(f.t, "DEDUP_TEST_MARIADB")+")/")
 	f.check(err)
 	_, err = f.db.Exec("CREATE DATABASE " + f.name)
 	f.check(err)
@@ -195,7 +195,7 @@ func (f *fixture) await(what string, done func() bool) {
 
 // rocketMQ creates the topics with one queue each, so that new orders are delivered after earlier duplicates.
 func (f *fixture) rocketMQ() func([]byte) {
-	servers := []string{storetest.Server(f.t, "DEDUP_TEST_NAMESRV")}
+	servers := []string{testserver.Shared(f.t, "DEDUP_TEST_NAMESRV")}
 	for _, topic := range []string{"-orders", "-shipments"} {
 		f.check(rmqadmin.CreateTopic(f.t.Context(), f.name+topic, 1, servers, rmqadmin.Options{}))
 	}
@@ -210,7 +210,7 @@ func (f *fixture) rocketMQ() func([]byte) {
 }
 
 func (f *fixture) kafka() func([]byte) {
-	p, err := kgo.NewClient(kgo.SeedBrokers(storetest.Server(f.t, "DEDUP_TEST_KAFKA")), kgo.AllowAutoTopicCreation())
+	p, err := kgo.NewClient(kgo.SeedBrokers(testserver.Shared(f.t, "DEDUP_TEST_KAFKA")), kgo.AllowAutoTopicCreation())
 	f.check(err)
 	f.t.Cleanup(p.Close)
 	send := func(body []byte) {

@@ -22,8 +22,7 @@ type Verifier func(ctx context.Context, k Key) (Finding, error)
 // listed here, means FindingUnknown.
 type Finding uint8
 
-// The answers of a [Verifier]. Packages dedup and reconcile name them Unknown,
-// Happened and NotHappened.
+// The answers of a [Verifier]. Package dedup has them too, for the Verifier of a Policy.
 const (
 	FindingUnknown Finding = iota // cannot tell; the key is looked up again later
 	Happened                      // the work is done; the key is completed without a run

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // TestMain lets the test binary act as a candidate's child process.
@@ -69,8 +69,8 @@ var onServers = []struct{ store, env string }{
 func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
-			code, rows, log := runBenchmark(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"),
-				"-store", c.store, "-"+c.store, storetest.Server(t, c.env), "-batch", "4")
+			code, rows, log := runBenchmark(t, "-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"),
+				"-store", c.store, "-"+c.store, testserver.Shared(t, c.env), "-batch", "4")
 			if code != 0 || len(rows) != 5 { // with two lines of the head
 				t.Fatalf("got exit code %d and %v, want 0 and three consumers\n%s", code, rows, log)
 			}
@@ -84,8 +84,8 @@ func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 }
 
 func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
-	code, rows, log := runBenchmark(t, "-namesrv", storetest.Server(t, "DEDUP_TEST_NAMESRV"), "-store", "mysql",
-		"-mysql", storetest.Server(t, "DEDUP_TEST_MARIADB"), "-redis", storetest.Server(t, "DEDUP_TEST_REDIS"),
+	code, rows, log := runBenchmark(t, "-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"), "-store", "mysql",
+		"-mysql", testserver.Shared(t, "DEDUP_TEST_MARIADB"), "-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"),
 		"-tx", "-messages", "400", "-contenders", "plain,ours,layered")
 	if code != 0 || len(rows[layeredName]) < len(rows[oursName]) || rows[layeredName][redisCPU] == "–" {
 		t.Errorf("got exit code %d and %v, want 0 and the time of Redis with layers\n%s", code, rows, log)
@@ -95,7 +95,7 @@ func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
 func TestTheRecordsOfARunAreRemoved(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
-			address, id := storetest.Server(t, c.env), store.NewOwner().String()
+			address, id := testserver.Shared(t, c.env), store.NewOwner().String()
 			s := workload{Store: c.store, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
 			v, err := openServers(t.Context(), s, false)
 			if err != nil {

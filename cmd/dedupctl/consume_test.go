@@ -18,12 +18,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func client(t *testing.T) *redis.Client {
 	t.Helper()
-	c := redis.NewClient(&redis.Options{Addr: storetest.Server(t, "DEDUP_TEST_REDIS")})
+	c := redis.NewClient(&redis.Options{Addr: testserver.Shared(t, "DEDUP_TEST_REDIS")})
 	t.Cleanup(func() { c.Close() })
 	return c
 }

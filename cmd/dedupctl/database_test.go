@@ -11,8 +11,8 @@ import (
 	_ "github.com/go-sql-driver/mysql" // to look at the records
 	_ "modernc.org/sqlite"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 const sceneStore = `store: {redis: {addrs: [REDIS], prefix: "OWN:", read_timeout: READ}}`
@@ -62,7 +62,7 @@ func newTable(t *testing.T, open func() (*sql.DB, error)) string {
 
 func TestConsumeWithRecordsInADatabase(t *testing.T) {
 	t.Parallel()
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	open := func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") }
 	table := newTable(t, open)
 	s := newScene(t, sceneStore, "store: {type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, "+

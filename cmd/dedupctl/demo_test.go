@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
@@ -22,7 +22,7 @@ func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
 	for name, records := range map[string]func(*testing.T) string{
 		"memory": func(*testing.T) string { return "memory" },
 		"sqlite": func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "dedup.db") },
-		"redis":  func(t *testing.T) string { return "redis://" + storetest.Server(t, "DEDUP_TEST_REDIS") + "/0" },
+		"redis":  func(t *testing.T) string { return "redis://" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "/0" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

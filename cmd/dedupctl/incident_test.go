@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // ctl runs a command for operators, and logs it as docs/operations.md shows it.
@@ -64,7 +64,7 @@ esac; echo $DEDUP_KEY >>charged`
 
 // incident starts a consumer on RocketMQ, MariaDB and Redis whose filter is 85 % full.
 func incident(t *testing.T) (scene, *process) {
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	mysql := "mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " + table + "}"
 	s := newScene(t, "store: {", "store: {type: layered, layered: {filter_keys: 2000}, "+mysql+", ",

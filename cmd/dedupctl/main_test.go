@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // binary is the program under test, as a user builds it.
@@ -161,11 +161,11 @@ var hasty = []string{"LEASE", "8s", "READ", "600ms"}
 // newScene makes a scene; changes are pairs of old and new text of its file.
 func newScene(t *testing.T, changes ...string) scene {
 	t.Helper()
-	namesrv := storetest.Server(t, "DEDUP_TEST_NAMESRV")
+	namesrv := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	own := "ctl-" + store.NewOwner().String()[:12]
 	s := scene{dir: t.TempDir(), topic: own, prefix: own + ":"}
 	text := strings.NewReplacer(append(changes,
-		"NAMESRV", namesrv, "REDIS", storetest.Server(t, "DEDUP_TEST_REDIS"), "OWN", own,
+		"NAMESRV", namesrv, "REDIS", testserver.Shared(t, "DEDUP_TEST_REDIS"), "OWN", own,
 		"READ", "1s", "LEASE", "15s",
 	)...).Replace(sceneFile)
 	s.file = s.write(t, "consumer.yaml", text)

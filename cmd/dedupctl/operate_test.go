@@ -22,12 +22,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // onKafka moves a scene to the real Kafka.
 func onKafka(t *testing.T, s scene) scene {
-	address := storetest.Server(t, "DEDUP_TEST_KAFKA")
+	address := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	kafka, err := kadm.NewOptClient(kgo.SeedBrokers(address))
 	if err == nil {
 		defer kafka.Close()
@@ -42,7 +41,7 @@ func onKafka(t *testing.T, s scene) scene {
 }
 
 func inNamespace(t *testing.T, s scene) scene {
-	servers := []string{storetest.Server(t, "DEDUP_TEST_NAMESRV")}
+	servers := []string{testserver.Shared(t, "DEDUP_TEST_NAMESRV")}
 	if err := rmqadmin.CreateTopic(t.Context(), s.topic, 2, servers, rmqadmin.Options{Namespace: "ns"}); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +112,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	scene{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
 	scene{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
-	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
+	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
 
 	for _, server := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_MYSQL", "DEDUP_TEST_NEWEST_MYSQL"} {
@@ -125,7 +124,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 
 // inMySQL is inUse with a table of its own, and a way to run statements.
 func inMySQL(t *testing.T, server string) (f string, s store.Store, table string, run func(string)) {
-	address := storetest.Server(t, server)
+	address := testserver.Shared(t, server)
 	open := func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") }
 	table = newTable(t, open)
 	f, s = inUse(t, "type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, migrate: true, table: "+table+"}")

@@ -22,9 +22,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // inUse writes a configuration with nothing but a store, and returns it with that store.
@@ -51,8 +51,8 @@ func inUse(t *testing.T, section string) (string, store.Store) {
 
 func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 	t.Parallel()
-	redis := "redis: {addrs: ['" + storetest.Server(t, "DEDUP_TEST_REDIS") + "']"
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	redis := "redis: {addrs: ['" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "']"
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	mysql := func(t *testing.T) string {
 		return "type: mysql, mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " +
 			newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
@@ -157,7 +157,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 	t.Parallel()
 	index := "sqlite: {file: '" + filepath.Join(t.TempDir(), "records.db") + "'}"
-	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + storetest.Server(t, "DEDUP_TEST_REDIS") + "']}, " + index
+	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "']}, " + index
 	f, s := inUse(t, layers)
 	k := store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}
 	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {

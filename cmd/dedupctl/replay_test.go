@@ -13,7 +13,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // onBothBrokers runs a test with one retry for each message. changes are those of newScene.
@@ -103,12 +102,12 @@ func TestAReplayIsRefusedIfTheGroupDoesNotReadTheTopic(t *testing.T) {
 func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 	t.Parallel()
 	s := onKafka(t, newScene(t))
-	_, records := inUse(t, "redis: {addrs: ['"+storetest.Server(t, "DEDUP_TEST_REDIS")+"'], prefix: '"+s.prefix+"'}")
+	_, records := inUse(t, "redis: {addrs: ['"+testserver.Shared(t, "DEDUP_TEST_REDIS")+"'], prefix: '"+s.prefix+"'}")
 	guard, err := dedup.New(records, dedup.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA")),
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")),
 		kgo.ConsumerGroup(s.topic), kgo.ConsumeTopics(s.topic))
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +179,7 @@ func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 		s.consume(t, "echo >>runs")
 		s.produce(t, "K")
 		s.answers(t, "get --id K", "will be skipped")
-		address := storetest.Server(t, "DEDUP_TEST_REDIS")
+		address := testserver.Shared(t, "DEDUP_TEST_REDIS")
 		redis := testserver.NewProxy(t, address)
 		tool := s.variant(t, "tool.yaml", address, redis.Addr())
 		for runs, change := range []string{"replay --status done -y --reason=r", forgetK} {

@@ -15,16 +15,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // onServers is a configuration with names that nobody else has.
 func onServers(t *testing.T) config.Config {
 	t.Helper()
-	c := at(storetest.Server(t, "DEDUP_TEST_REDIS"))
-	_, port, err := net.SplitHostPort(storetest.Server(t, "DEDUP_TEST_NAMESRV"))
+	c := at(testserver.Shared(t, "DEDUP_TEST_REDIS"))
+	_, port, err := net.SplitHostPort(testserver.Shared(t, "DEDUP_TEST_NAMESRV"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,15 +10,15 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // The record of the Java original is MSGDEDUP:application:topic:tag:id, where id
 // is UNIQ_KEY unless somebody chose a key.
 func TestRecordsOfAJavaCompatibleConfigurationAreTheOriginals(t *testing.T) {
 	t.Parallel()
-	addr := storetest.Server(t, "DEDUP_TEST_REDIS")
+	addr := testserver.Shared(t, "DEDUP_TEST_REDIS")
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
 	c := at(addr)

@@ -53,7 +53,7 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 
 // openCache opens the cache of a layered store. If the Redis server fails its check, it only logs an error, because
 // consumers work without the cache.
-func recentStore(ctx context.Context, c config.Store) (layeredstore.Recent, func() error, error) {
+func recentStore(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	if c.Layered.Recent == "memory" {
 		s, err := memstore.New(memstore.Options{})
 		return s, func() error { return nil }, err

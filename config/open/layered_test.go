@@ -12,11 +12,10 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // inLayers is a configuration with a Redis in front of a file.
@@ -47,8 +46,8 @@ func claims(t *testing.T, s store.Store, k store.Key, want store.State) {
 
 func TestTheLayerInFrontKnowsWhatWasDoneBeforeTheStoreWasClosed(t *testing.T) {
 	t.Parallel()
-	file := inLayers(t, storetest.Server(t, "DEDUP_TEST_REDIS"))
-	database := atMySQL(t, storetest.Server(t, "DEDUP_TEST_MARIADB"))
+	file := inLayers(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+	database := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 	tables(t, database)
 	database.Store.Type, database.Store.Redis = "layered", file.Store.Redis
 	for name, c := range map[string]config.Config{"SQLite": file, "MariaDB": database} {
@@ -91,7 +90,7 @@ func TestConsumersStartWithoutTheLayerInFrontAndSaySo(t *testing.T) {
 		"nobody there": {"127.0.0.1:1", "store.redis.addrs: no server answers there"},
 		"silent":       {silent.Addr(), "store.redis.addrs: no server answers there"},
 		"another server": {
-			storetest.Server(t, "DEDUP_TEST_MARIADB"), "store.redis.addrs: the server at this address is not Redis",
+			testserver.Shared(t, "DEDUP_TEST_MARIADB"), "store.redis.addrs: the server at this address is not Redis",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,7 +149,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 
 func TestTheConfigurationKnowsTheDefaultOfTheLayers(t *testing.T) {
 	t.Parallel()
-	if got := config.Default().Store.Layered.Retention; got != layeredstore.DefaultRetention {
-		t.Errorf("got %v, want %v", got, layeredstore.DefaultRetention)
+	if got := config.Default().Store.Layered.Retention; got != settings.CacheRetention {
+		t.Errorf("got %v, want %v", got, settings.CacheRetention)
 	}
 }

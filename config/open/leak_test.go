@@ -16,24 +16,24 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // The consumer of the RocketMQ client leaves 12 goroutines behind each time. It
 // is left out here, so that ours are seen.
 func TestNothingIsLeftOfTwoHundredStartsAndStops(t *testing.T) {
-	nothingIsLeft(t, at(storetest.Server(t, "DEDUP_TEST_REDIS")), 200)
+	nothingIsLeft(t, at(testserver.Shared(t, "DEDUP_TEST_REDIS")), 200)
 }
 
 func TestNothingIsLeftOfStartsAndStopsWithADatabase(t *testing.T) {
 	t.Run("MariaDB", func(t *testing.T) {
-		c := atMySQL(t, storetest.Server(t, "DEDUP_TEST_MARIADB"))
+		c := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 		tables(t, c)
 		nothingIsLeft(t, c, 50)
 	})
 	t.Run("SQLite", func(t *testing.T) { nothingIsLeft(t, atFile(t), 50) })
-	t.Run("layers", func(t *testing.T) { nothingIsLeft(t, inLayers(t, storetest.Server(t, "DEDUP_TEST_REDIS")), 50) })
+	t.Run("layers", func(t *testing.T) { nothingIsLeft(t, inLayers(t, testserver.Shared(t, "DEDUP_TEST_REDIS")), 50) })
 }
 
 func nothingIsLeft(t *testing.T, c config.Config, cycles int) {

@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // atMySQL is a configuration with a table of its own, which it makes.
@@ -49,7 +48,7 @@ func onSQLServers(t *testing.T, test func(t *testing.T, c config.Config)) {
 	for name, env := range map[string]string{"MariaDB": "DEDUP_TEST_MARIADB", "MySQL": "DEDUP_TEST_NEWEST_MYSQL"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, atMySQL(t, storetest.Server(t, env)))
+			test(t, atMySQL(t, testserver.Shared(t, env)))
 		})
 	}
 }

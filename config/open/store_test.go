@@ -14,7 +14,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // secret must never be seen.
@@ -87,12 +86,12 @@ func TestTheMemoryStoreNeedsNoServer(t *testing.T) {
 }
 
 func TestTheTestRedisWorks(t *testing.T) {
-	works(t, at(storetest.Server(t, "DEDUP_TEST_REDIS")))
+	works(t, at(testserver.Shared(t, "DEDUP_TEST_REDIS")))
 }
 
 func TestADatabaseAtTheAddressOfRedisIsNamed(t *testing.T) {
 	t.Parallel()
-	fails(t, at(storetest.Server(t, "DEDUP_TEST_MARIADB")), "store.redis.addrs")
+	fails(t, at(testserver.Shared(t, "DEDUP_TEST_MARIADB")), "store.redis.addrs")
 }
 
 func TestWhatIsOnlyUnwiseIsLogged(t *testing.T) {
@@ -221,7 +220,7 @@ func TestACluster(t *testing.T) {
 
 func TestTheTestClusterWorks(t *testing.T) {
 	t.Parallel()
-	c := at(strings.Split(storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")...)
+	c := at(strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")...)
 	c.Store.Redis.Cluster = true
 	works(t, c)
 }
@@ -248,8 +247,8 @@ func TestSentinels(t *testing.T) {
 
 func TestTheTestSentinelsWork(t *testing.T) {
 	t.Parallel()
-	c := at(strings.Split(storetest.Server(t, "DEDUP_TEST_REDIS_SENTINEL"), ",")...)
-	c.Store.Redis.Sentinel.MasterName = storetest.Server(t, "DEDUP_TEST_REDIS_MASTER")
+	c := at(strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL"), ",")...)
+	c.Store.Redis.Sentinel.MasterName = testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER")
 	works(t, c)
 	c.Store.Redis.Sentinel.MasterName = "others"
 	fails(t, c, "store.redis.sentinel.master_name")

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func nothing(string) struct{} { return struct{}{} }
@@ -78,7 +78,7 @@ func TestTopicsAreBoundedAndValidText(t *testing.T) {
 }
 
 func TestEachAlertFiresAndNoneInAHealthyHour(t *testing.T) {
-	promtool := filepath.Join(storetest.Server(t, "DEDUP_TEST_PROMETHEUS"), "promtool")
+	promtool := filepath.Join(testserver.Shared(t, "DEDUP_TEST_PROMETHEUS"), "promtool")
 	if out, err := exec.Command(promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -1,6 +1,6 @@
 // Package testserver starts private servers that a test may break. Use this when a
 // test kills, pauses, fills or misconfigures a server, or loses its replies. If it only
-// needs a working server, use storetest.Server.
+// needs a working server, use [Shared].
 //
 // [Redis] starts a private redis-server, [Cluster] a Redis Cluster, [Sentinel] a
 // master with a replica under sentinels, [MariaDB], [MySQL] and [NewestMySQL] an SQL server.

@@ -13,17 +13,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // BenchmarkConsume takes b.N records of 200 bytes from 8 partitions: with the client alone, and with
 // this library and Redis.
 func BenchmarkConsume(b *testing.B) {
-	seeds := kgo.SeedBrokers(storetest.Server(b, "DEDUP_TEST_KAFKA"))
-	remote := redis.NewClient(redisstore.ClientOptions(storetest.Server(b, "DEDUP_TEST_REDIS")))
+	seeds := kgo.SeedBrokers(testserver.Shared(b, "DEDUP_TEST_KAFKA"))
+	remote := redis.NewClient(redisstore.ClientOptions(testserver.Shared(b, "DEDUP_TEST_REDIS")))
 	b.Cleanup(func() { _ = remote.Close() })
 	records, err := redisstore.New(remote, redisstore.Options{Prefix: "bench:" + store.NewOwner().String() + ":"})
 	if err != nil {

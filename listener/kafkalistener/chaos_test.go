@@ -15,11 +15,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // Processes consume while others join, leave and are killed. What people write by hand loses
@@ -58,14 +58,14 @@ func TestAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 }
 
 func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
-	kafka := storetest.Server(t, "DEDUP_TEST_KAFKA")
+	kafka := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	r := newRig(t, 4, kgo.SeedBrokers(kafka))
 	m := member{
 		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
-		Kafka: kafka, Redis: storetest.Server(t, "DEDUP_TEST_REDIS"),
+		Kafka: kafka, Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
 	}
 	if kind == "MariaDB" {
-		m.MySQL = storetest.Server(t, "DEDUP_TEST_MARIADB")
+		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 		createTables(t, &m)
 	}
 	records, err := m.openRecords()
@@ -84,14 +84,14 @@ type tale struct {
 }
 
 func survive(t *testing.T, mode mode, d time.Duration) {
-	r := newRig(t, 8, kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA")))
+	r := newRig(t, 8, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
 	m := member{
 		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
-		Kafka: storetest.Server(t, "DEDUP_TEST_KAFKA"), Redis: storetest.Server(t, "DEDUP_TEST_REDIS"),
+		Kafka: testserver.Shared(t, "DEDUP_TEST_KAFKA"), Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
 		Diary: filepath.Join(t.TempDir(), "diary"),
 	}
 	if mode == transacted {
-		m.MySQL = storetest.Server(t, "DEDUP_TEST_MARIADB")
+		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 		createTables(t, &m)
 	}
 	if err := os.WriteFile(m.Diary, nil, 0o600); err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 const orders, retries, deadLetters = brokertest.Orders, brokertest.Retries, brokertest.DeadLetters
@@ -27,7 +27,7 @@ const maxBody = 1_048_588 - 86
 
 func TestTheScenariosOfEveryBroker(t *testing.T) {
 	t.Parallel()
-	storetest.Server(t, "DEDUP_TEST_KAFKA")
+	testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	brokertest.Run(t, brokertest.Broker{
 		New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) },
 		EmptyBodies: true, MaxBody: maxBody, MaxHeaders: 1_000_000,
@@ -47,7 +47,7 @@ type driver struct {
 }
 
 func newDriver(t *testing.T) *driver {
-	seeds := kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA"))
+	seeds := kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA"))
 	d := &driver{
 		t: t, group: "billing-" + store.NewOwner().String(), seeds: seeds,
 		kafka: []kgo.Opt{

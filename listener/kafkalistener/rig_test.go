@@ -18,10 +18,10 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // rig is a Kafka with a topic for orders, a client for the test, and a store.
@@ -45,7 +45,7 @@ func onEach(t *testing.T, partitions int32, test func(r *rig)) {
 	})
 	t.Run("Kafka", func(t *testing.T) {
 		t.Parallel()
-		test(newRig(t, partitions, kgo.SeedBrokers(storetest.Server(t, "DEDUP_TEST_KAFKA"))))
+		test(newRig(t, partitions, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA"))))
 	})
 }
 

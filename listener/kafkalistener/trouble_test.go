@@ -24,7 +24,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestMembersThatJoinAndLeaveRepeatNothing(t *testing.T) {
@@ -266,7 +265,7 @@ func TestADeadLetterRunsWhenItIsSentAgain(t *testing.T) {
 // The consumer reaches the real broker through a proxy only.
 func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 	t.Parallel()
-	address := storetest.Server(t, "DEDUP_TEST_KAFKA")
+	address := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	proxy := testserver.NewProxy(t, address)
 	r, ran := newRig(t, 4, kgo.SeedBrokers(address)), &diary{}
 	direct := r.kafka

@@ -15,12 +15,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // The commands with which a test tidies up.
@@ -33,7 +33,7 @@ const (
 // A message is what the real broker and the real client make of it: on its first
 // delivery, and on two retries.
 func TestMessagesLookAsOnARealBroker(t *testing.T) {
-	server := storetest.Server(t, "DEDUP_TEST_NAMESRV")
+	server := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	listener.LogTo(slog.New(slog.DiscardHandler))
 	name := "listenertest-" + store.NewOwner().String()[:12]
 	createTopics(t, server, name)

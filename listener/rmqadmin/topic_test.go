@@ -15,9 +15,9 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // cluster is one name server and some brokers that know topics only.
@@ -329,7 +329,7 @@ func TestCreationRefusesWhatCannotWork(t *testing.T) {
 
 func TestTopicsOnARealBroker(t *testing.T) {
 	t.Parallel()
-	servers := []string{storetest.Server(t, "DEDUP_TEST_NAMESRV")}
+	servers := []string{testserver.Shared(t, "DEDUP_TEST_NAMESRV")}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	name := fmt.Sprintf("topics-%d", time.Now().UnixNano())

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 var record = flag.Bool("record", false, "write testdata/contract anew, as the broker of DEDUP_TEST_NAMESRV shows it")
@@ -89,7 +89,7 @@ func TestClientsSeeOfRmqtestWhatTheBrokerShowed(t *testing.T) {
 
 func TestBrokerShowsWhatWasRecorded(t *testing.T) {
 	t.Parallel()
-	nameServer := storetest.Server(t, "DEDUP_TEST_NAMESRV")
+	nameServer := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 func TestPrometheusAnswersEveryQueryOfTheDashboardAndTheAlerts(t *testing.T) {
-	programs, dir := storetest.Server(t, "DEDUP_TEST_PROMETHEUS"), t.TempDir()
+	programs, dir := testserver.Shared(t, "DEDUP_TEST_PROMETHEUS"), t.TempDir()
 	port := must(net.Listen("tcp", "127.0.0.1:0"))
 	var sample sync.WaitGroup
 	sample.Go(func() { run(t.Context(), dir, port) })

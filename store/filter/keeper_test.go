@@ -15,10 +15,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
 
-var _ layeredstore.Filter = (*filter.Manager)(nil)
+var _ interface{ Seen(store.Key) bool } = (*filter.Manager)(nil)
 
 // table is an index whose records are all kept for a day.
 type table struct {

@@ -12,13 +12,13 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // Two consumers share tables and restart in the middle. Their filters are made for a tenth of the keys, so
@@ -27,7 +27,7 @@ func TestEachKeyRunsOnceWhileFiltersAreReplaced(t *testing.T) {
 	t.Parallel()
 	t.Run("MariaDB", func(t *testing.T) {
 		t.Parallel()
-		runOnce(t, 10_000, onMariaDB(t, storetest.Server(t, "DEDUP_TEST_MARIADB")))
+		runOnce(t, 10_000, onMariaDB(t, testserver.Shared(t, "DEDUP_TEST_MARIADB")))
 	})
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()

@@ -77,12 +77,12 @@ func takes(messages int, handle func()) time.Duration {
 // the time of one with MariaDB alone. Both take turns, so that a busy moment of the machine
 // hits them alike.
 func BenchmarkAgainstTheIndexAlone(b *testing.B) {
-	inMemory := func(t testing.TB) layeredstore.Recent { return memory(t) }
+	inMemory := func(t testing.TB) cacheStore { return memory(t) }
 	for _, c := range []struct {
 		name       string
 		handle     func(*testing.B, store.Store, string, store.Key)
 		duplicates int // of ten messages
-		recent     func(testing.TB) layeredstore.Recent
+		recent     func(testing.TB) cacheStore
 	}{
 		{"claims without duplicates", claims, 0, onRedis},
 		{"claims with 90 % duplicates", claims, 9, onRedis},

@@ -14,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -24,10 +25,10 @@ import (
 )
 
 var (
-	_ layeredstore.Index  = (*mysqlstore.Store)(nil)
-	_ layeredstore.Index  = (*mysqlstore.Sharded)(nil)
-	_ layeredstore.Index  = (*sqlitestore.Store)(nil)
-	_ layeredstore.Recent = (*redisstore.Store)(nil)
+	_ layeredstore.Index = (*mysqlstore.Store)(nil)
+	_ layeredstore.Index = (*mysqlstore.Sharded)(nil)
+	_ layeredstore.Index = (*sqlitestore.Store)(nil)
+	_ cacheStore         = (*redisstore.Store)(nil)
 )
 
 // whole is a layered store with the Sweeper of its index, because the suite does not use store.As.
@@ -42,15 +43,15 @@ func wholeOf(s *layeredstore.Store) whole {
 }
 
 // badly are layers in front that work, and that misbehave in every way that they may.
-func badly(r func(testing.TB) layeredstore.Recent) map[string]func(testing.TB) layeredstore.Recent {
-	return map[string]func(testing.TB) layeredstore.Recent{
+func badly(r func(testing.TB) cacheStore) map[string]func(testing.TB) cacheStore {
+	return map[string]func(testing.TB) cacheStore{
 		"that works":              r,
-		"that forgets everything": func(t testing.TB) layeredstore.Recent { return &front{Recent: r(t), forgets: true} },
-		"that is told late": func(t testing.TB) layeredstore.Recent {
-			return &front{Recent: r(t), late: 30 * time.Millisecond}
+		"that forgets everything": func(t testing.TB) cacheStore { return &front{cacheStore: r(t), forgets: true} },
+		"that is told late": func(t testing.TB) cacheStore {
+			return &front{cacheStore: r(t), late: 30 * time.Millisecond}
 		},
-		"that fails at random": func(t testing.TB) layeredstore.Recent {
-			return &front{Recent: r(t), fails: func() bool { return rand.IntN(3) == 0 }}
+		"that fails at random": func(t testing.TB) cacheStore {
+			return &front{cacheStore: r(t), fails: func() bool { return rand.IntN(3) == 0 }}
 		},
 	}
 }
@@ -59,7 +60,7 @@ func badly(r func(testing.TB) layeredstore.Recent) map[string]func(testing.TB) l
 const hurry = 100 * time.Millisecond
 
 func TestContractInMemory(t *testing.T) {
-	for name, recent := range badly(func(t testing.TB) layeredstore.Recent { return memory(t) }) {
+	for name, recent := range badly(func(t testing.TB) cacheStore { return memory(t) }) {
 		t.Run("recent "+name, func(t *testing.T) {
 			storetest.Run(t, storetest.Harness{FakeTime: true, New: func(t testing.TB) store.Store {
 				s := layered(t, &index{Store: memory(t)}, recent(t), layeredstore.Options{})
@@ -77,7 +78,7 @@ func TestContractWithAFilterAlone(t *testing.T) {
 
 func TestContractOnSQLite(t *testing.T) {
 	t.Parallel()
-	all := badly(func(t testing.TB) layeredstore.Recent { return memory(t) })
+	all := badly(func(t testing.TB) cacheStore { return memory(t) })
 	for _, name := range []string{"that works", "that fails at random"} { // time is real here
 		t.Run("recent "+name, func(t *testing.T) {
 			t.Parallel()
@@ -121,7 +122,7 @@ func TestContractOnMariaDBAndRedis(t *testing.T) {
 // onMariaDB returns a store over a table of its own.
 func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 	t.Helper()
-	o, err := mysql.ParseDSN("root@tcp(" + storetest.Server(t, "DEDUP_TEST_MARIADB") + ")/dedup?innodb_lock_wait_timeout=1")
+	o, err := mysql.ParseDSN("root@tcp(" + testserver.Shared(t, "DEDUP_TEST_MARIADB") + ")/dedup?innodb_lock_wait_timeout=1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,9 +153,9 @@ func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 }
 
 // onRedis returns a store whose records are removed when the test ends.
-func onRedis(t testing.TB) layeredstore.Recent {
+func onRedis(t testing.TB) cacheStore {
 	t.Helper()
-	client := redis.NewClient(redisstore.ClientOptions(storetest.Server(t, "DEDUP_TEST_REDIS")))
+	client := redis.NewClient(redisstore.ClientOptions(testserver.Shared(t, "DEDUP_TEST_REDIS")))
 	prefix := "layeredstore-test-" + store.NewOwner().String() + ":"
 	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix})
 	if err != nil {
@@ -176,7 +177,7 @@ func onRedis(t testing.TB) layeredstore.Recent {
 
 // hooks reach into the table of the index. What they change, recent must have forgotten: it
 // would answer for the record until it has.
-func hooks(db *sql.DB, table string, s *layeredstore.Store, r layeredstore.Recent) storetest.Hooks {
+func hooks(db *sql.DB, table string, s *layeredstore.Store, r cacheStore) storetest.Hooks {
 	change := func(set string) func(context.Context, store.Store, store.Key) error {
 		return func(ctx context.Context, _ store.Store, k store.Key) error {
 			_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE key_hash = X'%x'", table, set, rule.Hash(k.Bounded())))

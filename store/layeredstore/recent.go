@@ -22,13 +22,14 @@ const (
 
 // recent is the layer in front, and what the Store knows about it.
 type recent struct {
-	layer   Recent
-	index   store.Inspector
-	instant bool // the layer answers from memory
-	keep    time.Duration
-	within  time.Duration // recent is told this long after the index has saved a key, or never
-	worth   worth
-	doubt   doubt
+	layer     store.Store
+	inspector store.Inspector
+	index     store.Inspector
+	instant   bool // the layer answers from memory
+	keep      time.Duration
+	within    time.Duration // recent is told this long after the index has saved a key, or never
+	worth     worth
+	doubt     doubt
 
 	start time.Time    // of the clock for until
 	until atomic.Int64 // recent is not asked before
@@ -53,9 +54,9 @@ type news struct {
 // hearsay is the news that the index has called k done, which leave open until when.
 func hearsay(k store.Key, t store.Owner) news { return news{key: k, token: t} }
 
-func newRecent(layer Recent, index store.Inspector, keep time.Duration) *recent {
+func newRecent(layer store.Store, inspector, index store.Inspector, keep time.Duration) *recent {
 	_, instant := layer.(interface{ Instant() })
-	return &recent{layer: layer, index: index, instant: instant, keep: keep, within: tellTime, start: time.Now()}
+	return &recent{layer: layer, inspector: inspector, index: index, instant: instant, keep: keep, within: tellTime, start: time.Now()}
 }
 
 // own is the key under which recent has k. Nobody claims it, so recent never says done
@@ -83,7 +84,7 @@ func (r *recent) ask(ctx context.Context, questions []store.DoneQuery) (done int
 	for i := range questions {
 		named[i].Key = own(questions[i].Key)
 	}
-	r.layer.LookUp(asked, named)
+	r.inspector.LookUp(asked, named)
 	failures := 0
 	for i := range named {
 		q := &questions[i]
@@ -210,11 +211,14 @@ func (r *recent) forget(ctx context.Context, k store.Key) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return r.layer.Forget(ctx, own(k))
+	return r.inspector.Forget(ctx, own(k))
 }
 
 // forgetful is a Recent that remembers nothing.
-type forgetful struct{ Recent }
+type forgetful struct {
+	store.Store
+	store.Inspector
+}
 
 func (forgetful) Instant() {}
 

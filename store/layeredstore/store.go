@@ -20,33 +20,17 @@ type Index interface {
 	store.Transactor
 }
 
-// Recent is the layer in front: a Store of redisstore, or one of memstore if duplicates come
-// to the same process.
-type Recent interface {
-	store.Store
-	store.Inspector
-}
-
-// Filter remembers which keys have been begun, so that Transact does not look for the record
-// of a new key. A wrong answer costs a statement and nothing else. It must be safe for
-// concurrent use.
-type Filter interface {
-	// Seen adds k and reports whether it may have been added before.
-	Seen(k store.Key) bool
-}
-
-// DefaultRetention is the Keep that zero [Options] mean.
-const DefaultRetention = settings.CacheRetention
-
 // Options tune a [Store]. The zero value works.
 type Options struct {
-	// Retention is how long recent remembers a done key, 0 means DefaultRetention. It is never more
+	// Retention is how long the cache remembers a done key, 1 s or more; 0 means 15 minutes. It is never more
 	// than half of the time for which the index keeps the record. Each new key takes memory
 	// for this long: about 400 bytes in memstore, 200 in Redis.
 	Retention time.Duration
 
-	// Filter is optional and used by Transact only. A Manager of package filter is one.
-	Filter Filter
+	// Filter is optional. It remembers which keys have been begun, so that Transact does not look for the record
+	// of a new key. Seen adds k and reports whether k may have been added before; a wrong answer only costs a
+	// statement. It must be safe for concurrent use. Use a Manager of package filter.
+	Filter interface{ Seen(k store.Key) bool }
 }
 
 // Store is an index with recent keys in front. Make one with [New]. It is safe for concurrent
@@ -57,7 +41,7 @@ type Options struct {
 type Store struct {
 	index  Index
 	recent *recent
-	filter Filter
+	filter interface{ Seen(store.Key) bool }
 	reads  worth // of reading the index before a transaction
 	cache  report.Cache
 
@@ -77,7 +61,7 @@ var (
 // Recent may be shared with other consumers, and with the records of a store without layers:
 // its keys have an application of their own, which ends with "#recent". With Options.Filter
 // it may be nil. Then only transactions gain.
-func New(index Index, front Recent, o Options) (*Store, error) {
+func New(index Index, front store.Store, o Options) (*Store, error) {
 	var errs []error
 	if index == nil {
 		errs = append(errs, errors.New("index is nil"))
@@ -85,23 +69,26 @@ func New(index Index, front Recent, o Options) (*Store, error) {
 	if front == nil && o.Filter != nil {
 		front = forgetful{}
 	}
+	inspector, inspects := store.As[store.Inspector](front)
 	if front == nil {
 		errs = append(errs, errors.New("recent is nil: only with Options.Filter can it be left out"))
+	} else if !inspects {
+		errs = append(errs, errors.New("the cache is not a store.Inspector: use redisstore or memstore"))
 	} else if java, ok := store.As[interface{ SharesWithJava() bool }](front); ok && java.SharesWithJava() {
 		errs = append(errs, errors.New("recent shares its records with the Java original, whose names of two keys can be"+
 			" the same; make it with redisstore.New"))
 	}
 	if o.Retention == 0 {
-		o.Retention = DefaultRetention
+		o.Retention = settings.CacheRetention
 	}
 	if o.Retention < tellTime || o.Retention > store.MaxDuration {
 		errs = append(errs, fmt.Errorf("Options.Retention is %v, want %v to %v, or 0 for %v",
-			o.Retention, tellTime, store.MaxDuration, DefaultRetention))
+			o.Retention, tellTime, store.MaxDuration, settings.CacheRetention))
 	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
-	s := &Store{index: index, recent: newRecent(front, index, o.Retention), filter: o.Filter}
+	s := &Store{index: index, recent: newRecent(front, inspector, index, o.Retention), filter: o.Filter}
 	if _, none := front.(forgetful); !none {
 		s.cache.Retention = o.Retention
 		if s.recent.instant {
@@ -225,7 +212,7 @@ func (s *Store) Cache() report.Cache { return s.cache }
 // Cached reports whether recent calls k done.
 func (s *Store) Cached(ctx context.Context, k store.Key) (bool, error) {
 	questions := []store.DoneQuery{{Key: own(k)}}
-	s.recent.layer.LookUp(ctx, questions)
+	s.recent.inspector.LookUp(ctx, questions)
 	return questions[0].ExpiresIn > 0, questions[0].Err
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -39,7 +40,7 @@ func TestADuplicateDoesNotReachTheIndex(t *testing.T) {
 
 func TestADuplicateBeginsNoTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x, f := &index{Store: memory(t)}, &front{Recent: memory(t)}
+		x, f := &index{Store: memory(t)}, &front{cacheStore: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		k := newKey()
 		transacts(t, s, k, store.Claimed)
@@ -47,7 +48,7 @@ func TestADuplicateBeginsNoTransaction(t *testing.T) {
 		if n, reads := x.transactions.Load(), x.reads.Load(); n != 1 || reads != 1 {
 			t.Errorf("got %d transactions and %d reads, want one of each for the first delivery", n, reads)
 		}
-		f.Recent = memory(t) // it has lost everything
+		f.cacheStore = memory(t) // it has lost everything
 		transacts(t, s, k, store.Done)
 		transacts(t, s, k, store.Done)
 		if n, reads := x.transactions.Load(), x.reads.Load(); n != 1 || reads != 2 {
@@ -84,7 +85,7 @@ func (f *seen) Seen(k store.Key) bool {
 func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		s := layered(t, x, &front{Recent: memory(t), forgets: true}, layeredstore.Options{Filter: new(seen)})
+		s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{Filter: new(seen)})
 		k := newKey()
 		transacts(t, s, k, store.Claimed)
 		if got := x.reads.Load(); got != 0 {
@@ -99,7 +100,7 @@ func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 
 func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, begun := &front{Recent: memory(t)}, new(seen)
+		f, begun := &front{cacheStore: memory(t)}, new(seen)
 		s := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{Filter: begun})
 		k, failed := newKey(), newKey()
 		transacts(t, s, k, store.Claimed)
@@ -123,7 +124,7 @@ func TestAForgottenKeyRunsAgainAlthoughRecentIsToldLate(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Millisecond, 200 * time.Millisecond, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			x, r := &index{Store: memory(t)}, memory(t)
-			consumer := layered(t, x, &front{Recent: r, late: late}, layeredstore.Options{})
+			consumer := layered(t, x, &front{cacheStore: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
 			if _, err := single.Of(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
@@ -179,7 +180,7 @@ func TestAFailedForgetSaysWhatToDo(t *testing.T) {
 func TestRecentDoesNotOutliveTheRecord(t *testing.T) {
 	for _, keep := range []time.Duration{time.Millisecond, time.Second, 3 * time.Second, time.Minute, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			s := layered(t, &index{Store: memory(t)}, &front{Recent: memory(t), late: 100 * time.Millisecond},
+			s := layered(t, &index{Store: memory(t)}, &front{cacheStore: memory(t), late: 100 * time.Millisecond},
 				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
 			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), keep); err != nil {
@@ -193,7 +194,7 @@ func TestRecentDoesNotOutliveTheRecord(t *testing.T) {
 
 func TestASilentRecentHoldsUpOneClaimOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &front{Recent: memory(t), silent: true}
+		f := &front{cacheStore: memory(t), silent: true}
 		s, began := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{}), time.Now()
 		for range 100 {
 			answers(t, s, newKey(), store.Claimed)
@@ -222,7 +223,7 @@ func TestASilentRecentHoldsUpOneClaimOnly(t *testing.T) {
 func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		for name, recent := range map[string]layeredstore.Recent{"far away": opaque{memory(t)}, "in memory": memory(t)} {
+		for name, recent := range map[string]cacheStore{"far away": opaque{memory(t)}, "in memory": memory(t)} {
 			s, k, token := layered(t, x, recent, layeredstore.Options{}), newKey(), store.NewOwner()
 			if _, err := single.Of(x).Complete(t.Context(), k, token, keepTime); err != nil {
 				t.Fatal(err)
@@ -243,7 +244,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 
 func TestRecentIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x, f := &index{Store: memory(t)}, &front{Recent: memory(t)}
+		x, f := &index{Store: memory(t)}, &front{cacheStore: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		for range 6000 {
 			answers(t, s, newKey(), store.Claimed)
@@ -292,14 +293,14 @@ func TestTransactionsDoNotAskRecentWhileRecordsAreInDoubt(t *testing.T) {
 			t.Fatal(err)
 		}
 		transacts(t, s, k, store.Claimed)
-		time.Sleep(layeredstore.DefaultRetention)
+		time.Sleep(settings.CacheRetention)
 		transacts(t, s, newKey(), store.Claimed)
 		transacts(t, s, k, store.Done)
 	})
 }
 
 // java is a store that shares its records with the original.
-type java struct{ layeredstore.Recent }
+type java struct{ cacheStore }
 
 func (java) SharesWithJava() bool { return true }
 

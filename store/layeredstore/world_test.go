@@ -57,7 +57,7 @@ func (x *index) Transact(ctx context.Context, r store.TxRequest,
 // front is a Recent that is far away and may misbehave. Its fields are set before the first
 // call, or between calls.
 type front struct {
-	layeredstore.Recent
+	cacheStore
 	asked   atomic.Int64  // keys
 	forgets bool          // every answer is "not done"
 	late    time.Duration // how long news take
@@ -78,7 +78,7 @@ func (f *front) LookUp(ctx context.Context, questions []store.DoneQuery) {
 		}
 		return
 	}
-	if f.Recent.LookUp(ctx, questions); f.forgets {
+	if f.cacheStore.LookUp(ctx, questions); f.forgets {
 		for i := range questions {
 			questions[i].ExpiresIn = 0
 		}
@@ -88,12 +88,12 @@ func (f *front) LookUp(ctx context.Context, questions []store.DoneQuery) {
 func (f *front) Settle(ctx context.Context, settlements []store.Settlement) {
 	time.Sleep(f.late)
 	if f.fails == nil || !f.fails() {
-		f.Recent.Settle(ctx, settlements)
+		f.cacheStore.Settle(ctx, settlements)
 	}
 }
 
 // opaque hides that a store answers from memory.
-type opaque struct{ layeredstore.Recent }
+type opaque struct{ cacheStore }
 
 func memory(t testing.TB) *memstore.Store {
 	t.Helper()
@@ -104,7 +104,7 @@ func memory(t testing.TB) *memstore.Store {
 	return s
 }
 
-func layered(t testing.TB, x layeredstore.Index, r layeredstore.Recent, o layeredstore.Options) *layeredstore.Store {
+func layered(t testing.TB, x layeredstore.Index, r cacheStore, o layeredstore.Options) *layeredstore.Store {
 	t.Helper()
 	s, err := layeredstore.New(x, r, o)
 	if err != nil {
@@ -155,4 +155,10 @@ func transacts(t testing.TB, s *layeredstore.Store, k store.Key, want store.Stat
 	if err := s.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// cacheStore is what layeredstore.New needs of a cache.
+type cacheStore interface {
+	store.Store
+	store.Inspector
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // rival are the two statements that the original sends for a message, through
@@ -111,7 +111,7 @@ func BenchmarkAgainstTheOriginal(b *testing.B) {
 // The floors are for machines on which everything else is busy, too.
 // The benchmark above measures.
 func TestTheStoreIsNotSlowerThanTheOriginalsStatements(t *testing.T) {
-	db := pool(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), "")
+	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
 	s := migrated(t, db, mysqlstore.Options{})
 	for _, c := range contests(t, s, newRival(t, db)) {
 		var ratios []float64
@@ -128,7 +128,7 @@ func TestTheStoreIsNotSlowerThanTheOriginalsStatements(t *testing.T) {
 
 // The store makes no more allocations than a claim and its complete need.
 func TestAClaimAllocatesLittle(t *testing.T) {
-	s := migrated(t, pool(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), ""), mysqlstore.Options{})
+	s := migrated(t, pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), ""), mysqlstore.Options{})
 	k := newKey()
 	completes(t, s, k, store.NewOwner(), time.Hour, store.Recreated)
 	n := testing.AllocsPerRun(50, func() { answers(t, s, k, store.Done) })

@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // benchmarked is a store on MariaDB, over as many connections as the package
 // comment recommends.
 func benchmarked(b testing.TB) (*mysqlstore.Store, *sql.DB) {
-	db := pool(b, storetest.Server(b, "DEDUP_TEST_MARIADB"), "")
+	db := pool(b, testserver.Shared(b, "DEDUP_TEST_MARIADB"), "")
 	return migrated(b, db, mysqlstore.Options{}), db
 }
 

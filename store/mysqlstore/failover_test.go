@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // eachCall has every kind of call. Each returns nil only if a server answers that has the
@@ -106,7 +105,7 @@ type failover struct {
 
 func newFailover(t *testing.T, server *testserver.SQLServer) *failover {
 	f := &failover{oldAddr: server.Addr(), user: "r" + store.NewOwner().String()[:12]}
-	f.nextAddr = storetest.Server(t, "DEDUP_TEST_"+strings.ToUpper(strings.Split(t.Name(), "/")[1]))
+	f.nextAddr = testserver.Shared(t, "DEDUP_TEST_"+strings.ToUpper(strings.Split(t.Name(), "/")[1]))
 	f.old, f.next = pool(t, f.oldAddr, ""), pool(t, f.nextAddr, "")
 	f.table = table(t, f.next)
 	for _, db := range []*sql.DB{f.old, f.next} {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // ample is time enough for anything that does not hang.
@@ -43,7 +43,7 @@ func onServers(t *testing.T, test func(t *testing.T, address string)) {
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
-			test(t, storetest.Server(t, server.env))
+			test(t, testserver.Shared(t, server.env))
 		})
 	}
 }

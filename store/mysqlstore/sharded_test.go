@@ -39,7 +39,7 @@ func onBoth(t testing.TB, pick func(store.Key) int) (*mysqlstore.Sharded, []*mys
 	t.Helper()
 	var shards []*mysqlstore.Store
 	for _, env := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_NEWEST_MYSQL"} {
-		shards = append(shards, migrated(t, pool(t, storetest.Server(t, env), ""), mysqlstore.Options{}))
+		shards = append(shards, migrated(t, pool(t, testserver.Shared(t, env), ""), mysqlstore.Options{}))
 	}
 	return newSharded(t, pick, shards...), shards
 }
@@ -49,7 +49,7 @@ func TestContractOverShards(t *testing.T) {
 	var shards []*mysqlstore.Store
 	var reach []storetest.Hooks
 	for _, env := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_NEWEST_MYSQL"} {
-		db := newPlace(t, storetest.Server(t, env)).open(t, "")
+		db := newPlace(t, testserver.Shared(t, env)).open(t, "")
 		s, err := mysqlstore.New(db, mysqlstore.Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -267,8 +267,8 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 
 func TestProblemsNameTheirShard(t *testing.T) {
 	t.Parallel()
-	db := pool(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), "")
-	slow := pool(t, storetest.Server(t, "DEDUP_TEST_NEWEST_MYSQL"), "innodb_lock_wait_timeout=50")
+	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
+	slow := pool(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "innodb_lock_wait_timeout=50")
 	missing, err := mysqlstore.New(slow, mysqlstore.Options{Table: table(t, slow)})
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // shop is a store with a business table in the same database.
@@ -55,7 +54,7 @@ func onConnectorsOfOneServer(t *testing.T, test func(t *testing.T, address strin
 		return
 	}
 	t.Parallel()
-	onConnectorsOf(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), test)
+	onConnectorsOf(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), test)
 }
 
 func onConnectorsOf(t *testing.T, address string, test func(t *testing.T, address string, tell bool)) {

@@ -13,12 +13,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // It looks at the goroutines of all stores, so it does not run beside others.
 func TestNoGoroutineIsLeftAfterWait(t *testing.T) {
-	proxy := testserver.NewProxy(t, storetest.Server(t, "DEDUP_TEST_MARIADB"))
+	proxy := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 	s := migrated(t, pool(t, proxy.Addr(), ""), mysqlstore.Options{})
 	proxy.BlackHole(true)
 	var all sync.WaitGroup

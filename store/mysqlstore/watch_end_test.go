@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // lateConnector has connections that call before what they execute is sent.
@@ -134,8 +134,8 @@ func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
 
 func TestADeadlockThatABlockKeepsToItselfIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t, storetest.Server(t, "DEDUP_TEST_MARIADB"),
-		mysqlstore.Connector(connectorTo(t, storetest.Server(t, "DEDUP_TEST_MARIADB"), ""))), newKey()
+	b, k := newShop(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"),
+		mysqlstore.Connector(connectorTo(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), ""))), newKey()
 	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		b.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
 			_, err := tx.ExecContext(ctx, "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"+
@@ -258,7 +258,7 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 // MariaDB undoes a transaction, too, that writes what has changed since it looked.
 func TestATransactionThatAChangedRowHasUndoneIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	for name, tell := range map[string]bool{"errors are told": true, "errors are not told": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

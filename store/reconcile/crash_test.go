@@ -66,7 +66,7 @@ func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 	t.Helper()
 	m := &mortal{listed: b.store, left: calls, after: after}
 	w := newWorld()
-	w.verify = func(ctx context.Context, k store.Key) (f reconcile.Finding, err error) {
+	w.verify = func(ctx context.Context, k store.Key) (f store.Finding, err error) {
 		m.at(func() { f, err = b.Verify(ctx, k) })
 		return f, err
 	}
@@ -142,7 +142,7 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &business{store: memory(t), effects: map[string]int{}}
 				dice := rand.New(rand.NewPCG(seed, 0))
-				slowly := func(ctx context.Context, k store.Key) (reconcile.Finding, error) {
+				slowly := func(ctx context.Context, k store.Key) (store.Finding, error) {
 					b.mu.Lock()
 					late := time.Duration(dice.Int64N(int64(2 * reconcile.DefaultLease)))
 					b.mu.Unlock()
@@ -177,7 +177,7 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 
 // takeOver has consumers take a key in turn: some die, at last one lives that asks
 // the Verifier, or leaves the key to reconcilers.
-func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify reconcile.Verifier) {
+func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify store.Verifier) {
 	for range 1 + dice.IntN(4) {
 		if v := take(t, b.store, id, store.NewOwner()); v.State == store.Claimed && v.Attempt == 1 && dice.IntN(2) == 0 {
 			b.do(id)
@@ -191,7 +191,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify rec
 	if err != nil || v.State != store.Claimed {
 		return
 	}
-	if found, _ := verify(t.Context(), keyOf(id)); found == reconcile.NotHappened {
+	if found, _ := verify(t.Context(), keyOf(id)); found == store.NotHappened {
 		b.do(id)
 	}
 	if _, err := single.Of(b.store).Complete(t.Context(), keyOf(id), token, time.Hour*24); err != nil {

@@ -5,13 +5,13 @@
 //
 // Start with [New] and run [Reconciler.Run] beside the consumer, in as many processes as
 // you like. It looks for claims whose lease ended longer than Options.Overdue ago, and
-// claims each key, so that no other process handles it. Then it calls your [Verifier],
+// claims each key, so that no other process handles it. Then it calls your [store.Verifier],
 // which may be the same as the consumers', and acts on the answer:
 //
-//   - [Happened]: it records that the key is done.
-//   - [NotHappened]: it releases the key and calls Options.Retry, which should get the
+//   - [store.Happened]: it records that the key is done.
+//   - [store.NotHappened]: it releases the key and calls Options.Retry, which should get the
 //     work done, for example by sending the message again.
-//   - [Unknown]: it releases the key, logs it with its age, and looks again after
+//   - [store.FindingUnknown]: it releases the key, logs it with its age, and looks again after
 //     another Options.Overdue.
 //
 // # What it promises

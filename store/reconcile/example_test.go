@@ -30,11 +30,11 @@ func Example() {
 
 	r, err := reconcile.New(records, reconcile.Options{
 		Application: "billing",
-		Verifier: func(_ context.Context, k store.Key) (reconcile.Finding, error) {
+		Verifier: func(_ context.Context, k store.Key) (store.Finding, error) {
 			if charged[k.ID] {
-				return reconcile.Happened, nil
+				return store.Happened, nil
 			}
-			return reconcile.NotHappened, nil
+			return store.NotHappened, nil
 		},
 		Retry: func(_ context.Context, k store.Key) error {
 			fmt.Println("publish", k.ID, "again")

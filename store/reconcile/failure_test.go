@@ -84,18 +84,18 @@ func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
 	down := &store.Error{Driver: "faulty", Op: "call", Class: store.NotApplied, Err: errors.New("connection refused")}
 	for name, c := range map[string]struct {
 		faulty  faulty
-		finding reconcile.Finding
+		finding store.Finding
 		attempt int // that the record has then
 	}{
-		"a claim":                       {faulty{op: "claim", err: down}, reconcile.NotHappened, 1},
-		"the answer to a claim":         {faulty{op: "claim", err: lost, applied: true}, reconcile.NotHappened, 1},
-		"a claim that may have arrived": {faulty{op: "claim", err: lost}, reconcile.NotHappened, 1},
-		"a look at the record":          {faulty{op: "get", err: down}, reconcile.NotHappened, 1},
-		"a fence":                       {faulty{op: "fence", err: down}, reconcile.NotHappened, 1},
-		"a release":                     {faulty{op: "release", err: down}, reconcile.NotHappened, 2},
-		"the answer to a release":       {faulty{op: "release", err: lost, applied: true}, reconcile.NotHappened, 1},
-		"a release after an unknown":    {faulty{op: "release", err: down}, reconcile.Unknown, 2},
-		"a complete":                    {faulty{op: "complete", err: down}, reconcile.Happened, 2},
+		"a claim":                       {faulty{op: "claim", err: down}, store.NotHappened, 1},
+		"the answer to a claim":         {faulty{op: "claim", err: lost, applied: true}, store.NotHappened, 1},
+		"a claim that may have arrived": {faulty{op: "claim", err: lost}, store.NotHappened, 1},
+		"a look at the record":          {faulty{op: "get", err: down}, store.NotHappened, 1},
+		"a fence":                       {faulty{op: "fence", err: down}, store.NotHappened, 1},
+		"a release":                     {faulty{op: "release", err: down}, store.NotHappened, 2},
+		"the answer to a release":       {faulty{op: "release", err: lost, applied: true}, store.NotHappened, 1},
+		"a release after an unknown":    {faulty{op: "release", err: down}, store.FindingUnknown, 2},
+		"a complete":                    {faulty{op: "complete", err: down}, store.Happened, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestOneKeyThatFailsDoesNotKeepTheOthersFromTheirEnd(t *testing.T) {
 				f, w := &faulty{Store: memory(t), op: "claim", only: "A007", err: broken}, newWorld()
 				for _, id := range ids(20) {
 					abandon(t, f.Store, id)
-					w.answer(id, reconcile.Happened)
+					w.answer(id, store.Happened)
 				}
 				time.Sleep(time.Hour)
 				got, err := reconciler(t, f, w, reconcile.Options{Batch: 3}).Pass(t.Context())
@@ -181,7 +181,7 @@ func TestFailuresThatAreNotInARowDoNotEndThePass(t *testing.T) {
 		f, w := &faulty{Store: memory(t), op: "claim", only: "A000 A001 A003 A004 A006", err: broken}, newWorld()
 		for _, id := range ids(10) {
 			abandon(t, f.Store, id)
-			w.answer(id, reconcile.Happened)
+			w.answer(id, store.Happened)
 		}
 		time.Sleep(time.Hour)
 		got, err := reconciler(t, f, w, reconcile.Options{Batch: 1}).Pass(t.Context()) // in the order of their claims

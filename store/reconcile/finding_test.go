@@ -21,28 +21,28 @@ import (
 
 func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
-		verify  reconcile.Verifier
+		verify  store.Verifier
 		want    reconcile.Stats
 		status  store.Status
 		retried int
 	}{
-		"happened": {finds(reconcile.Happened, nil),
+		"happened": {finds(store.Happened, nil),
 			reconcile.Stats{Completed: 1}, store.StatusDone, 0},
-		"not happened": {finds(reconcile.NotHappened, nil),
+		"not happened": {finds(store.NotHappened, nil),
 			reconcile.Stats{Retried: 1}, store.StatusRetrying, 1},
-		"unknown": {finds(reconcile.Unknown, nil),
+		"unknown": {finds(store.FindingUnknown, nil),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"a finding without a name": {finds(7, nil),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"happened, and an error": {finds(reconcile.Happened, errors.New("half an answer")),
+		"happened, and an error": {finds(store.Happened, errors.New("half an answer")),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"not happened, and an error": {finds(reconcile.NotHappened, errors.New("half an answer")),
+		"not happened, and an error": {finds(store.NotHappened, errors.New("half an answer")),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"a panic": {func(context.Context, store.Key) (reconcile.Finding, error) { panic("no such table") },
+		"a panic": {func(context.Context, store.Key) (store.Finding, error) { panic("no such table") },
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"no answer in time": {func(ctx context.Context, _ store.Key) (reconcile.Finding, error) {
+		"no answer in time": {func(ctx context.Context, _ store.Key) (store.Finding, error) {
 			<-ctx.Done()
-			return reconcile.Happened, ctx.Err()
+			return store.Happened, ctx.Err()
 		}, reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,8 +67,8 @@ func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
 	}
 }
 
-func finds(f reconcile.Finding, err error) reconcile.Verifier {
-	return func(context.Context, store.Key) (reconcile.Finding, error) { return f, err }
+func finds(f store.Finding, err error) store.Verifier {
+	return func(context.Context, store.Key) (store.Finding, error) { return f, err }
 }
 
 // One function serves consumers and reconcilers only as long as the types are one.
@@ -76,16 +76,16 @@ func TestConsumersAndReconcilersHaveOneVerifier(t *testing.T) {
 	t.Parallel()
 	type pair [2]reflect.Type
 	for _, types := range []pair{
-		{reflect.TypeFor[dedup.Verifier](), reflect.TypeFor[reconcile.Verifier]()},
-		{reflect.TypeFor[dedup.Finding](), reflect.TypeFor[reconcile.Finding]()},
-		{reflect.TypeOf(dedup.Unknown), reflect.TypeOf(reconcile.Unknown)},
+		{reflect.TypeFor[dedup.Verifier](), reflect.TypeFor[store.Verifier]()},
+		{reflect.TypeFor[dedup.Finding](), reflect.TypeFor[store.Finding]()},
+		{reflect.TypeOf(dedup.Unknown), reflect.TypeOf(store.FindingUnknown)},
 	} {
 		if types[0] != types[1] {
 			t.Errorf("%v and %v are two types, want one", types[0], types[1])
 		}
 	}
 	for in, here := range map[store.Finding]store.Finding{
-		dedup.Unknown: reconcile.Unknown, dedup.Happened: reconcile.Happened, dedup.NotHappened: reconcile.NotHappened,
+		dedup.Unknown: store.FindingUnknown, dedup.Happened: store.Happened, dedup.NotHappened: store.NotHappened,
 	} {
 		if in != here {
 			t.Errorf("package dedup says %d, package reconcile %d, want one answer", in, here)
@@ -96,7 +96,7 @@ func TestConsumersAndReconcilersHaveOneVerifier(t *testing.T) {
 func TestARetriedKeyIsFreeWhenRetryIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
-		w.answer("A1", reconcile.NotHappened)
+		w.answer("A1", store.NotHappened)
 		consumer := store.NewOwner()
 		w.retry = func(context.Context, store.Key) error {
 			if v := take(t, s, "A1", consumer); v.State != store.Claimed || v.Attempt != 2 {
@@ -200,7 +200,7 @@ func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 func TestRetryIsNotCalledForOneKeyForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
-		w.answer("A1", reconcile.NotHappened)
+		w.answer("A1", store.NotHappened)
 		r := reconciler(t, s, w, reconcile.Options{RetryAgain: 2})
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
@@ -218,11 +218,11 @@ func TestRetryIsNotCalledForOneKeyForEver(t *testing.T) {
 func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 	for name, end := range map[string]func(t *testing.T, s *memstore.Store, w *world, r *reconcile.Reconciler){
 		"after the reconciler has completed it": func(t *testing.T, _ *memstore.Store, w *world, r *reconcile.Reconciler) {
-			w.answer("A1", reconcile.Happened)
+			w.answer("A1", store.Happened)
 			if got := passed(t, r); got.Completed != 1 {
 				t.Errorf("got %+v, want it completed although it was given up", got)
 			}
-			w.answer("A1", reconcile.NotHappened)
+			w.answer("A1", store.NotHappened)
 			time.Sleep(time.Hour)
 		},
 		"after a consumer has completed it": func(t *testing.T, s *memstore.Store, _ *world, _ *reconcile.Reconciler) {
@@ -237,7 +237,7 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
-				w.answer("A1", reconcile.NotHappened)
+				w.answer("A1", store.NotHappened)
 				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1, Retention: time.Hour})
 				abandon(t, s, "A1")
 				for _, want := range []reconcile.Stats{{Retried: 1}, {GivenUp: 1}} {
@@ -270,7 +270,7 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
-				w.answer("A1", reconcile.NotHappened)
+				w.answer("A1", store.NotHappened)
 				w.retry = retry
 				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1})
 				abandon(t, s, "A1")

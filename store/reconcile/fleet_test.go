@@ -18,12 +18,12 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
-				w.verify = func(_ context.Context, k store.Key) (reconcile.Finding, error) {
+				w.verify = func(_ context.Context, k store.Key) (store.Finding, error) {
 					time.Sleep(verifying)
 					if k.ID[len(k.ID)-1]%2 == 0 {
-						return reconcile.Happened, nil
+						return store.Happened, nil
 					}
-					return reconcile.NotHappened, nil
+					return store.NotHappened, nil
 				}
 				all := ids(500)
 				for _, id := range all {
@@ -94,7 +94,7 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 		"an operator": func(t *testing.T, s *memstore.Store) { _ = s.Forget(ctx, keyOf("A1")) },
 		"a reconciler": func(t *testing.T, s *memstore.Store) {
 			first := newWorld()
-			first.answer("A1", reconcile.NotHappened)
+			first.answer("A1", store.NotHappened)
 			passed(t, reconciler(t, s, first, reconcile.Options{}))
 			if _, retried := first.count("A1"); retried != 1 {
 				t.Errorf("the first reconciler retried %d times, want once", retried)
@@ -104,7 +104,7 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
-				w.answer("A1", reconcile.NotHappened)
+				w.answer("A1", store.NotHappened)
 				once := sync.OnceFunc(func() { meanwhile(t, s) })
 				r := reconciler(t, &hasty{s, once}, w, reconcile.Options{})
 				abandon(t, s, "A1")
@@ -126,18 +126,18 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 
 func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		finding reconcile.Finding
+		finding store.Finding
 		want    reconcile.Stats
 		status  store.Status
 	}{
-		"happened":     {reconcile.Happened, reconcile.Stats{Completed: 1}, store.StatusDone},
-		"not happened": {reconcile.NotHappened, reconcile.Stats{Skipped: 1}, store.StatusRunning},
-		"unknown":      {reconcile.Unknown, reconcile.Stats{Unknown: 1}, store.StatusRunning},
+		"happened":     {store.Happened, reconcile.Stats{Completed: 1}, store.StatusDone},
+		"not happened": {store.NotHappened, reconcile.Stats{Skipped: 1}, store.StatusRunning},
+		"unknown":      {store.FindingUnknown, reconcile.Stats{Unknown: 1}, store.StatusRunning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
-				w.verify = func(context.Context, store.Key) (reconcile.Finding, error) {
+				w.verify = func(context.Context, store.Key) (store.Finding, error) {
 					time.Sleep(reconcile.DefaultLease)
 					take(t, s, "A1", store.NewOwner())
 					return c.finding, nil

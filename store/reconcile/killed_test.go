@@ -27,16 +27,16 @@ type business struct {
 	queue   []store.Key     // messages
 }
 
-func (b *business) Verify(_ context.Context, k store.Key) (reconcile.Finding, error) {
+func (b *business) Verify(_ context.Context, k store.Key) (store.Finding, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.hidden[k.ID]:
-		return reconcile.Unknown, nil
+		return store.FindingUnknown, nil
 	case b.effects[k.ID] > 0:
-		return reconcile.Happened, nil
+		return store.Happened, nil
 	}
-	return reconcile.NotHappened, nil
+	return store.NotHappened, nil
 }
 
 // Retry publishes the message to a consumer that lives.

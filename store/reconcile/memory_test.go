@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
 
@@ -13,7 +14,7 @@ func TestOnlyTheLatestKeysAreRemembered(t *testing.T) {
 		s, w := memory(t), newWorld()
 		for _, id := range ids(100) {
 			abandon(t, s, id)
-			w.answer(id, reconcile.NotHappened)
+			w.answer(id, store.NotHappened)
 		}
 		r := reconciler(t, s, w, reconcile.Options{Batch: 1, PerPass: 100, RetryAgain: 1})
 		r.Remember(10)

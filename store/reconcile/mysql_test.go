@@ -7,9 +7,9 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // the driver of the pools
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestKeysOfKilledConsumersComeToTheirEndInMySQL(t *testing.T) {
@@ -23,7 +23,7 @@ func TestKeysOfKilledConsumersComeToTheirEndInMySQL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db := pool(t, storetest.Server(t, on.env))
+			db := pool(t, testserver.Shared(t, on.env))
 			table := "test_" + store.NewOwner().String()
 			t.Cleanup(func() {
 				if _, err := db.ExecContext(context.Background(), "DROP TABLE IF EXISTS "+table); err != nil {

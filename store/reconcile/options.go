@@ -37,7 +37,7 @@ const (
 type Options struct {
 	// Verifier looks up whether the work for a key is done. Use the same one as in the
 	// consumers' dedup.Policy.
-	Verifier Verifier
+	Verifier store.Verifier
 
 	// Retry gets the work for a key done, for example by sending its message again. A
 	// consumer can claim the key by then. After an error or a panic the key becomes

@@ -36,7 +36,7 @@ func TestNewFindsWhatItNeedsInAWrappedStore(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
 	o := reconcile.Options{Verifier: w.Verify, Retry: w.Retry}
-	if _, err := reconcile.New(storetest.Flaky(memory(t), &storetest.Faults{}), o); err != nil {
+	if _, err := reconcile.New((&storetest.Faults{}).Wrap(memory(t)), o); err != nil {
 		t.Errorf("a wrapper that shows its store: got %v, want it accepted", err)
 	}
 	opaque := struct{ store.Store }{memory(t)}

@@ -108,9 +108,9 @@ func (p *pass) record(ctx context.Context, rec *store.Record) error {
 	}
 	finding, reason := p.verify(ctx, rec.Key)
 	switch finding {
-	case Happened:
+	case store.Happened:
 		return c.complete(ctx)
-	case NotHappened:
+	case store.NotHappened:
 		return c.again(ctx)
 	}
 	if err := c.release(ctx); err != nil {

@@ -87,20 +87,20 @@ func TestAPassTakesNoMoreThanPerPassAndTheNextGoesOnThere(t *testing.T) {
 
 func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 	for name, c := range map[string]struct {
-		finding reconcile.Finding
+		finding store.Finding
 		heeds   bool // the Verifier heeds its context
 		status  store.Status
 	}{
-		"of a question":                     {reconcile.Unknown, true, store.StatusRetrying},
-		"of one answered with happened":     {reconcile.Happened, false, store.StatusDone},
-		"of one answered with not happened": {reconcile.NotHappened, false, store.StatusRetrying},
-		"of one that comes to nothing":      {reconcile.NotHappened, true, store.StatusRetrying},
+		"of a question":                     {store.FindingUnknown, true, store.StatusRetrying},
+		"of one answered with happened":     {store.Happened, false, store.StatusDone},
+		"of one answered with not happened": {store.NotHappened, false, store.StatusRetrying},
+		"of one that comes to nothing":      {store.NotHappened, true, store.StatusRetrying},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
 				ctx, cancel := context.WithCancel(t.Context())
-				w.verify = func(ctx context.Context, _ store.Key) (reconcile.Finding, error) {
+				w.verify = func(ctx context.Context, _ store.Key) (store.Finding, error) {
 					cancel()
 					if c.heeds {
 						<-ctx.Done()
@@ -134,7 +134,7 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 func TestADeathBetweenReleaseAndRetryIsMadeUpForByAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
-		w.answer("A1", reconcile.NotHappened)
+		w.answer("A1", store.NotHappened)
 		first := reconciler(t, s, w, reconcile.Options{})
 		ctx, cancel := context.WithCancel(t.Context())
 		w.retry = func(context.Context, store.Key) error {
@@ -161,7 +161,7 @@ func TestADeathBetweenReleaseAndRetryIsMadeUpForByAnother(t *testing.T) {
 func TestADeathWithAClaimInHandIsMadeUpForByAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
-		w.answer("A1", reconcile.Happened)
+		w.answer("A1", store.Happened)
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
 		abandon(t, s, "A1") // as a reconciler that dies then

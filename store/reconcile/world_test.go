@@ -22,18 +22,18 @@ const (
 // world is what the user's functions look at, and what was asked of them.
 type world struct {
 	mu      sync.Mutex // guards all below
-	answers map[string]reconcile.Finding
+	answers map[string]store.Finding
 	asked   map[string]int
 	retried map[string]int
-	verify  reconcile.Verifier                     // instead of the answers, if not nil
+	verify  store.Verifier                         // instead of the answers, if not nil
 	retry   func(context.Context, store.Key) error // after counting, if not nil
 }
 
 func newWorld() *world {
-	return &world{answers: map[string]reconcile.Finding{}, asked: map[string]int{}, retried: map[string]int{}}
+	return &world{answers: map[string]store.Finding{}, asked: map[string]int{}, retried: map[string]int{}}
 }
 
-func (w *world) Verify(ctx context.Context, k store.Key) (reconcile.Finding, error) {
+func (w *world) Verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	w.mu.Lock()
 	w.asked[k.ID]++
 	answer, verify := w.answers[k.ID], w.verify
@@ -55,7 +55,7 @@ func (w *world) Retry(ctx context.Context, k store.Key) error {
 	return nil
 }
 
-func (w *world) answer(id string, f reconcile.Finding) {
+func (w *world) answer(id string, f store.Finding) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answers[id] = f

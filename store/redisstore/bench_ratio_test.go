@@ -11,8 +11,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // BenchmarkAgainstSETNXAndSET compares a claim and its complete with the two
@@ -26,7 +26,7 @@ import (
 //	x-submitted      of the Store's own commands through that AutoPipeline
 func BenchmarkAgainstSETNXAndSET(b *testing.B) {
 	const callers, turn = 64, 1024
-	client := connect(b, storetest.Server(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = callers })
+	client := connect(b, testserver.Shared(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = callers })
 	ours, others := contenders(b, client)
 	ratios := map[string][]float64{}
 	b.ReportAllocs()

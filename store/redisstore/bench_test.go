@@ -8,9 +8,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // caller calls for one key at a time and uses its elements again, as package dedup does.
@@ -55,7 +55,7 @@ func BenchmarkClaimOfADoneKey(b *testing.B) {
 
 // each measures do with one caller and with many at once.
 func each(b *testing.B, do func(*testing.B, *caller)) {
-	client := connect(b, storetest.Server(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = 64 })
+	client := connect(b, testserver.Shared(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = 64 })
 	s := open(b, client)
 	for name, callers := range map[string]int{"1 caller": 1, "64 callers": 64} {
 		b.Run(name, func(b *testing.B) {

@@ -150,9 +150,9 @@ func inWords(err error) error {
 	}
 	switch store.ErrorClassOf(err) {
 	case store.NotApplied:
-		return errors.Join(storetest.ErrCutBefore, err)
+		return errors.Join(storetest.ErrInjected, err)
 	case store.MaybeApplied:
-		return errors.Join(storetest.ErrCutAfter, err)
+		return errors.Join(storetest.ErrInjected, err)
 	}
 	return err
 }
@@ -173,7 +173,7 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 		}
 		for range 5 {
 			judged++
-			if err := c.Judge(t, h); err != nil {
+			if err := c.Check(t, h); err != nil {
 				t.Errorf("%s: %v", c.Name, err)
 			}
 		}

@@ -6,14 +6,14 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestAGrantedClaimIsNoErrorToTheClient(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range []int{2, 3} {
-		client := connect(t, storetest.Server(t, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.Protocol = protocol })
+		client := connect(t, testserver.Shared(t, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.Protocol = protocol })
 		s := open(t, client)
 		claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path out
 		var sent []redis.Cmder

@@ -65,11 +65,10 @@ func judgeCompat(t *testing.T, h storetest.Harness) {
 			if slices.Contains(wholeSeconds, c.Name) {
 				h.Unit = time.Second
 			}
-			err := c.Judge(t, h)
-			var skip *storetest.SkipError
+			err := c.Check(t, h)
 			switch why, excepted := compatExceptions[c.Name]; {
-			case errors.As(err, &skip):
-				t.Skip(skip)
+			case errors.Is(err, errors.ErrUnsupported):
+				t.Skip(err)
 			case excepted && err == nil:
 				t.Errorf("passed, but is listed as an exception: %s", why)
 			case !excepted && err != nil:

@@ -20,15 +20,15 @@ func TestContract(t *testing.T) {
 func TestContractOnACluster(t *testing.T) {
 	t.Parallel()
 	join := func(t testing.TB, addrs string) redis.UniversalClient { return connectCluster(t, addrs, nil) }
-	contract(t, join(t, storetest.Server(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
+	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
 }
 
 // A client of sentinels sends the same commands as a plain client, so the whole suite runs only in the long form.
 func TestContractUnderSentinels(t *testing.T) {
 	t.Parallel()
-	master := storetest.Server(t, "DEDUP_TEST_REDIS_MASTER")
+	master := testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER")
 	ask := func(t testing.TB, addrs string) redis.UniversalClient { return connectSentinels(t, addrs, master) }
-	client := ask(t, storetest.Server(t, "DEDUP_TEST_REDIS_SENTINEL"))
+	client := ask(t, testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL"))
 	if full {
 		contract(t, client, ask)
 	} else if err := open(t, client).Check(within(t, ample)); err != nil {

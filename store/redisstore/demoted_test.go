@@ -12,13 +12,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // The old master still has a done record that the new one has not. It keeps its connections open.
 func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 	t.Parallel()
-	old, next := testserver.Redis(t), storetest.Server(t, "DEDUP_TEST_REDIS")
+	old, next := testserver.Redis(t), testserver.Shared(t, "DEDUP_TEST_REDIS")
 	admin, k := connect(t, old.Addr(), nil), newKey()
 	k.Application = prefix // the names of the Java original have no prefix
 	stores := func(client *redis.Client) []opened {

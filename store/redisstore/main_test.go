@@ -12,9 +12,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // quiet drops what go-redis prints about servers that tests have broken.
@@ -92,7 +92,7 @@ func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Clie
 // shared returns a client of the test server.
 func shared(t testing.TB) *redis.Client {
 	t.Helper()
-	return connect(t, storetest.Server(t, "DEDUP_TEST_REDIS"), nil)
+	return connect(t, testserver.Shared(t, "DEDUP_TEST_REDIS"), nil)
 }
 
 // opened is a Store whose own methods take one key each. Those of its Store take many.

@@ -8,9 +8,9 @@ import (
 )
 
 var answerCases = []Case{{
-	Name:     "an answer leaves nothing of the one that its element had before",
-	Sentence: 9,
-	Why:      "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",
+	Name: "an answer leaves nothing of the one that its element had before",
+	Rule: 9,
+	Why:  "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",
 	run: func(x *trial) {
 		k, a := x.key("reused"), store.NewOwner()
 		claims := []store.Claim{x.request(k, a)}
@@ -33,10 +33,10 @@ var answerCases = []Case{{
 		x.wantCompletions(x.settleAll(ends...), store.Completed)
 	},
 }, {
-	Name:     "a call writes no answer after it has returned",
-	Sentence: 9,
-	Why:      "callers use their slices again: a late answer would be taken for the next message's",
-	run:      func(x *trial) { x.noLateAnswer() },
+	Name: "a call writes no answer after it has returned",
+	Rule: 9,
+	Why:  "callers use their slices again: a late answer would be taken for the next message's",
+	run:  func(x *trial) { x.noLateAnswer() },
 }}
 
 // noLateAnswer makes calls with such short deadlines that some end before the store has

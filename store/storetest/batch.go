@@ -8,9 +8,9 @@ import (
 )
 
 var batchCases = []Case{{
-	Name:     "a batch of claims answers each in its place",
-	Sentence: 1,
-	Why:      "a message would run, or be skipped, because of another message's answer",
+	Name: "a batch of claims answers each in its place",
+	Rule: 1,
+	Why:  "a message would run, or be skipped, because of another message's answer",
 	run: func(x *trial) {
 		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(x.key("busy"), a))
@@ -29,23 +29,23 @@ var batchCases = []Case{{
 		x.claimAll()
 	},
 }, {
-	Name:     "of two claims on one key in a batch the second is busy",
-	Sentence: 1,
-	Why:      "two duplicates in one batch would run at the same time",
+	Name: "of two claims on one key in a batch the second is busy",
+	Rule: 1,
+	Why:  "two duplicates in one batch would run at the same time",
 	run: func(x *trial) {
 		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
 		x.wantAnswers(x.claimAll(x.request(k, a), x.request(k, b)), store.Claimed, store.Busy)
 		x.complete(k, a, long, store.Completed)
 	},
 }, {
-	Name:     "of many concurrent batches exactly one is granted each key",
-	Sentence: 1,
-	Why:      "after a rebalance, two consumers can receive the same batch at the same moment",
-	run:      func(x *trial) { x.raceOfBatches() },
+	Name: "of many concurrent batches exactly one is granted each key",
+	Rule: 1,
+	Why:  "after a rebalance, two consumers can receive the same batch at the same moment",
+	run:  func(x *trial) { x.raceOfBatches() },
 }, {
-	Name:     "a batch of claims counts attempts and runs",
-	Sentence: 1,
-	Why:      "a message that always fails would run for ever as long as it comes in batches",
+	Name: "a batch of claims counts attempts and runs",
+	Rule: 1,
+	Why:  "a message that always fails would run for ever as long as it comes in batches",
 	run: func(x *trial) {
 		failed, silent, a := x.key("failed"), x.key("silent"), store.NewOwner()
 		x.claimed(x.request(failed, a))
@@ -61,9 +61,9 @@ var batchCases = []Case{{
 		}
 	},
 }, {
-	Name:     "an invalid claim is refused alone among its batch",
-	Sentence: 7,
-	Why:      "one message with a mistaken setting would keep all the others from running",
+	Name: "an invalid claim is refused alone among its batch",
+	Rule: 7,
+	Why:  "one message with a mistaken setting would keep all the others from running",
 	run: func(x *trial) {
 		k := x.key("invalid")
 		r := x.request(k, store.NewOwner())
@@ -74,9 +74,9 @@ var batchCases = []Case{{
 		x.claimed(x.request(k, store.NewOwner()))
 	},
 }, {
-	Name:     "a batch of settlements answers each in its place",
-	Sentence: 5,
-	Why:      "a finished message would be taken for one that failed, and the other way round",
+	Name: "a batch of settlements answers each in its place",
+	Rule: 5,
+	Why:  "a finished message would be taken for one that failed, and the other way round",
 	run: func(x *trial) {
 		a, b := store.NewOwner(), store.NewOwner()
 		for _, id := range []string{"ran", "failed", "held", "finished"} {
@@ -96,9 +96,9 @@ var batchCases = []Case{{
 		x.settleAll()
 	},
 }, {
-	Name:     "a batch remembers each completion for its own keep",
-	Sentence: 4,
-	Why:      "a topic with a short keep would shorten the keep of the other topics in its batch",
+	Name: "a batch remembers each completion for its own keep",
+	Rule: 4,
+	Why:  "a topic with a short keep would shorten the keep of the other topics in its batch",
 	run: func(x *trial) {
 		a := store.NewOwner()
 		x.claimed(x.request(x.key("long"), a))
@@ -122,9 +122,9 @@ var batchCases = []Case{{
 		x.attempt(x.request(x.key("held"), store.NewOwner()), 1)
 	},
 }, {
-	Name:     "an invalid settlement is refused alone among its batch",
-	Sentence: 7,
-	Why:      "one mistaken setting would leave a whole batch of finished messages to run again",
+	Name: "an invalid settlement is refused alone among its batch",
+	Rule: 7,
+	Why:  "one mistaken setting would leave a whole batch of finished messages to run again",
 	run: func(x *trial) {
 		a := store.NewOwner()
 		for _, id := range []string{"before", "invalid", "after"} {

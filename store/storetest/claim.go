@@ -7,16 +7,16 @@ import (
 )
 
 var claimCases = []Case{{
-	Name:     "a free key is claimed as attempt one",
-	Sentence: 1,
-	Why:      "a store that refuses free keys stops the consumer",
+	Name: "a free key is claimed as attempt one",
+	Rule: 1,
+	Why:  "a store that refuses free keys stops the consumer",
 	run: func(x *trial) {
 		x.attempt(x.request(x.key("free"), store.NewOwner()), 1)
 	},
 }, {
-	Name:     "a live claim refuses every other token",
-	Sentence: 1,
-	Why:      "two duplicates of a message would run at the same time",
+	Name: "a live claim refuses every other token",
+	Rule: 1,
+	Why:  "two duplicates of a message would run at the same time",
 	run: func(x *trial) {
 		k := x.key("live")
 		x.claimed(x.request(k, store.NewOwner()))
@@ -24,9 +24,9 @@ var claimCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
-	Name:     "busy tells the remaining lease by the store's own clock",
-	Sentence: 3,
-	Why:      "a duplicate waits for that long: too short uses up retries, too long delays the run after a crash",
+	Name: "busy tells the remaining lease by the store's own clock",
+	Rule: 3,
+	Why:  "a duplicate waits for that long: too short uses up retries, too long delays the run after a crash",
 	run: func(x *trial) {
 		k := x.key("left")
 		from := time.Now()
@@ -36,9 +36,9 @@ var claimCases = []Case{{
 		x.left(k, long, from, to)
 	},
 }, {
-	Name:     "a take-over waits for the lease to end and no longer",
-	Sentence: 3,
-	Why:      "if it is early, two callbacks overlap; if it is late, a message can run out of retries after a crash",
+	Name: "a take-over waits for the lease to end and no longer",
+	Rule: 3,
+	Why:  "if it is early, two callbacks overlap; if it is late, a message can run out of retries after a crash",
 	run: func(x *trial) {
 		k, from := x.key("wait"), time.Now()
 		x.claimed(x.lapsing(k, store.NewOwner()))
@@ -46,9 +46,9 @@ var claimCases = []Case{{
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
-	Name:     "a claim with NoTakeOver leaves a lapsed claim to its owner",
-	Sentence: 1,
-	Why:      "after an outage a duplicate would run before the owner has recorded its success",
+	Name: "a claim with NoTakeOver leaves a lapsed claim to its owner",
+	Rule: 1,
+	Why:  "after an outage a duplicate would run before the owner has recorded its success",
 	run: func(x *trial) {
 		k, owner := x.key("no take-over"), store.NewOwner()
 		x.claimed(x.lapsing(k, owner))
@@ -72,9 +72,9 @@ var claimCases = []Case{{
 		}
 	},
 }, {
-	Name:     "claiming again with the same token answers the same attempt",
-	Sentence: 2,
-	Why:      "a claim is repeated if its reply was lost; if that were refused, the message would wait for its own lease",
+	Name: "claiming again with the same token answers the same attempt",
+	Rule: 2,
+	Why:  "a claim is repeated if its reply was lost; if that were refused, the message would wait for its own lease",
 	run: func(x *trial) {
 		k, a, b := x.key("again"), store.NewOwner(), store.NewOwner()
 		x.attempt(x.request(k, a), 1)
@@ -84,9 +84,9 @@ var claimCases = []Case{{
 		x.attempt(x.request(k, b), 2)
 	},
 }, {
-	Name:     "claiming again with the same token arms the lease that the repeat asks for",
-	Sentence: 2,
-	Why:      "a callback starts only with a full lease ahead of it",
+	Name: "claiming again with the same token arms the lease that the repeat asks for",
+	Rule: 2,
+	Why:  "a callback starts only with a full lease ahead of it",
 	run: func(x *trial) {
 		k, a := x.key("rearm"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
@@ -96,9 +96,9 @@ var claimCases = []Case{{
 		x.left(k, long, from, time.Now())
 	},
 }, {
-	Name:     "a late copy of a released claim is refused",
-	Sentence: 2,
-	Why:      "a request that was stuck in the network would hold the key for an owner that is gone",
+	Name: "a late copy of a released claim is refused",
+	Rule: 2,
+	Why:  "a request that was stuck in the network would hold the key for an owner that is gone",
 	run: func(x *trial) {
 		k, a := x.key("late copy"), store.NewOwner()
 		x.claimed(x.request(k, a))

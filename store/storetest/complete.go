@@ -7,9 +7,9 @@ import (
 )
 
 var completeCases = []Case{{
-	Name:     "a completed key is done for every token",
-	Sentence: 6,
-	Why:      "a duplicate that arrives after the work would run again",
+	Name: "a completed key is done for every token",
+	Rule: 6,
+	Why:  "a duplicate that arrives after the work would run again",
 	run: func(x *trial) {
 		k, a := x.key("done"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -18,9 +18,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, a), store.Done)
 	},
 }, {
-	Name:     "done ends with its keep",
-	Sentence: 4,
-	Why:      "without an end, records fill the store, and a key that is used again later never runs",
+	Name: "done ends with its keep",
+	Rule: 4,
+	Why:  "without an end, records fill the store, and a key that is used again later never runs",
 	run: func(x *trial) {
 		k, a := x.key("keep"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -29,9 +29,9 @@ var completeCases = []Case{{
 		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:     "copies do not move the end of done",
-	Sentence: 4,
-	Why:      "a producer that sends duplicates would block its key for longer, or free it too early",
+	Name: "copies do not move the end of done",
+	Rule: 4,
+	Why:  "a producer that sends duplicates would block its key for longer, or free it too early",
 	run: func(x *trial) {
 		k, a, keep := x.key("copies"), store.NewOwner(), 2*x.h.Unit
 		x.claimed(x.request(k, a))
@@ -41,9 +41,9 @@ var completeCases = []Case{{
 		x.notBefore(from, keep)
 	},
 }, {
-	Name:     "a shorter second complete does not shorten done",
-	Sentence: 4,
-	Why:      "a slower duplicate with a shorter keep would make the key run again too early",
+	Name: "a shorter second complete does not shorten done",
+	Rule: 4,
+	Why:  "a slower duplicate with a shorter keep would make the key run again too early",
 	run: func(x *trial) {
 		k, a := x.key("shorter"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -54,9 +54,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a longer second complete prolongs done",
-	Sentence: 4,
-	Why:      "each complete is promised its own keep",
+	Name: "a longer second complete prolongs done",
+	Rule: 4,
+	Why:  "each complete is promised its own keep",
 	run: func(x *trial) {
 		k, a := x.key("longer"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -66,9 +66,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a repeated complete answers completed",
-	Sentence: 2,
-	Why:      "a complete is repeated if its reply was lost; another answer would report a second run that never happened",
+	Name: "a repeated complete answers completed",
+	Rule: 2,
+	Why:  "a complete is repeated if its reply was lost; another answer would report a second run that never happened",
 	run: func(x *trial) {
 		k, a := x.key("twice"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -86,9 +86,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "completing after a take-over answers late and makes the key done",
-	Sentence: 6,
-	Why:      "the work is done; without its record it would run again",
+	Name: "completing after a take-over answers late and makes the key done",
+	Rule: 6,
+	Why:  "the work is done; without its record it would run again",
 	run: func(x *trial) {
 		k, a, b := x.key("late"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
@@ -99,9 +99,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "completing after a release answers late and makes the key done",
-	Sentence: 6,
-	Why:      "a callback that succeeded after its claim was released must not run again",
+	Name: "completing after a release answers late and makes the key done",
+	Rule: 6,
+	Why:  "a callback that succeeded after its claim was released must not run again",
 	run: func(x *trial) {
 		k, a := x.key("given up"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -110,9 +110,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "completing a parked key answers late and makes the key done",
-	Sentence: 6,
-	Why:      "a message that succeeded in the end must not stay parked",
+	Name: "completing a parked key answers late and makes the key done",
+	Rule: 6,
+	Why:  "a message that succeeded in the end must not stay parked",
 	run: func(x *trial) {
 		k, a := x.key("parked"), store.NewOwner()
 		x.parked(k, a, long)
@@ -120,9 +120,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "completing without a record answers recreated and makes the key done",
-	Sentence: 6,
-	Why:      "after a loss of data the store must record finished keys again, and report the loss",
+	Name: "completing without a record answers recreated and makes the key done",
+	Rule: 6,
+	Why:  "after a loss of data the store must record finished keys again, and report the loss",
 	run: func(x *trial) {
 		k := x.key("vanished")
 		x.complete(k, store.NewOwner(), long, store.Recreated)
@@ -139,9 +139,9 @@ var completeCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a stale owner's release does not undo done",
-	Sentence: 6,
-	Why:      "the original erased finished records this way, and the message ran a third time",
+	Name: "a stale owner's release does not undo done",
+	Rule: 6,
+	Why:  "the original erased finished records this way, and the message ran a third time",
 	run: func(x *trial) {
 		k, a, b := x.key("stale"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.lapsing(k, a))

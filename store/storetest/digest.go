@@ -34,10 +34,10 @@ var digestCases = []Case{{
 		}
 	},
 }, {
-	Name:     "the digests leave out what has expired, expires too soon or has lost its expiry",
-	Sentence: 4,
-	Why:      "whoever goes on after a record that never expires would find no later one",
-	needs:    digester | persist,
+	Name:  "the digests leave out what has expired, expires too soon or has lost its expiry",
+	Rule:  4,
+	Why:   "whoever goes on after a record that never expires would find no later one",
+	needs: digester | persist,
 	run: func(x *trial) {
 		keys := x.expired()
 		lost := x.consumed(x.key("lost")).Key
@@ -76,10 +76,10 @@ var digestCases = []Case{{
 		}
 	},
 }, {
-	Name:     "a query for digests that is out of bounds is refused",
-	Sentence: 7,
-	Why:      "a mistake in a query would look like a store without records",
-	needs:    digester,
+	Name:  "a query for digests that is out of bounds is refused",
+	Rule:  7,
+	Why:   "a mistake in a query would look like a store without records",
+	needs: digester,
 	run: func(x *trial) {
 		x.consumed(x.key("there"))
 		for what, q := range map[string]store.DigestQuery{
@@ -94,10 +94,10 @@ var digestCases = []Case{{
 		}
 	},
 }, {
-	Name:     "a query for digests whose context has ended is an error and no page",
-	Sentence: 9,
-	Why:      "an empty page would mean that there are no more",
-	needs:    digester,
+	Name:  "a query for digests whose context has ended is an error and no page",
+	Rule:  9,
+	Why:   "an empty page would mean that there are no more",
+	needs: digester,
 	run: func(x *trial) {
 		x.consumed(x.key("there"))
 		ctx, cancel := context.WithCancel(x.ctx)

@@ -15,6 +15,6 @@
 // The suite runs on one machine. Test in your driver that clocks of clients are never
 // compared, and what happens when the server restarts or fails over.
 //
-// [Flaky] puts faults between a store and its caller, for tests of the code
-// that uses one. [Server] finds the test servers.
+// [Faults.Wrap] puts faults between a store and its caller, for tests of the code
+// that uses one.
 package storetest

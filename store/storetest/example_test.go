@@ -12,14 +12,14 @@ import (
 )
 
 // A claim whose reply is lost is answered by repeating it with the same token.
-func ExampleFlaky() {
+func ExampleFaults_Wrap() {
 	inner, err := memstore.New(memstore.Options{})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	faults := &storetest.Faults{}
-	s := single.Of(storetest.Flaky(inner, faults))
+	s := single.Of(faults.Wrap(inner))
 	faults.Next(storetest.Claim, storetest.CutAfter)
 
 	r := store.Claim{
@@ -33,6 +33,6 @@ func ExampleFlaky() {
 		fmt.Println(v.State, v.Attempt, err)
 	}
 	// Output:
-	// invalid 0 flaky: claim: the reply was lost (outcome unknown)
+	// invalid 0 flaky: claim: injected fault (outcome unknown)
 	// claimed 1 <nil>
 }

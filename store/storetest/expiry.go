@@ -8,10 +8,10 @@ import (
 )
 
 var expiryCases = []Case{{
-	Name:     "every step leaves a record with an expiry",
-	Sentence: 7,
-	Why:      "a record without one blocks its key, and takes up memory, for ever",
-	needs:    hasExpiry,
+	Name:  "every step leaves a record with an expiry",
+	Rule:  7,
+	Why:   "a record without one blocks its key, and takes up memory, for ever",
+	needs: hasExpiry,
 	run: func(x *trial) {
 		x.eachStep(func(k store.Key, step func()) {
 			step()
@@ -19,10 +19,10 @@ var expiryCases = []Case{{
 		})
 	},
 }, {
-	Name:     "the next step after a record lost its expiry gives it one",
-	Sentence: 7,
-	Why:      "a PERSIST, or a restore without expiries, would block keys for ever",
-	needs:    hasExpiry | persist,
+	Name:  "the next step after a record lost its expiry gives it one",
+	Rule:  7,
+	Why:   "a PERSIST, or a restore without expiries, would block keys for ever",
+	needs: hasExpiry | persist,
 	run: func(x *trial) {
 		x.eachStep(func(k store.Key, step func()) {
 			x.plant("Persist", x.h.Persist, k)
@@ -31,10 +31,10 @@ var expiryCases = []Case{{
 		})
 	},
 }, {
-	Name:     "a claim in flight that lost its expiry is busy for its lease and then lapses",
-	Sentence: 7,
-	Why:      "the key would be blocked for ever if nobody but its dead owner could mend it",
-	needs:    hasExpiry | persist,
+	Name:  "a claim in flight that lost its expiry is busy for its lease and then lapses",
+	Rule:  7,
+	Why:   "the key would be blocked for ever if nobody but its dead owner could mend it",
+	needs: hasExpiry | persist,
 	run: func(x *trial) {
 		k := x.key("in flight")
 		x.claimed(x.lapsing(k, store.NewOwner()))
@@ -49,10 +49,10 @@ var expiryCases = []Case{{
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
-	Name:     "a done key that lost its expiry stays done, and the next complete gives it one",
-	Sentence: 7,
-	Why:      "it must neither run again nor be kept for ever",
-	needs:    hasExpiry | persist,
+	Name:  "a done key that lost its expiry stays done, and the next complete gives it one",
+	Rule:  7,
+	Why:   "it must neither run again nor be kept for ever",
+	needs: hasExpiry | persist,
 	run: func(x *trial) {
 		k, a := x.key("done"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -64,10 +64,10 @@ var expiryCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a parked key that lost its expiry stays parked and is given one",
-	Sentence: 7,
-	Why:      "it must neither run again nor be kept for ever",
-	needs:    hasExpiry | persist,
+	Name:  "a parked key that lost its expiry stays parked and is given one",
+	Rule:  7,
+	Why:   "it must neither run again nor be kept for ever",
+	needs: hasExpiry | persist,
 	run: func(x *trial) {
 		k := x.key("parked")
 		x.parked(k, store.NewOwner(), long)

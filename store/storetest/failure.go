@@ -11,9 +11,9 @@ import (
 )
 
 var failureCases = []Case{{
-	Name:     "a call whose context has ended is an error and no verdict",
-	Sentence: 9,
-	Why:      "a late verdict would start a callback whose caller has given up",
+	Name: "a call whose context has ended is an error and no verdict",
+	Rule: 9,
+	Why:  "a late verdict would start a callback whose caller has given up",
 	run: func(x *trial) {
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
@@ -22,10 +22,10 @@ var failureCases = []Case{{
 		x.everyCallFails(ctx, x.store, k, a)
 	},
 }, {
-	Name:     "a call returns within its deadline when the server is silent",
-	Sentence: 9,
-	Why:      "a server that never answers would block every worker of the consumer",
-	needs:    silent,
+	Name:  "a call returns within its deadline when the server is silent",
+	Rule:  9,
+	Why:   "a server that never answers would block every worker of the consumer",
+	needs: silent,
 	run: func(x *trial) {
 		s, began := x.h.Silent(x.t), time.Now()
 		ctx, cancel := context.WithTimeout(x.ctx, 4*x.h.Unit)
@@ -36,9 +36,9 @@ var failureCases = []Case{{
 		}
 	},
 }, {
-	Name:     "an invalid claim is refused and leaves no record",
-	Sentence: 7,
-	Why:      "a wrong setting would cause lost messages or double runs instead of an error",
+	Name: "an invalid claim is refused and leaves no record",
+	Rule: 7,
+	Why:  "a wrong setting would cause lost messages or double runs instead of an error",
 	run: func(x *trial) {
 		for name, spoil := range invalidClaims() {
 			k := x.key(name)
@@ -53,9 +53,9 @@ var failureCases = []Case{{
 		}
 	},
 }, {
-	Name:     "an invalid complete, release, park, renewal or fence is refused and touches no record",
-	Sentence: 7,
-	Why:      "a keep of zero would erase a record, or keep it for ever",
+	Name: "an invalid complete, release, park, renewal or fence is refused and touches no record",
+	Rule: 7,
+	Why:  "a keep of zero would erase a record, or keep it for ever",
 	run: func(x *trial) {
 		k, a := x.key("held"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -72,9 +72,9 @@ var failureCases = []Case{{
 		x.claimed(x.request(k, a))
 	},
 }, {
-	Name:     "a settlement that does not say how its claim ends is refused and changes nothing",
-	Sentence: 7,
-	Why:      "a forgotten End would mark a message as done that has failed, or run one again that is done",
+	Name: "a settlement that does not say how its claim ends is refused and changes nothing",
+	Rule: 7,
+	Why:  "a forgotten End would mark a message as done that has failed, or run one again that is done",
 	run: func(x *trial) {
 		k, a := x.key("no end"), store.NewOwner()
 		x.claimed(x.request(k, a))

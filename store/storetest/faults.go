@@ -21,25 +21,19 @@ const (
 	Slow                   // it reaches the store late, or never when its context ends first
 )
 
-// Op is what a call does, spelled as in [store.Error]. It does not depend on the number of keys.
-type Op string
-
-// The calls that can be disturbed.
+// The operations that [Faults.Next] and [Faults.Calls] take. A call of Settle counts as Complete, Release or
+// DeadLetter if all its elements have that End, and otherwise as the operation "settle".
 const (
-	Claim        Op = "claim"
-	Complete     Op = "complete"
-	Release      Op = "release"
-	DeadLetter   Op = "dead letter"
-	Settle       Op = "settle" // a Settle whose elements have different ends
-	Renew        Op = "renew"
-	FencingToken Op = "fence"
+	Claim        = "claim"
+	Complete     = "complete"
+	Release      = "release"
+	DeadLetter   = "dead letter"
+	Renew        = "renew"
+	FencingToken = "fence"
 )
 
-// The causes inside the errors of a flaky store.
-var (
-	ErrCutBefore = errors.New("the call was cut off before it was sent")
-	ErrCutAfter  = errors.New("the reply was lost")
-)
+// ErrInjected is the cause inside the errors of CutBefore and CutAfter. [store.ErrorClassOf] tells the two apart.
+var ErrInjected = errors.New("injected fault")
 
 // Faults decides which calls of a flaky store fail: first those set with Next, then
 // random ones. The zero value lets all calls pass. The methods are safe for concurrent
@@ -51,33 +45,33 @@ type Faults struct {
 
 	mu     sync.Mutex // guards what follows
 	random *rand.Rand
-	script map[Op][]Fault
-	calls  map[Op]int
+	script map[string][]Fault
+	calls  map[string]int
 }
 
 // Next sets the faults of the next calls of op, in order, after those already set.
-func (f *Faults) Next(op Op, faults ...Fault) {
+func (f *Faults) Next(op string, faults ...Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.script == nil {
-		f.script = make(map[Op][]Fault)
+		f.script = make(map[string][]Fault)
 	}
 	f.script[op] = append(f.script[op], faults...)
 }
 
 // Calls returns how often op was called, failed calls included.
-func (f *Faults) Calls(op Op) int {
+func (f *Faults) Calls(op string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.calls[op]
 }
 
 // pick chooses the fault of one call of op and, for Slow, how long it lasts.
-func (f *Faults) pick(op Op) (Fault, time.Duration) {
+func (f *Faults) pick(op string) (Fault, time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.calls == nil {
-		f.calls = make(map[Op]int)
+		f.calls = make(map[string]int)
 		f.random = rand.New(rand.NewPCG(f.Seed, 0))
 	}
 	f.calls[op]++
@@ -97,14 +91,14 @@ func (f *Faults) pick(op Op) (Fault, time.Duration) {
 }
 
 // call lets do pass, or not, and returns the fault as an error.
-func (f *Faults) call(ctx context.Context, op Op, do func()) error {
+func (f *Faults) call(ctx context.Context, op string, do func()) error {
 	fault, delay := f.pick(op)
 	switch fault {
 	case CutBefore:
-		return flakyError(op, store.NotApplied, ErrCutBefore)
+		return flakyError(op, store.NotApplied, ErrInjected)
 	case CutAfter:
 		do()
-		return flakyError(op, store.MaybeApplied, ErrCutAfter)
+		return flakyError(op, store.MaybeApplied, ErrInjected)
 	case Slow:
 		late := time.NewTimer(delay)
 		defer late.Stop()
@@ -118,6 +112,6 @@ func (f *Faults) call(ctx context.Context, op Op, do func()) error {
 	return nil
 }
 
-func flakyError(op Op, c store.ErrorClass, err error) error {
-	return &store.Error{Driver: "flaky", Op: string(op), Class: c, Err: err}
+func flakyError(op string, c store.ErrorClass, err error) error {
+	return &store.Error{Driver: "flaky", Op: op, Class: c, Err: err}
 }

@@ -48,9 +48,9 @@ var fenceCases = []Case{{
 		x.higher(k, b, last)
 	},
 }, {
-	Name:     "only the owner draws a fence",
-	Sentence: 5,
-	Why:      "an earlier owner would get a higher number than the current one",
+	Name: "only the owner draws a fence",
+	Rule: 5,
+	Why:  "an earlier owner would get a higher number than the current one",
 	run: func(x *trial) {
 		k, a, b := x.key("owner only"), store.NewOwner(), store.NewOwner()
 		x.noFence(k, a)

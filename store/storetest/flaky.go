@@ -6,10 +6,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Flaky wraps s so that its calls fail or are delayed as f says. Use it to test code
-// that uses a store. A fault affects a whole call, with all its keys. Abilities of s can
-// be found with [store.As]; they never fail.
-func Flaky(s store.Store, f *Faults) store.Store { return &flaky{s, f} }
+// Wrap returns a store whose calls fail or are delayed as f says, and otherwise go to s. Use it to test code
+// that uses a store. A fault affects a whole call, with all its keys. [store.As] finds the optional interfaces
+// of s; their methods never fail.
+func (f *Faults) Wrap(s store.Store) store.Store { return &flaky{s, f} }
 
 type flaky struct {
 	store.Store
@@ -28,24 +28,24 @@ func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 func (y *flaky) Settle(ctx context.Context, settlements []store.Settlement) {
-	if fault := y.f.call(ctx, settling(settlements), func() { y.Store.Settle(ctx, settlements) }); fault != nil {
+	if fault := y.f.call(ctx, settleOp(settlements), func() { y.Store.Settle(ctx, settlements) }); fault != nil {
 		for i := range settlements {
 			settlements[i].Result, settlements[i].Err = 0, fault
 		}
 	}
 }
 
-// settling is the op that all settlements have in common, or Settle.
-func settling(settlements []store.Settlement) Op {
+// settleOp returns the End that all settlements have in common, or "settle" if they have none.
+func settleOp(settlements []store.Settlement) string {
 	for _, t := range settlements {
 		if t.End != settlements[0].End {
-			return Settle
+			return "settle"
 		}
 	}
 	if len(settlements) == 0 {
-		return Settle
+		return "settle"
 	}
-	return Op(settlements[0].End.String())
+	return settlements[0].End.String()
 }
 
 func (y *flaky) Renew(ctx context.Context, renewals []store.Renewal) {

@@ -29,11 +29,11 @@ func wantMention(t *testing.T, text string, words ...string) {
 
 func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := single.Of(storetest.Flaky(newReference(), faults))
+	s := single.Of(faults.Wrap(newReference()))
 	faults.Next(storetest.Claim, storetest.CutBefore)
 	first, second := request(), request()
 	v, err := s.Claim(t.Context(), first)
-	if v.State != 0 || !errors.Is(err, storetest.ErrCutBefore) || store.ErrorClassOf(err) != store.NotApplied {
+	if v.State != 0 || !errors.Is(err, storetest.ErrInjected) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v; want no state and a cut of class not applied", v, err)
 	}
 	if v, err := s.Claim(t.Context(), second); v.State != store.Claimed {
@@ -46,12 +46,12 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 
 func TestALostReplyIsApplied(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := single.Of(storetest.Flaky(newReference(), faults))
+	s := single.Of(faults.Wrap(newReference()))
 	r := request()
-	lost := func(op storetest.Op, call func() error) {
+	lost := func(op string, call func() error) {
 		t.Helper()
 		faults.Next(op, storetest.CutAfter)
-		if err := call(); !errors.Is(err, storetest.ErrCutAfter) || store.ErrorClassOf(err) != store.MaybeApplied {
+		if err := call(); !errors.Is(err, storetest.ErrInjected) || store.ErrorClassOf(err) != store.MaybeApplied {
 			t.Errorf("%s: got %v, want a lost reply of class unknown", op, err)
 		}
 	}
@@ -78,16 +78,16 @@ func TestALostReplyIsApplied(t *testing.T) {
 
 func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := storetest.Flaky(newReference(), faults)
+	s := faults.Wrap(newReference())
 	a, b := request(), request()
 	b.Key.ID = "2"
 	faults.Next(storetest.Claim, storetest.CutBefore, storetest.CutAfter)
-	faults.Next(storetest.Settle, storetest.CutAfter)
+	faults.Next("settle", storetest.CutAfter)
 	claims := []store.Claim{a, b}
-	for _, want := range []error{storetest.ErrCutBefore, storetest.ErrCutAfter} {
+	for _, want := range []store.ErrorClass{store.NotApplied, store.MaybeApplied} {
 		s.Claim(t.Context(), claims)
 		for _, got := range claims {
-			if !errors.Is(got.Err, want) || got.Result.State != 0 {
+			if got.Err == nil || store.ErrorClassOf(got.Err) != want || got.Result.State != 0 {
 				t.Errorf("claim: got %v, %v, want no state and %v", got.Result.State, got.Err, want)
 			}
 		}
@@ -97,7 +97,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	}
 	s.Settle(t.Context(), settlements)
 	for _, got := range settlements {
-		if !errors.Is(got.Err, storetest.ErrCutAfter) || got.Result != 0 {
+		if !errors.Is(got.Err, storetest.ErrInjected) || got.Result != 0 {
 			t.Errorf("settlement: got %v, %v, want a lost reply", got.Result, got.Err)
 		}
 	}
@@ -113,7 +113,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := &storetest.Faults{Delay: time.Second}
-		s := single.Of(storetest.Flaky(newReference(), faults))
+		s := single.Of(faults.Wrap(newReference()))
 		faults.Next(storetest.Claim, storetest.Slow, storetest.Slow)
 
 		began := time.Now()
@@ -132,13 +132,13 @@ func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 
 func TestChanceIsRepeatable(t *testing.T) {
 	run := func(seed uint64) string {
-		s := single.Of(storetest.Flaky(newReference(), &storetest.Faults{Seed: seed, Before: 0.3, After: 0.3}))
+		s := single.Of((&storetest.Faults{Seed: seed, Before: 0.3, After: 0.3}).Wrap(newReference()))
 		var b strings.Builder
 		for range 200 {
 			switch _, err := s.Claim(t.Context(), request()); {
-			case errors.Is(err, storetest.ErrCutBefore):
+			case errors.Is(err, storetest.ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
 				b.WriteByte('b')
-			case errors.Is(err, storetest.ErrCutAfter):
+			case errors.Is(err, storetest.ErrInjected):
 				b.WriteByte('a')
 			default:
 				b.WriteByte('.')
@@ -161,7 +161,7 @@ func TestChanceIsRepeatable(t *testing.T) {
 }
 
 func TestTheAbilitiesOfAFlakyStoreCanBeFound(t *testing.T) {
-	s := storetest.Flaky(newReference(), &storetest.Faults{})
+	s := (&storetest.Faults{}).Wrap(newReference())
 	if _, ok := store.As[store.Inspector](s); !ok {
 		t.Error("the store inside is a Scanner, which store.As does not find")
 	}
@@ -169,6 +169,6 @@ func TestTheAbilitiesOfAFlakyStoreCanBeFound(t *testing.T) {
 
 func TestAFlakyStoreWithoutFaultsSatisfiesEveryCase(t *testing.T) {
 	storetest.Run(t, storetest.Harness{FakeTime: true, New: func(testing.TB) store.Store {
-		return storetest.Flaky(newReference(), &storetest.Faults{})
+		return (&storetest.Faults{}).Wrap(newReference())
 	}})
 }

@@ -74,10 +74,10 @@ var forgetCases = []Case{{
 		x.forget(k, store.ErrNoRecord)
 	},
 }, {
-	Name:     "of many concurrent claims beside a forget exactly one is granted",
-	Sentence: 1,
-	Why:      "if a lapsed key is forgotten while it is taken over, a duplicate would run at the same time",
-	needs:    getter,
+	Name:  "of many concurrent claims beside a forget exactly one is granted",
+	Rule:  1,
+	Why:   "if a lapsed key is forgotten while it is taken over, a duplicate would run at the same time",
+	needs: getter,
 	run: func(x *trial) {
 		for i := range raceKeys {
 			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
@@ -88,10 +88,10 @@ var forgetCases = []Case{{
 		}
 	},
 }, {
-	Name:     "forget touches no other key's record",
-	Sentence: 8,
-	Why:      "forgetting one key would make others run again",
-	needs:    getter,
+	Name:  "forget touches no other key's record",
+	Rule:  8,
+	Why:   "forgetting one key would make others run again",
+	needs: getter,
 	run: func(x *trial) {
 		k := x.consumed(x.key("a")).Key
 		others := []store.Key{x.key("A"), x.key("a "), x.key("a:"), x.key("%"), x.key("*"), x.key("ab")}
@@ -116,10 +116,10 @@ var forgetCases = []Case{{
 		}
 	},
 }, {
-	Name:     "forget refuses an invalid key",
-	Sentence: 7,
-	Why:      "a mistake of the caller's would look like a key without a record",
-	needs:    getter,
+	Name:  "forget refuses an invalid key",
+	Rule:  7,
+	Why:   "a mistake of the caller's would look like a key without a record",
+	needs: getter,
 	run: func(x *trial) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)

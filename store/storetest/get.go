@@ -92,10 +92,10 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:     "get shows every key byte for byte, and of long parts the digest",
-	Sentence: 8,
-	Why:      "a garbled key cannot be found in the business data or used in another call",
-	needs:    getter,
+	Name:  "get shows every key byte for byte, and of long parts the digest",
+	Rule:  8,
+	Why:   "a garbled key cannot be found in the business data or used in another call",
+	needs: getter,
 	run: func(x *trial) {
 		for _, k := range x.hostileKeys() {
 			want := x.consumed(k)
@@ -107,10 +107,10 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:     "get refuses an invalid key",
-	Sentence: 7,
-	Why:      "a mistake of the caller's would look like a key without a record",
-	needs:    getter,
+	Name:  "get refuses an invalid key",
+	Rule:  7,
+	Why:   "a mistake of the caller's would look like a key without a record",
+	needs: getter,
 	run: func(x *trial) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.store.(store.Inspector).Get(x.ctx, k)

@@ -15,16 +15,16 @@ import (
 )
 
 var historyCases = []Case{{
-	Name:     "concurrent calls look as if they had happened one after the other",
-	Sentence: 1,
-	Why:      "double runs begin when another call comes between two steps of one call",
+	Name: "concurrent calls look as if they had happened one after the other",
+	Rule: 1,
+	Why:  "double runs begin when another call comes between two steps of one call",
 	run: func(x *trial) {
 		x.histories(&Faults{Lagging: 0.5})
 	},
 }, {
-	Name:     "concurrent calls with lost replies and repeats look as if they had happened one after the other",
-	Sentence: 2,
-	Why:      "a call whose reply was lost may have been applied: at the time, a moment later, or never, but never twice",
+	Name: "concurrent calls with lost replies and repeats look as if they had happened one after the other",
+	Rule: 2,
+	Why:  "a call whose reply was lost may have been applied: at the time, a moment later, or never, but never twice",
 	run: func(x *trial) {
 		x.histories(&Faults{Lagging: 0.4, Before: 0.05, After: 0.15})
 	},
@@ -49,7 +49,7 @@ func (x *trial) histories(f *Faults) {
 			return
 		}
 		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.pause()}
-		h := &history{x: x, store: single.Of(Flaky(x.store, &faults)), seed: uint64(seed)}
+		h := &history{x: x, store: single.Of(faults.Wrap(x.store)), seed: uint64(seed)}
 		operations := h.record()
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
 			return
@@ -113,9 +113,9 @@ func (h *history) do(client int, in call, send func(store.Key) (answer, error)) 
 	case err == nil:
 	case errors.Is(err, store.ErrNotOwner):
 		out.refused = true
-	case errors.Is(err, ErrCutBefore):
+	case errors.Is(err, ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
 		return out, false
-	case errors.Is(err, ErrCutAfter):
+	case errors.Is(err, ErrInjected):
 		// It may take effect at any later time. Taking effect after everything
 		// else is the same as never.
 		out, ended = answer{lost: true}, 1<<62

@@ -9,9 +9,9 @@ import (
 )
 
 var keyCases = []Case{{
-	Name:     "every part of the key counts",
-	Sentence: 8,
-	Why:      "a message would be skipped as a duplicate of another topic's message, or of one with another tag",
+	Name: "every part of the key counts",
+	Rule: 8,
+	Why:  "a message would be skipped as a duplicate of another topic's message, or of one with another tag",
 	run: func(x *trial) {
 		x.distinct(
 			store.Key{Application: x.app, Topic: "orders", Tag: "paid", ID: "1"},
@@ -22,9 +22,9 @@ var keyCases = []Case{{
 		)
 	},
 }, {
-	Name:     "separators inside a part do not move the border between parts",
-	Sentence: 8,
-	Why:      "the Java original takes the key a:b without a tag for a duplicate of the key b with the tag a",
+	Name: "separators inside a part do not move the border between parts",
+	Rule: 8,
+	Why:  "the Java original takes the key a:b without a tag for a duplicate of the key b with the tag a",
 	run: func(x *trial) {
 		for _, sep := range []string{":", "|", "/", "%3A", "\x00", "{", "}", " ", "_", "-", ".", ","} {
 			x.distinct(
@@ -37,26 +37,26 @@ var keyCases = []Case{{
 		}
 	},
 }, {
-	Name:     "case, accents and blanks count",
-	Sentence: 8,
-	Why:      "SQL collations merge such keys, and the second message is dropped",
+	Name: "case, accents and blanks count",
+	Rule: 8,
+	Why:  "SQL collations merge such keys, and the second message is dropped",
 	run: func(x *trial) {
 		x.distinctIDs("abc", "ABC", "aBc", "abc ", " abc", "abc  ", "abc\t", "àbc", "a\u0300bc", "straße", "strasse",
 			"ａｂｃ", "1", "01", "1.0", "+1", "true", "TRUE")
 	},
 }, {
-	Name:     "any bytes make a key",
-	Sentence: 8,
-	Why:      "a message with a garbled or refused key would be lost or never run",
+	Name: "any bytes make a key",
+	Rule: 8,
+	Why:  "a message with a garbled or refused key would be lost or never run",
 	run: func(x *trial) {
 		x.distinctIDs("\x00", "\x00\x00", "a\x00", "a\x00b", "\xff", "\xfe", "\xff\xfe", "\xc3", "�", "订单-9", "订单-８",
 			"😀", "😁", "\n", "\r\n", "*", "?", "[a-c]", "{a}", "{b}", "{}", "'", "''", "\\", "\\\\", "%", "%%", "%25", "%00",
 			"'; DROP TABLE t; --", "$1", "?1", "NULL", "null", "\u200b", "\u200ba")
 	},
 }, {
-	Name:     "long parts that differ only at their end stay apart",
-	Sentence: 8,
-	Why:      "if the store cuts long keys, the second message is skipped; if it refuses them, neither runs",
+	Name: "long parts that differ only at their end stay apart",
+	Rule: 8,
+	Why:  "if the store cuts long keys, the second message is skipped; if it refuses them, neither runs",
 	run: func(x *trial) {
 		for _, n := range []int{16, 64, 127, 254, 255, 256, 1024, 32 << 10} {
 			head := strings.Repeat("x", n-1)
@@ -73,9 +73,9 @@ var keyCases = []Case{{
 		}
 	},
 }, {
-	Name:     "a short part does not pass for the digest of a long one",
-	Sentence: 8,
-	Why:      "somebody who can choose keys could stop another message",
+	Name: "a short part does not pass for the digest of a long one",
+	Rule: 8,
+	Why:  "somebody who can choose keys could stop another message",
 	run: func(x *trial) {
 		whole := strings.Repeat("y", 32<<10)
 		sum := sha256.Sum256([]byte(whole))
@@ -84,9 +84,9 @@ var keyCases = []Case{{
 			"sha256:"+digest, "~", "~~", "~a", "~~a")
 	},
 }, {
-	Name:     "two applications never see each other's records",
-	Sentence: 10,
-	Why:      "the second consumer group of a topic would skip everything the first one has done",
+	Name: "two applications never see each other's records",
+	Rule: 10,
+	Why:  "the second consumer group of a topic would skip everything the first one has done",
 	run: func(x *trial) {
 		mine, other := x.key("shared"), x.key("shared")
 		other.Application = x.app + "2"

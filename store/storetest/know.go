@@ -33,20 +33,20 @@ var knowCases = []Case{{
 		}
 	},
 }, {
-	Name:     "know calls no expired key done",
-	Sentence: 4,
-	Why:      "a key that may run again would be skipped",
-	needs:    getter,
+	Name:  "know calls no expired key done",
+	Rule:  4,
+	Why:   "a key that may run again would be skipped",
+	needs: getter,
 	run: func(x *trial) {
 		for _, k := range x.expired() {
 			x.knowsNot(k)
 		}
 	},
 }, {
-	Name:     "know calls a done key that lost its expiry done for no longer than its keep",
-	Sentence: 7,
-	Why:      "whoever remembers the answer would skip the key for ever, or run it again",
-	needs:    getter | persist,
+	Name:  "know calls a done key that lost its expiry done for no longer than its keep",
+	Rule:  7,
+	Why:   "whoever remembers the answer would skip the key for ever, or run it again",
+	needs: getter | persist,
 	run: func(x *trial) {
 		k := x.consumed(x.key("done")).Key
 		x.plant("Persist", x.h.Persist, k)
@@ -55,10 +55,10 @@ var knowCases = []Case{{
 		}
 	},
 }, {
-	Name:     "know tells keys apart byte for byte",
-	Sentence: 8,
-	Why:      "a message would be skipped because a similar one is done",
-	needs:    getter,
+	Name:  "know tells keys apart byte for byte",
+	Rule:  8,
+	Why:   "a message would be skipped because a similar one is done",
+	needs: getter,
 	run: func(x *trial) {
 		k := x.consumed(x.key("a")).Key
 		for _, change := range []func(*store.Key){
@@ -77,10 +77,10 @@ var knowCases = []Case{{
 		}
 	},
 }, {
-	Name:     "know refuses an invalid key alone and leaves no earlier answer beside an error",
-	Sentence: 9,
-	Why:      "a message would be skipped because of the answer to an earlier one",
-	needs:    getter,
+	Name:  "know refuses an invalid key alone and leaves no earlier answer beside an error",
+	Rule:  9,
+	Why:   "a message would be skipped because of the answer to an earlier one",
+	needs: getter,
 	run: func(x *trial) {
 		done := x.consumed(x.key("done")).Key
 		for what, k := range invalidKeys(done) {
@@ -92,10 +92,10 @@ var knowCases = []Case{{
 		}
 	},
 }, {
-	Name:     "a question whose context has ended is an error and no answer",
-	Sentence: 9,
-	Why:      "a store that is down would look like one that knows nothing",
-	needs:    getter,
+	Name:  "a question whose context has ended is an error and no answer",
+	Rule:  9,
+	Why:   "a store that is down would look like one that knows nothing",
+	needs: getter,
 	run: func(x *trial) {
 		questions := []store.DoneQuery{{Key: x.consumed(x.key("done")).Key}}
 		ctx, cancel := context.WithCancel(x.ctx)

@@ -14,7 +14,7 @@ import (
 // call and answer are one operation of a history. Keys and tokens are numbers.
 type (
 	call struct {
-		op         Op
+		op         string
 		key, token int
 		ran        bool
 	}

@@ -17,9 +17,9 @@ var parkCases = []Case{{
 		x.answers(x.request(k, a), store.DeadLettered)
 	},
 }, {
-	Name:     "a repeated park is accepted",
-	Sentence: 2,
-	Why:      "a park whose reply was lost is repeated",
+	Name: "a repeated park is accepted",
+	Rule: 2,
+	Why:  "a park whose reply was lost is repeated",
 	run: func(x *trial) {
 		k, a := x.key("park twice"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -39,9 +39,9 @@ var parkCases = []Case{{
 		x.notBefore(from, keep)
 	},
 }, {
-	Name:     "a park by anyone but the owner changes nothing",
-	Sentence: 5,
-	Why:      "an earlier owner would stop the key that another one is processing",
+	Name: "a park by anyone but the owner changes nothing",
+	Rule: 5,
+	Why:  "an earlier owner would stop the key that another one is processing",
 	run: func(x *trial) {
 		k, a, b := x.key("park refused"), store.NewOwner(), store.NewOwner()
 		x.park(k, a, long, store.ErrNotOwner)
@@ -54,9 +54,9 @@ var parkCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a parked key is not its owner's any more",
-	Sentence: 5,
-	Why:      "a later release would make the message run again",
+	Name: "a parked key is not its owner's any more",
+	Rule: 5,
+	Why:  "a later release would make the message run again",
 	run: func(x *trial) {
 		k, a := x.key("park ended"), store.NewOwner()
 		x.claimed(x.request(k, a))

@@ -111,10 +111,10 @@ var pulseCases = []Case{{
 		x.doubted(p, from, time.Now())
 	},
 }, {
-	Name:     "an invalid pulse is refused",
-	Sentence: 7,
-	Why:      "nodes without a token would share one number, and hide each other's losses",
-	needs:    pulser,
+	Name:  "an invalid pulse is refused",
+	Rule:  7,
+	Why:   "nodes without a token would share one number, and hide each other's losses",
+	needs: pulser,
 	run: func(x *trial) {
 		node := store.NewOwner()
 		for what, p := range map[string]store.Heartbeat{

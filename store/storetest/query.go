@@ -39,10 +39,10 @@ var queryCases = []Case{{
 		x.finds(q)
 	},
 }, {
-	Name:     "a query that is out of bounds is refused",
-	Sentence: 7,
-	Why:      "a mistake in a query would look like a store without records, or bring all of them at once",
-	needs:    getter,
+	Name:  "a query that is out of bounds is refused",
+	Rule:  7,
+	Why:   "a mistake in a query would look like a store without records, or bring all of them at once",
+	needs: getter,
 	run: func(x *trial) {
 		x.consumed(x.key("there"))
 		for what, q := range map[string]store.Query{
@@ -59,10 +59,10 @@ var queryCases = []Case{{
 		}
 	},
 }, {
-	Name:     "an After that no page has given is refused",
-	Sentence: 7,
-	Why:      "a cursor that was copied incompletely would start the scan again, or crash the program",
-	needs:    getter,
+	Name:  "an After that no page has given is refused",
+	Rule:  7,
+	Why:   "a cursor that was copied incompletely would start the scan again, or crash the program",
+	needs: getter,
 	run: func(x *trial) {
 		x.consumed(x.key("there"))
 		for _, after := range []string{

@@ -12,18 +12,18 @@ const (
 )
 
 var raceCases = []Case{{
-	Name:     "of many concurrent claims on a free key exactly one is granted",
-	Sentence: 1,
-	Why:      "copies of one message reach two consumers at the same moment after a rebalance",
+	Name: "of many concurrent claims on a free key exactly one is granted",
+	Rule: 1,
+	Why:  "copies of one message reach two consumers at the same moment after a rebalance",
 	run: func(x *trial) {
 		for i := range raceKeys {
 			x.race(x.numbered(i))
 		}
 	},
 }, {
-	Name:     "of many concurrent claims on a lapsed key exactly one is granted",
-	Sentence: 1,
-	Why:      "if a take-over reads first and writes later, every waiting duplicate runs after a crash",
+	Name: "of many concurrent claims on a lapsed key exactly one is granted",
+	Rule: 1,
+	Why:  "if a take-over reads first and writes later, every waiting duplicate runs after a crash",
 	run: func(x *trial) {
 		for i := range raceKeys {
 			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
@@ -34,9 +34,9 @@ var raceCases = []Case{{
 		}
 	},
 }, {
-	Name:     "of many concurrent claims on a released key exactly one is granted",
-	Sentence: 1,
-	Why:      "duplicates may be waiting when a failed callback releases its key",
+	Name: "of many concurrent claims on a released key exactly one is granted",
+	Rule: 1,
+	Why:  "duplicates may be waiting when a failed callback releases its key",
 	run: func(x *trial) {
 		for i := range raceKeys {
 			k, a := x.numbered(i), store.NewOwner()

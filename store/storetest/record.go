@@ -8,9 +8,9 @@ import (
 )
 
 var recordCases = []Case{{
-	Name:     "a live claim is judged by its own lease and horizon",
-	Sentence: 7,
-	Why:      "while new settings are rolled out, two consumers would run one key at the same time",
+	Name: "a live claim is judged by its own lease and horizon",
+	Rule: 7,
+	Why:  "while new settings are rolled out, two consumers would run one key at the same time",
 	run: func(x *trial) {
 		k, from := x.key("live"), time.Now()
 		x.claimed(x.request(k, store.NewOwner()))
@@ -24,9 +24,9 @@ var recordCases = []Case{{
 		x.left(k, long, from, to)
 	},
 }, {
-	Name:     "a lapsed claim is judged by its own lease and horizon",
-	Sentence: 7,
-	Why:      "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
+	Name: "a lapsed claim is judged by its own lease and horizon",
+	Rule: 7,
+	Why:  "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
 	run: func(x *trial) {
 		for _, other := range []time.Duration{limits.MinDuration, 5 * long} {
 			k := x.key(other.String())
@@ -36,9 +36,9 @@ var recordCases = []Case{{
 		}
 	},
 }, {
-	Name:     "the memory of a lapsed claim ends with its horizon",
-	Sentence: 7,
-	Why:      "a key that failed long ago would be parked at its first failure today, and the record never removed",
+	Name: "the memory of a lapsed claim ends with its horizon",
+	Rule: 7,
+	Why:  "a key that failed long ago would be parked at its first failure today, and the record never removed",
 	run: func(x *trial) {
 		k, r := x.key("lapsed"), x.lapsing(x.key("lapsed"), store.NewOwner())
 		r.AttemptRetention = x.h.Unit
@@ -47,9 +47,9 @@ var recordCases = []Case{{
 		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:     "the memory of a released claim ends with its horizon",
-	Sentence: 7,
-	Why:      "a key that failed long ago would be parked at its first failure today, and the record never removed",
+	Name: "the memory of a released claim ends with its horizon",
+	Rule: 7,
+	Why:  "a key that failed long ago would be parked at its first failure today, and the record never removed",
 	run: func(x *trial) {
 		k, a := x.key("released"), store.NewOwner()
 		r := x.request(k, a)

@@ -21,9 +21,9 @@ var releaseCases = []Case{{
 		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:     "a repeated release is accepted and subtracts nothing",
-	Sentence: 2,
-	Why:      "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
+	Name: "a repeated release is accepted and subtracts nothing",
+	Rule: 2,
+	Why:  "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
 	run: func(x *trial) {
 		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -34,9 +34,9 @@ var releaseCases = []Case{{
 		x.attempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
-	Name:     "a release by a token that never claimed changes nothing",
-	Sentence: 5,
-	Why:      "a refused duplicate that releases its token would let a third one run beside the first",
+	Name: "a release by a token that never claimed changes nothing",
+	Rule: 5,
+	Why:  "a refused duplicate that releases its token would let a third one run beside the first",
 	run: func(x *trial) {
 		k := x.key("stranger")
 		x.claimed(x.request(k, store.NewOwner()))
@@ -44,9 +44,9 @@ var releaseCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
-	Name:     "a release by an earlier owner changes nothing",
-	Sentence: 5,
-	Why:      "the original deleted the next owner's claim this way: three callbacks for one key",
+	Name: "a release by an earlier owner changes nothing",
+	Rule: 5,
+	Why:  "the original deleted the next owner's claim this way: three callbacks for one key",
 	run: func(x *trial) {
 		k, a, b := x.key("earlier owner"), store.NewOwner(), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
@@ -59,18 +59,18 @@ var releaseCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
-	Name:     "a release without a record is refused and leaves the key free",
-	Sentence: 5,
-	Why:      "the owner must learn that its record is gone, and the call must not create a new one",
+	Name: "a release without a record is refused and leaves the key free",
+	Rule: 5,
+	Why:  "the owner must learn that its record is gone, and the call must not create a new one",
 	run: func(x *trial) {
 		k := x.key("absent")
 		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
 		x.attempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:     "a lapsed claim that nobody took over can be released",
-	Sentence: 5,
-	Why:      "a message that waited too long for its start would lose an attempt that it never used",
+	Name: "a lapsed claim that nobody took over can be released",
+	Rule: 5,
+	Why:  "a message that waited too long for its start would lose an attempt that it never used",
 	run: func(x *trial) {
 		k, a := x.key("overdue"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))

@@ -7,9 +7,9 @@ import (
 )
 
 var renewCases = []Case{{
-	Name:     "a renewal starts the stored lease anew",
-	Sentence: 7,
-	Why:      "a duplicate would run beside a callback that takes longer than one lease",
+	Name: "a renewal starts the stored lease anew",
+	Rule: 7,
+	Why:  "a duplicate would run beside a callback that takes longer than one lease",
 	run: func(x *trial) {
 		k, a := x.key("renew"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -19,9 +19,9 @@ var renewCases = []Case{{
 		x.left(k, long, from, time.Now())
 	},
 }, {
-	Name:     "a renewal answers each claim in its place",
-	Sentence: 5,
-	Why:      "one lost claim among many would cancel another message's callback",
+	Name: "a renewal answers each claim in its place",
+	Rule: 5,
+	Why:  "one lost claim among many would cancel another message's callback",
 	run: func(x *trial) {
 		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
 		x.claimed(x.request(x.key("1"), a))
@@ -34,9 +34,9 @@ var renewCases = []Case{{
 		x.renewAll(nil)
 	},
 }, {
-	Name:     "a lapsed claim that nobody took over is renewed",
-	Sentence: 5,
-	Why:      "a pause of the process would cancel callbacks although nobody else wants their keys",
+	Name: "a lapsed claim that nobody took over is renewed",
+	Rule: 5,
+	Why:  "a pause of the process would cancel callbacks although nobody else wants their keys",
 	run: func(x *trial) {
 		k, a := x.key("overdue"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
@@ -47,9 +47,9 @@ var renewCases = []Case{{
 		x.notBefore(from, x.h.Unit)
 	},
 }, {
-	Name:     "a claim that was taken over is not renewed",
-	Sentence: 5,
-	Why:      "the first callback would go on beside the second without being told",
+	Name: "a claim that was taken over is not renewed",
+	Rule: 5,
+	Why:  "the first callback would go on beside the second without being told",
 	run: func(x *trial) {
 		k, a := x.key("taken over"), store.NewOwner()
 		x.claimed(x.lapsing(k, a))
@@ -61,9 +61,9 @@ var renewCases = []Case{{
 		x.left(k, long, from, to)
 	},
 }, {
-	Name:     "a released claim is not renewed",
-	Sentence: 5,
-	Why:      "a renewal that was under way would hold a key that its owner has given back",
+	Name: "a released claim is not renewed",
+	Rule: 5,
+	Why:  "a renewal that was under way would hold a key that its owner has given back",
 	run: func(x *trial) {
 		k, a := x.key("released"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -72,9 +72,9 @@ var renewCases = []Case{{
 		x.claimed(x.request(k, store.NewOwner()))
 	},
 }, {
-	Name:     "a completed claim is not renewed",
-	Sentence: 6,
-	Why:      "a renewal that was under way would turn done back into in flight",
+	Name: "a completed claim is not renewed",
+	Rule: 6,
+	Why:  "a renewal that was under way would turn done back into in flight",
 	run: func(x *trial) {
 		k, a := x.key("completed"), store.NewOwner()
 		x.claimed(x.request(k, a))
@@ -83,9 +83,9 @@ var renewCases = []Case{{
 		x.answers(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name:     "a renewal without a record is refused and leaves the key free",
-	Sentence: 5,
-	Why:      "an owner must learn that its record was lost",
+	Name: "a renewal without a record is refused and leaves the key free",
+	Rule: 5,
+	Why:  "an owner must learn that its record was lost",
 	run: func(x *trial) {
 		k := x.key("absent")
 		x.renew(k, store.NewOwner(), store.ErrNotOwner)

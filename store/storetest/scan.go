@@ -69,10 +69,10 @@ var scanCases = []Case{{
 		x.finds(store.Query{Application: x.app, Limit: 2}, want, x.consumed(again))
 	},
 }, {
-	Name:     "a scan shows every key byte for byte, and of long parts the digest",
-	Sentence: 8,
-	Why:      "a garbled key cannot be found in the business data or used in another call",
-	needs:    getter,
+	Name:  "a scan shows every key byte for byte, and of long parts the digest",
+	Rule:  8,
+	Why:   "a garbled key cannot be found in the business data or used in another call",
+	needs: getter,
 	run: func(x *trial) {
 		var all []sight
 		for _, k := range x.hostileKeys() {
@@ -83,10 +83,10 @@ var scanCases = []Case{{
 		x.finds(store.Query{Application: x.app, Limit: 10}, all...)
 	},
 }, {
-	Name:     "a scan of one application shows no other's records, and one of all shows all",
-	Sentence: 10,
-	Why:      "somebody would delete records of another consumer group",
-	needs:    getter,
+	Name:  "a scan of one application shows no other's records, and one of all shows all",
+	Rule:  10,
+	Why:   "somebody would delete records of another consumer group",
+	needs: getter,
 	run: func(x *trial) {
 		var all []sight
 		for _, application := range []string{

@@ -58,9 +58,9 @@ type Hooks struct {
 
 // Case tests one thing that a store must do.
 type Case struct {
-	Name     string // what the store must do
-	Sentence int    // number of the rule in the contract of package store; 0: the life of a record
-	Why      string // what breaks for a consumer otherwise
+	Name string // what the store must do
+	Rule int    // number of the rule in the contract of package store; 0: the life of a record
+	Why  string // what breaks for a consumer otherwise
 
 	needs need
 	run   func(*trial)
@@ -81,11 +81,10 @@ func Run(t *testing.T, h Harness) {
 				if !h.FakeTime {
 					t.Parallel()
 				}
-				var skip *SkipError
-				err := c.Judge(t, h)
+				err := c.Check(t, h)
 				switch {
-				case errors.As(err, &skip):
-					t.Skip(skip)
+				case errors.Is(err, errors.ErrUnsupported):
+					t.Skip(err)
 				case err != nil:
 					t.Errorf("%v\nwhy it matters: %s\n%s", err, c.Why, c.source())
 				}
@@ -96,21 +95,15 @@ func Run(t *testing.T, h Harness) {
 
 // source names the part of package store's documentation that the case tests.
 func (c Case) source() string {
-	if c.Sentence == 0 {
+	if c.Rule == 0 {
 		return "see the life of a record in package store"
 	}
-	return fmt.Sprintf("see rule %d of the contract in package store", c.Sentence)
+	return fmt.Sprintf("see rule %d of the contract in package store", c.Rule)
 }
 
-// SkipError says that a case did not run because something is missing.
-type SkipError struct{ Missing string }
-
-// Error names what is missing.
-func (e *SkipError) Error() string { return "not tested: the store or its harness has no " + e.Missing }
-
-// Judge runs the case and returns the first violation, a [*SkipError], or nil. It does
-// not fail t, so that you can also test wrong stores.
-func (c Case) Judge(t *testing.T, h Harness) error {
+// Check runs the case and returns the first violation, or nil. If the store or the harness lacks something that
+// the case needs, the error wraps [errors.ErrUnsupported]. Check does not fail t, so that you can test wrong stores.
+func (c Case) Check(t *testing.T, h Harness) error {
 	if h.Unit == 0 {
 		h.Unit = 50 * time.Millisecond
 		if h.FakeTime {
@@ -119,23 +112,26 @@ func (c Case) Judge(t *testing.T, h Harness) error {
 	}
 	h.MaxPart = max(h.MaxPart, limits.MaxPart)
 	if !h.FakeTime {
-		return c.judge(t, h)
+		return c.check(t, h)
 	}
 	var err error
-	synctest.Test(t, func(t *testing.T) { err = c.judge(t, h) })
+	synctest.Test(t, func(t *testing.T) { err = c.check(t, h) })
 	return err
 }
 
-func (c Case) judge(t *testing.T, h Harness) error {
+func (c Case) check(t *testing.T, h Harness) error {
 	s := h.New(t)
 	if s == nil {
 		return fmt.Errorf("Harness.New returned nil")
 	}
 	if missing := c.needs.missing(s, h); missing != "" {
-		return &SkipError{missing}
+		return fmt.Errorf("%w: the store or its harness has no %s", errors.ErrUnsupported, missing)
 	}
 	x, cancel := newTrial(t, h, s)
 	defer cancel()
 	c.run(x)
-	return x.err
+	if x.err != nil {
+		return errors.New(x.err.Error()) // not wrapped: an ErrUnsupported of the store must not look like a skip
+	}
+	return nil
 }

@@ -66,16 +66,16 @@ var sweepCases = []Case{{
 		x.sweepUntil(func() bool { return x.oldestLeft(keys) == len(keys) })
 	},
 }, {
-	Name:     "of many concurrent claims beside sweeps exactly one is granted",
-	Sentence: 1,
-	Why:      "if a sweep reads first and deletes later, it removes a claim that was made in between",
-	needs:    sweeper,
-	run:      func(x *trial) { x.raceBesideSweeps() },
+	Name:  "of many concurrent claims beside sweeps exactly one is granted",
+	Rule:  1,
+	Why:   "if a sweep reads first and deletes later, it removes a claim that was made in between",
+	needs: sweeper,
+	run:   func(x *trial) { x.raceBesideSweeps() },
 }, {
-	Name:     "a sweep without a limit is refused",
-	Sentence: 7,
-	Why:      "some databases treat a negative limit as no limit",
-	needs:    sweeper,
+	Name:  "a sweep without a limit is refused",
+	Rule:  7,
+	Why:   "some databases treat a negative limit as no limit",
+	needs: sweeper,
 	run: func(x *trial) {
 		for _, limit := range []int{0, -1, -1 << 31} {
 			_, err := x.store.(store.Sweeper).Sweep(x.ctx, limit)

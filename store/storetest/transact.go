@@ -99,10 +99,10 @@ var transactCases = []Case{{
 		x.transacts(k, store.Claimed)
 	},
 }, {
-	Name:     "a transaction refuses an invalid request",
-	Sentence: 7,
-	Why:      "a mistake of the caller's would be booked under a key that others share",
-	needs:    transactor,
+	Name:  "a transaction refuses an invalid request",
+	Rule:  7,
+	Why:   "a mistake of the caller's would be booked under a key that others share",
+	needs: transactor,
 	run: func(x *trial) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.transact(k, func(context.Context, *sql.Tx, int) error { return nil })

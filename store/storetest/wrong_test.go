@@ -43,10 +43,9 @@ func TestWrongStores(t *testing.T) {
 func judgeWrong(t *testing.T, mistake string, h storetest.Harness, want []string) {
 	report := "a store that " + mistake + " is caught by"
 	for _, c := range storetest.Cases() {
-		var skip *storetest.SkipError
-		err := c.Judge(t, h)
+		err := c.Check(t, h)
 		switch expected := slices.Contains(want, c.Name); {
-		case errors.As(err, &skip):
+		case errors.Is(err, errors.ErrUnsupported):
 		case err != nil && expected:
 			report += fmt.Sprintf("\n\t%s (%.120s)", c.Name, oneLine(err))
 		case err != nil:

@@ -13,10 +13,10 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // ledger counts charges, and fails the first one of each fifth order.
@@ -80,7 +80,7 @@ func TestOtherKafkaClientsChargeEachOrderOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			address, topic := storetest.Server(t, "DEDUP_TEST_KAFKA"), "clients-"+store.NewOwner().String()
+			address, topic := testserver.Shared(t, "DEDUP_TEST_KAFKA"), "clients-"+store.NewOwner().String()
 			send(t, address, topic)
 			b := &ledger{charges: map[string]int{}, failed: map[string]bool{}, all: make(chan struct{})}
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)

@@ -14,11 +14,11 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/orm"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // world is a shop and a listener over one pool.
@@ -33,7 +33,7 @@ const items = 10 // in stock
 
 func open(t *testing.T) *world {
 	t.Helper()
-	address := storetest.Server(t, "DEDUP_TEST_MARIADB")
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1")
 	if err != nil {
 		t.Fatal(err)

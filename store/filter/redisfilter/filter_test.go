@@ -16,13 +16,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-var _ layeredstore.Filter = (*redisfilter.Filter)(nil)
+var _ interface{ Seen(store.Key) bool } = (*redisfilter.Filter)(nil)
 
 // table is an index that also lists digests.
 type table struct {
@@ -123,7 +121,7 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			client := redis.NewUniversalClient(&redis.UniversalOptions{
-				Addrs: strings.Split(storetest.Server(t, env), ","), IsClusterMode: env == "DEDUP_TEST_REDIS_CLUSTER",
+				Addrs: strings.Split(testserver.Shared(t, env), ","), IsClusterMode: env == "DEDUP_TEST_REDIS_CLUSTER",
 			})
 			defer client.Close()
 			x, name := newTable(t), name()

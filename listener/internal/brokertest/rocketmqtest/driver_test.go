@@ -23,12 +23,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 var everywhere = flag.Bool("everywhere", false, "run the whole suite on 4.9 and through the proxy, too")
@@ -103,7 +103,7 @@ type driver struct {
 func newDriver(t *testing.T, on deployment, trims bool) *driver {
 	d := &driver{
 		T: t, on: on, name: "t" + store.NewOwner().String()[:12], masters: map[string]string{}, broker: "broker-a",
-		nameServer: storetest.Server(t, on.nameServer), endpoint: storetest.Server(t, on.endpoint),
+		nameServer: testserver.Shared(t, on.nameServer), endpoint: testserver.Shared(t, on.endpoint),
 	}
 	if trims {
 		d.broker = "broker-b"

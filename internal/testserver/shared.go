@@ -1,14 +1,14 @@
-package storetest
+package testserver
 
 import (
 	"os"
 	"testing"
 )
 
-// Server returns the address of a test server from the environment variable env, such as
+// Shared returns the address of a shared test server from the environment variable env, such as
 // DEDUP_TEST_REDIS. If that is not set, it skips the test and says how to run it. Set
 // DEDUP_TEST_STRICT=1 in CI to make the test fail instead.
-func Server(t testing.TB, env string) string {
+func Shared(t testing.TB, env string) string {
 	t.Helper()
 	if address := os.Getenv(env); address != "" {
 		return address
