@@ -235,7 +235,9 @@ func (m *member) dieOnce(r *kgo.Record) {
 		return
 	}
 	time.Sleep(time.Second) // for a commit beside the work
-	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Kill()
+	}
 }
 
 func inParallel(records []*kgo.Record, handle func(*kgo.Record)) {

@@ -159,7 +159,7 @@ func (b *transformBatch) publish(ctx context.Context, r *kgo.Record) error {
 		if n == transformRecords || time.Since(began) >= transformTime {
 			break
 		}
-		r = b.poll(nil) //lint:ignore SA1012 the client documents a nil context
+		r = b.poll(nil) //nolint:staticcheck // the client documents a nil context
 	}
 	return published.Err()
 }

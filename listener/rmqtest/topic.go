@@ -39,7 +39,7 @@ func checkTopic(name string) error {
 	ofGroup := strings.HasPrefix(name, retryPrefix) || strings.HasPrefix(name, deadPrefix)
 	switch {
 	case !topicName.MatchString(name):
-		//lint:ignore ST1005 the real broker's words
+		//nolint:staticcheck // the real broker's words
 		return fmt.Errorf("The specified topic contains illegal characters, allowing only %s: %q", topicName, name)
 	case ofGroup && len(name) > maxTopic || !ofGroup && len(name) > maxUserTopicLen:
 		return fmt.Errorf("topic %q is too long", name)

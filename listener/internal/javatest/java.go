@@ -6,7 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -23,8 +23,11 @@ func Command(t testing.TB, arguments ...string) *exec.Cmd {
 		}
 		t.Skip("SKIPPED, NO JAVA CLIENT: " + remedy)
 	}
-	_, here, _, _ := runtime.Caller(0)
-	scripts := filepath.Join(filepath.Dir(here), "../../../scripts")
+	workFile, err := exec.Command("go", "env", "GOWORK").Output()
+	if err != nil {
+		t.Fatalf("find the root of the repository: %v", err)
+	}
+	scripts := filepath.Join(filepath.Dir(strings.TrimSpace(string(workFile))), "scripts")
 	program := exec.CommandContext(t.Context(), java, append([]string{
 		"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=" + t.TempDir(),
 		"-Drmq.logback.configurationFile=" + filepath.Join(scripts, "services/logback.xml"),
