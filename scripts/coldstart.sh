@@ -11,7 +11,7 @@ export GOMODCACHE=$caches/mod GOCACHE=$caches/build GOFLAGS="$goflags -modcacher
 
 seconds() {
   local began=$EPOCHREALTIME
-  go run ./sample/quickstart -json >/dev/null 2>&1
+  go run ./sample/quickstart >/dev/null 2>&1 || { echo FAILED; return; }
   LC_ALL=C awk -v a="$began" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.0f s", b - a }'
 }
 

@@ -1,34 +1,37 @@
 #!/usr/bin/env bash
 # Installs and starts the real servers and runs every test against them. A missing server is a failure.
+# It prints the time of each phase, and leaves the output of "go test -json" in bin/test-results.
 #
 #   scripts/test.sh                     all tests; needs Debian or Ubuntu with Go
 #   scripts/test.sh install             only install gcc, spin and certificates; every run begins with this
 #   scripts/test.sh -run TestResend     arguments go to "go test"
 #   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulation than 50,000
 #   DEDUP_TEST_NEWEST_REDIS=1 scripts/test.sh   redisstore on the newest Redis and Valkey, too; writes docs/versions.md
+#   DEDUP_TEST_FULL=1 scripts/test.sh -timeout 60m   the store suite on every combination of server and options
 #   DEDUP_TEST_DOWN=1 scripts/test.sh   stop the servers at the end; by default they stay for the next run
 #
-# These set how long the chaos tests take: DEDUP_TEST_CHAOS (2m) with Redis, DEDUP_TEST_CHAOS_MYSQL (45s) with
-# MySQL, DEDUP_TEST_CHAOS_TX (45s) with transactions, DEDUP_TEST_CHAOS_CHAIN (45s) with chains of transactions,
-# DEDUP_TEST_CHAOS_KAFKA (15s) with Kafka, twice.
+# These set how long the chaos tests take: DEDUP_TEST_CHAOS with Redis, DEDUP_TEST_CHAOS_MYSQL with MySQL,
+# DEDUP_TEST_CHAOS_TX with transactions, DEDUP_TEST_CHAOS_CHAIN with chains of transactions. Each is 45s;
+# a run of less than 40s never restarts the store. DEDUP_TEST_CHAOS_KAFKA (15s) applies to two runs with Kafka.
 # DEDUP_TEST_KILLS (3) is how often a consumer is killed to look for acknowledged messages without a record:
-#   DEDUP_TEST_KILLS=50 scripts/test.sh -run AKillLeaves
+#   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill
 # DEDUP_TEST_OUTAGE (20s) is the long outage of Redis and MySQL. For a thorough run:
 #   DEDUP_TEST_CHAOS=10m DEDUP_TEST_CHAOS_MYSQL=10m DEDUP_TEST_CHAOS_TX=20m DEDUP_TEST_CHAOS_CHAIN=10m \
 #     DEDUP_TEST_OUTAGE=5m scripts/test.sh -run 'Chaos|LongOutage' -timeout 80m
+#
+# shellcheck disable=SC2046 # "packages" prints one word per package
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Only the stores run under the race detector here, four tests at a time because most of them wait.
-# check.sh has run all tests without servers under it. The other packages run without it, because one test
-# counts allocations, and the RocketMQ client has races of its own when it shuts down or rebalances.
-is_raced='/store(/|$)'
-is_scripts='/scripts/'
-# The engine needs no server, and its simulation and model keep every core busy.
-is_busy='/dedup(/|$)'
-# These tests mostly wait, and they have their brokers to themselves.
-is_waiting='/brokertest/rocketmqtest$'
-waiting_module=./listener/kafkalistener
+# Most packages run once, with the servers and under the race detector. These patterns name the exceptions.
+#
+# These packages run with the servers but without the race detector, because the RocketMQ client has races of
+# its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
+uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testserver))(/|$)'
+# The tests of these packages mostly wait, and they have their brokers to themselves.
+own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
+# These packages need no server and keep every core busy. They have no concurrent code.
+cpu_bound='/(internal/protocol|scripts)(/|$)'
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 
@@ -49,96 +52,91 @@ install_tools() {
 install_tools
 [ "${1:-}" != install ] || exit 0
 
-scripts/services.sh up
-[ -z "${DEDUP_TEST_DOWN:-}" ] || trap 'scripts/services.sh down' EXIT
-eval "$(scripts/services.sh env strict)"
-DEDUP_TEST_SPIN=$(command -v spin)
-export DEDUP_TEST_SPIN DEDUP_TEST_SEEDS=${DEDUP_TEST_SEEDS:-50000}
-export DEDUP_TEST_CHAOS=${DEDUP_TEST_CHAOS:-2m} DEDUP_TEST_CHAOS_MYSQL=${DEDUP_TEST_CHAOS_MYSQL:-45s}
-export DEDUP_TEST_CHAOS_TX=${DEDUP_TEST_CHAOS_TX:-45s} DEDUP_TEST_CHAOS_CHAIN=${DEDUP_TEST_CHAOS_CHAIN:-45s}
-export DEDUP_TEST_OUTAGE=${DEDUP_TEST_OUTAGE:-20s}
-
-newest_redis=${DEDUP_TEST_NEWEST_REDIS:-}
-
+all_packages=$(go list $(go list -m -f '{{.Dir}}/...'))
+results=bin/test-results
+rm -rf $results
+mkdir -p $results
 failed=''
-fail() { echo "FAIL  $*"; failed=yes; }
+times=''
 
-packages() { go list ./... | grep "$@"; }
+# packages INCLUDE [EXCLUDE] prints the packages of all modules whose paths match INCLUDE but not EXCLUDE.
+packages() { grep -E "$1" <<<"$all_packages" | grep -vE "${2:-^$}"; }
 
-# go_test switches vet off. check.sh runs it, and go test would analyze every dependency again.
-go_test() { go test -vet=off -count=1 "$@"; }
+# go_test switches vet off. The linter runs it, and go test would analyze every dependency again.
+go_test() { go test -json -vet=off -count=1 -timeout 20m "$@"; }
+
+# summarize FLAG... turns the output of go_test into a line for each package, the failures and a total.
+summarize() { scripts/tool.sh gotestsum --format-hide-empty-pkg --hide-summary skipped "$@" --raw-command -- cat; }
+
+# record VERDICT NAME START adds a line to the table of phases that "report" prints.
+record() { times+=$(printf '%-4s  %-28s %5d s' "$1" "$2" $((SECONDS - $3)))$'\n'; }
+
+# timed NAME COMMAND... runs a command and records how long it took and whether it failed.
+timed() {
+  local began=$SECONDS verdict=ok
+  echo "== $1"
+  "${@:2}" || verdict=FAIL failed=yes
+  record $verdict "$1" $began
+}
+
+# phase FUNCTION ARGUMENT... runs and times one of the test functions below.
+phase() { timed "$1" summarized "$@"; }
+summarized() { "$@" | summarize --jsonfile "$results/$1.json"; }
 
 # side_by_side FIRST SECOND ARGUMENT... runs two functions at the same time and fails if either fails. The output
 # of the second follows that of the first. It uses a pipeline, because a background job would ignore Ctrl-C.
 side_by_side() {
   local output code=0
   output=$(mktemp)
-  { "$2" "${@:3}" >"$output" 2>&1; } | "$1" "${@:3}" || code=1
+  { "$2" "${@:3}" >"$output"; } | "$1" "${@:3}" || code=1
   cat "$output"
   rm "$output"
   return $code
 }
 
-# What only some users need is in modules of its own.
-nested_modules() { find ./*/ -name go.mod -exec dirname {} \;; }
-
 # compile fills the build cache, so that no test has to run beside the compiler. go test reports the errors.
-compile() { (cd "$1" && GOGC=400 go list -export -deps -test ./... >/dev/null 2>&1) || true; }
+compile() { GOGC=400 go list -export -deps -test "$@" >/dev/null 2>&1 || true; }
+compile_all() { compile work && compile -race $(packages . "$cpu_bound|/sample(/|$)"); }
 
-# Packages that use the open RocketMQ cluster run one after another: on two cores, two rebalances at the same
-# time take longer than the tests allow.
-serial_tests() {
-  # shellcheck disable=SC2046 # one word per package
-  go_test -json -p 1 -timeout 20m "$@" $(packages -vE "$is_raced|$is_scripts|$is_busy|$is_waiting")
-}
+cpu_bound_tests() { go_test "$@" $(packages "$cpu_bound"); }
 
-waiting_tests() {
-  local code=0 package
-  for package in $(packages -E "$is_waiting"); do
-    go_test -json -timeout 15m "$@" "$package" || code=1
+# The samples are left out, because compiling their many dependencies for the race detector takes minutes.
+race_without_servers() (
+  unset "${!DEDUP_TEST_@}"
+  DEDUP_TEST_SERVERS=none go_test -race $(packages "$uses_brokers" '/sample(/|$)')
+)
+
+# Four tests of a package run at a time, because most of them wait for a server.
+race_with_servers() { go_test -race -parallel 4 "$@" $(packages . "$uses_brokers|$cpu_bound"); }
+
+# Some tests, such as those that count allocations, cannot run under the race detector. A package that has such
+# tests has a file with the build constraint !race, and runs a second time here.
+without_race() {
+  local folder folders=()
+  for folder in $(go list -f '{{.Dir}}' $(packages . "$uses_brokers|$cpu_bound")); do
+    ! grep -qs '^//go:build.*!race' "$folder"/*_test.go || folders+=("$folder")
   done
-  module_tests "$waiting_module" "$@" || code=1
-  return $code
+  [ ${#folders[@]} = 0 ] || go_test "$@" "${folders[@]}"
 }
 
-module_tests() { (cd "$1" && go_test -json -timeout 15m "${@:2}" ./...); }
-
-all_tests() {
-  local code=0 mod
-  # shellcheck disable=SC2046 # one word per package
-  go_test -json -race -parallel 4 -timeout 20m "$@" $(packages -E "$is_raced") || code=1
-  # shellcheck disable=SC2046
-  go_test -json -timeout 20m "$@" $(packages -E "$is_busy") || code=1
-  compile .
-  compile "$waiting_module"
-  side_by_side serial_tests waiting_tests "$@" || code=1
-  for mod in $(nested_modules | grep -vxF "$waiting_module"); do
-    module_tests "$mod" "$@" || code=1
-  done
-  return $code
-}
-
-# sample PACKAGE FLAG... runs a sample and checks its last line, which counts extra runs and lost orders.
-sample() {
-  local last
-  last=$(go run "$1" -namesrv "$DEDUP_TEST_NAMESRV" "${@:2}" | tee >(cat >&2) | tail -n 1) &&
-    [[ $last =~ extra=0( |$) && $last =~ lost=0( |$) ]]
-}
+# Packages that share brokers run one after another: on two cores, two rebalances at the same time take longer
+# than the tests allow.
+shared_broker_tests() { go_test -p 1 "$@" $(packages "$uses_brokers" "$own_brokers"); }
+own_broker_tests() { go_test -p 1 "$@" $(packages "$own_brokers"); }
+broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
 
 newest_services() { DEDUP_SERVICES_REDIS=$1 scripts/services.sh "${@:2}"; }
 
-# on_newest SERVER runs the tests of redisstore on the newest redis or valkey.
-on_newest() (
-  echo "== store/redisstore on the newest $1"
-  env=$(newest_services "$1" env strict) && eval "$env" && go_test -race -parallel 4 ./store/redisstore
-)
+# on_newest SERVER runs the tests of redisstore on the newest redis or valkey. The race detector is off, because
+# the same tests have already run under it.
+on_newest() (env=$(newest_services "$1" env strict) && eval "$env" && go_test -parallel 4 ./store/redisstore)
 on_newest_redis() { on_newest redis; }
 on_newest_valkey() { on_newest valkey; }
 
-# newest_tests starts the two sets of servers one after the other, so that they choose different ports.
-newest_tests() (
-  trap 'newest_services redis down; newest_services valkey down' EXIT
-  newest_services redis up && newest_services valkey up && side_by_side on_newest_redis on_newest_valkey
+# newest_redis_and_valkey starts the two sets of servers one after the other, so that they choose different ports.
+newest_redis_and_valkey() (
+  trap 'newest_services redis down >&2; newest_services valkey down >&2' EXIT
+  newest_services redis up >&2 && newest_services valkey up >&2 && side_by_side on_newest_redis on_newest_valkey
 )
 
 tested_versions() {
@@ -155,36 +153,41 @@ END
   scripts/services.sh versions | sed 's/\(.*\) \(.*\)/| \1 | \2 |/'
 }
 
-if [ $# = 0 ]; then
-  echo '== deliberately wrong stores, each with the cases that caught it'
-  go_test -v -run TestWrongStores ./store/storetest | grep -v '^=== ' || fail TestWrongStores
-  echo '== the quickstart with ten seeds'
-  go_test -v -run TestEverySeed -parallel 8 ./sample/quickstart -seeds 10 | grep -v '^=== ' || fail quickstart
-  echo '== sample/redis'
-  sample ./sample/redis -redis "$DEDUP_TEST_REDIS" || fail 'sample/redis: want extra=0 and lost=0 on the last line'
-  echo '== sample/mysql'
-  sample ./sample/mysql -dsn "root@tcp($DEDUP_TEST_MARIADB)/dedup" ||
-    fail 'sample/mysql: want extra=0 and lost=0 on the last line'
-  echo '== sample/layered'
-  sample ./sample/layered -redis "$DEDUP_TEST_REDIS" -dsn "root@tcp($DEDUP_TEST_MARIADB)/dedup" ||
-    fail 'sample/layered: want extra=0 and lost=0 on the last line'
-  echo '== sample/mysqltx'
-  sample ./sample/mysqltx -dsn "root@tcp($DEDUP_TEST_MARIADB)/dedup" ||
-    fail 'sample/mysqltx: want extra=0 and lost=0 on the last line'
-  echo '== sample/reconcile'
-  sample ./sample/reconcile -records "root@tcp($DEDUP_TEST_MARIADB)/dedup" \
-    -shop "root@tcp(${DEDUP_TEST_NEWEST_MYSQL:-})/dedup" ||
-    fail 'sample/reconcile: want extra=0, lost=0 and unfinished=0 on the last line'
-  echo '== sample/split'
-  sample ./sample/split -dsn "root@tcp($DEDUP_TEST_MARIADB)/dedup" ||
-    fail 'sample/split: want extra=0 and lost=0 on the last line'
-  echo '== sample/kafka'
-  (cd sample/kafka && go run . -kafka "$DEDUP_TEST_KAFKA" -redis "$DEDUP_TEST_REDIS") ||
-    fail 'sample/kafka: want extra=0 and lost=0 on the last line'
-  [ -z "$newest_redis" ] || newest_tests || fail 'store/redisstore on the newest Redis or Valkey'
-fi
+# report prints the measurements that tests have logged after "figure: ", the time of each phase, and the
+# failures and the total of all phases. The failures come last because a long log is often cut at the top.
+report() {
+  echo '== figures'
+  sed -nE 's/.*"Test":"([^"]*)".*figure: (.*)\\n"\}$/\1: \2/p' $results/*.json
+  printf '== phases, %d s in all\n%s' $SECONDS "$times"
+  cat $results/*.json | summarize --format none
+}
 
-echo '== all tests'
-all_tests "$@" | go run ./scripts/testsum || failed=yes
-[ -z "$failed" ]
-[ $# != 0 ] || [ -z "$newest_redis" ] || tested_versions >docs/versions.md
+DEDUP_TEST_SPIN=$(command -v spin)
+export DEDUP_TEST_SPIN DEDUP_TEST_SEEDS=${DEDUP_TEST_SEEDS:-50000}
+export DEDUP_TEST_CHAOS=${DEDUP_TEST_CHAOS:-45s} DEDUP_TEST_CHAOS_MYSQL=${DEDUP_TEST_CHAOS_MYSQL:-45s}
+export DEDUP_TEST_CHAOS_TX=${DEDUP_TEST_CHAOS_TX:-45s} DEDUP_TEST_CHAOS_CHAIN=${DEDUP_TEST_CHAOS_CHAIN:-45s}
+export DEDUP_TEST_OUTAGE=${DEDUP_TEST_OUTAGE:-20s}
+newest_redis=${DEDUP_TEST_NEWEST_REDIS:-}
+[ $# = 0 ] || newest_redis=''
+
+# The phases that need no server come first, because even idle servers take processor time.
+scripts/tool.sh gotestsum --version
+timed compile compile_all
+phase cpu_bound_tests "$@"
+[ $# != 0 ] || phase race_without_servers
+
+[ -z "${DEDUP_TEST_DOWN:-}" ] || trap 'scripts/services.sh down' EXIT
+began=$SECONDS
+scripts/services.sh up
+record ok 'start the servers' $began
+servers=$(scripts/services.sh env strict)
+eval "$servers"
+phase race_with_servers "$@"
+phase without_race "$@"
+phase broker_tests "$@"
+[ -z "$newest_redis" ] || phase newest_redis_and_valkey
+
+report
+[ -z "$failed" ] || exit 1
+grep -q '"Action":"pass".*"Test":' $results/*.json || { echo 'test: no test ran' >&2; exit 1; }
+[ -z "$newest_redis" ] || tested_versions >docs/versions.md

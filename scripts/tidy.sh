@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Runs "go mod tidy" in every module; arguments, such as -diff, are passed on. Tidy ignores go.work and would look
-# for our own modules on the network. So it works on a copy of go.mod that has the replace lines of go.work.
+# Runs "go mod tidy" in every module. With -diff it changes nothing, and fails if a module is not tidy.
+#
+# Tidy ignores go.work and would look for our own modules on the network. So this script runs it on a copy of
+# go.mod that has the replace lines of go.work, and removes those lines again.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
@@ -15,12 +17,12 @@ done < <(grep '=>' go.work)
 
 folders=$(go list -m -f '{{.Dir}}')
 export GOWORK=off
-for folder in $folders; do
+while read -r folder; do
   cd "$folder"
   cp go.mod go.sum "$copy"
   go mod edit "${add[@]}" "$copy/go.mod"
-  go mod tidy -modfile="$copy/go.mod" "$@"
+  go mod tidy -modfile="$copy/go.mod" "$@" || { echo "tidy: failed in $folder" >&2; exit 1; }
+  [[ " $* " != *' -diff '* ]] || continue
   go mod edit "${drop[@]}" "$copy/go.mod"
-  cmp -s "$copy/go.mod" go.mod || cp "$copy/go.mod" .
-  cmp -s "$copy/go.sum" go.sum || cp "$copy/go.sum" .
-done
+  cp "$copy/go.mod" "$copy/go.sum" .
+done <<<"$folders"

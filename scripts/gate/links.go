@@ -12,17 +12,16 @@ import (
 )
 
 var (
-	testFunc  = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	testName  = regexp.MustCompile("`(Test\\w+)`")
-	localLink = regexp.MustCompile(`\]\(([^)#:\s]*)(?:#([^)\s]*))?\)`)
-	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	unslugged = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
+	testFunc    = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	testName    = regexp.MustCompile("`(Test\\w+)`")
+	localLink   = regexp.MustCompile(`\]\(([^)#:\s]*)(?:#([^)\s]*))?\)`)
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// checkLinks finds tests that Markdown files name and nobody has written, and
-// links to files and headings that are not there.
-func checkLinks(m *module) ([]string, error) {
-	code, pages, err := readTree(m.dir)
+// checkLinks reports the tests, files and headings that a Markdown file cites but that do not exist.
+func checkLinks(dir string) ([]string, error) {
+	code, pages, err := readTree(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +46,7 @@ func checkLinks(m *module) ([]string, error) {
 			if link[1] == "" {
 				target = page
 			}
-			if _, err := os.Stat(filepath.Join(m.dir, target)); err != nil {
+			if _, err := os.Stat(filepath.Join(dir, target)); err != nil {
 				report("links to %s, which is not there", link[1])
 			} else if link[2] != "" && pages[target] != "" && !hasHeading(pages[target], link[2]) {
 				report("links to the heading #%s of %s, which is not there", link[2], target)
@@ -61,14 +60,18 @@ func checkLinks(m *module) ([]string, error) {
 // hasHeading reports whether GitHub gives a heading of the page this anchor.
 func hasHeading(page, anchor string) bool {
 	return slices.ContainsFunc(heading.FindAllStringSubmatch(page, -1), func(h []string) bool {
-		return strings.ReplaceAll(unslugged.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
+		return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
 	})
 }
 
-// readTree returns the Go files and the Markdown files by path.
+// readTree returns the contents of the Go files and of the Markdown files below dir, keyed by relative path.
+// It skips hidden folders, such as .git and .services.
 func readTree(dir string) (code, pages map[string]string, err error) {
 	code, pages = map[string]string{}, map[string]string{}
 	err = filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && file != dir && strings.HasPrefix(d.Name(), ".") {
+			return filepath.SkipDir
+		}
 		files := map[string]map[string]string{".go": code, ".md": pages}[filepath.Ext(file)]
 		if err != nil || d.IsDir() || files == nil {
 			return err

@@ -8,24 +8,23 @@ import (
 	"strings"
 )
 
-// maxWords is how much of README.md comes before its links: what people read who do
-// not know yet whether they want this module.
+// maxWords limits the length of README.md before its section "Links", so that a first-time visitor reads it all.
 const maxWords = 900
 
-// checkPages keeps the pages for users true: their Go code compiles, README.md is
-// short, each page has a Chinese twin of the same structure, and the table of settings
-// is that of the code.
-func checkPages(m *module) ([]string, error) {
-	code, pages, err := readTree(m.dir)
+// checkPages checks the user documentation: each Go code block also occurs in a Go file (and so compiles),
+// README.md is short, each page has a Chinese translation of the same structure, and the table of settings
+// matches the code.
+func checkPages(dir string) ([]string, error) {
+	code, pages, err := readTree(dir)
 	if err != nil {
 		return nil, err
 	}
-	findings, err := checkSettings(m, pages)
+	findings, err := checkSettings(dir, pages)
 	if err != nil {
 		return nil, err
 	}
 	for name, text := range code {
-		code[name] = bare(text)
+		code[name] = normalize(text)
 	}
 	for _, page := range slices.Sorted(maps.Keys(pages)) {
 		base, isPage := strings.CutSuffix(page, ".md")
@@ -34,17 +33,17 @@ func checkPages(m *module) ([]string, error) {
 		}
 		text := pages[page]
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
-			for part := range strings.SplitSeq(bare(block[1]), "\n…\n") {
-				if !compiled(code, part) {
+			for part := range strings.SplitSeq(normalize(block[1]), "\n…\n") {
+				if !occursIn(code, part) {
 					first, _, _ := strings.Cut(strings.Trim(part, "\n"), "\n")
 					findings = append(findings, page+": no Go file has the code that begins with "+first)
 				}
 			}
 		}
-		if twin, has := pages[base+".zh.md"]; has {
-			findings = append(findings, differences(page, text, twin)...)
-		} else if !strings.HasSuffix(base, ".zh") && page != "docs/versions.md" { // names and numbers only
-			findings = append(findings, page+" has no Chinese twin")
+		if translation, has := pages[base+".zh.md"]; has {
+			findings = append(findings, differences(page, text, translation)...)
+		} else if !strings.HasSuffix(base, ".zh") && page != "docs/versions.md" { // it has no prose
+			findings = append(findings, page+" has no Chinese translation")
 		}
 	}
 	before, _, _ := strings.Cut(pages["README.md"], "\n## Links\n")
@@ -60,9 +59,9 @@ var (
 	generated = regexp.MustCompile(`(?s)<!-- (\S+):begin -->.*?<!-- \S+:end -->`)
 )
 
-// bare is Go code without comments, blank lines and indentation, so that pages may
-// explain it in their own words.
-func bare(text string) string {
+// normalize removes comments, blank lines and indentation from Go code, so that a page may comment
+// a code block differently than the Go file does.
+func normalize(text string) string {
 	var b strings.Builder
 	b.WriteByte('\n')
 	for line := range strings.Lines(text) {
@@ -73,7 +72,8 @@ func bare(text string) string {
 	return b.String()
 }
 
-func compiled(code map[string]string, part string) bool {
+// occursIn reports whether one of the Go files contains these consecutive lines.
+func occursIn(code map[string]string, part string) bool {
 	part = "\n" + strings.Trim(part, "\n") + "\n"
 	for _, text := range code {
 		if strings.Contains(text, part) {
@@ -83,29 +83,29 @@ func compiled(code map[string]string, part string) bool {
 	return false
 }
 
-// differences finds the first place where two pages have another heading, table or
-// code block than the other. Generated tables need not be repeated.
-func differences(page, text, twin string) []string {
-	a, b := shape(text), shape(twin)
+// differences reports the first heading, table row or code block in which a page and its translation differ
+// in structure. Generated tables are ignored.
+func differences(page, text, translation string) []string {
+	a, b := structure(text), structure(translation)
 	for i := range max(len(a), len(b)) {
 		if i >= len(a) || i >= len(b) || a[i].kind != b[i].kind {
-			return []string{fmt.Sprintf("%s and its Chinese twin differ: %s there, %s here", page, at(a, i), at(b, i))}
+			return []string{fmt.Sprintf("%s and its Chinese translation differ: %s there, %s here", page, at(a, i), at(b, i))}
 		}
 	}
 	return nil
 }
 
-// piece is a heading, a row of a table or a line around code.
-type piece struct{ kind, line string }
+// element is a line that gives a page its structure: a heading, a table row or a code fence.
+type element struct{ kind, line string }
 
-func at(pieces []piece, i int) string {
-	if i >= len(pieces) {
+func at(elements []element, i int) string {
+	if i >= len(elements) {
 		return "nothing more"
 	}
-	return fmt.Sprintf("%q", pieces[i].line)
+	return fmt.Sprintf("%q", elements[i].line)
 }
 
-func shape(text string) (pieces []piece) {
+func structure(text string) (elements []element) {
 	inCode := false
 	for line := range strings.Lines(generated.ReplaceAllString(text, "$1")) {
 		line = strings.TrimSpace(line)
@@ -120,8 +120,8 @@ func shape(text string) (pieces []piece) {
 			kind = mark
 		}
 		if kind != "" {
-			pieces = append(pieces, piece{kind, line})
+			elements = append(elements, element{kind, line})
 		}
 	}
-	return pieces
+	return elements
 }

@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// The table of settings is written once, in the package comment of config, whose tests
-// compare it with the code. From there it comes into a page and its Chinese twin.
+// The source of the table of settings is the package comment of config, whose tests compare it with the code.
+// The tables in the English and the Chinese page are generated from that comment.
 const (
 	settingsFile = "config/doc.go"
 	settingsPage = "docs/configuration.md"
 	settingsTwin = "docs/configuration.zh.md"
 )
 
-// words are the defaults that are no values, in Chinese.
+// words has the Chinese for those entries of the column "default" that are descriptions and not literal values.
 var words = map[string]string{
 	"required": "必填", "none": "无", "all": "全部", "off": "关闭", "the group": "消费者组名", "asked for": "自动查询",
 	"unique": "自动生成", "the client's": "客户端的默认值", "the system's": "系统自带", "from addrs": "取自 addrs",
@@ -27,15 +27,14 @@ var words = map[string]string{
 
 var (
 	settingRow = regexp.MustCompile(`(?m)^//\t(\S+)  +(\S+(?: \S+)*)(?:  +(.*))?((?:\n//\t  .*)*)`)
-	moreOfIt   = regexp.MustCompile(`\s*\n//\s+`)
+	lineBreak  = regexp.MustCompile(`\s*\n//\s+`)
 	chineseRow = regexp.MustCompile("(?m)^\\| `(\\S+)` \\| .*? \\| (.*) \\|$")
 	settings   = regexp.MustCompile(`(?s)(<!-- settings:begin -->\n).*(<!-- settings:end -->)`)
 )
 
-// checkSettings finds pages whose table is not that of the code, and settings that
-// nobody has explained in Chinese.
-func checkSettings(m *module, pages map[string]string) (findings []string, err error) {
-	now, err := settingsPages(m, pages)
+// checkSettings reports pages whose table of settings is out of date, and settings without a Chinese explanation.
+func checkSettings(dir string, pages map[string]string) (findings []string, err error) {
+	now, err := settingsPages(dir, pages)
 	for page, text := range now {
 		if text != pages[page] {
 			findings = append(findings, page+" is not up to date: go run ./scripts/gate pages -write")
@@ -50,25 +49,25 @@ func checkSettings(m *module, pages map[string]string) (findings []string, err e
 }
 
 // writeSettings brings the tables of both pages up to date.
-func writeSettings(m *module) error {
-	_, pages, err := readTree(m.dir)
+func writeSettings(dir string) error {
+	_, pages, err := readTree(dir)
 	if err != nil {
 		return err
 	}
-	now, err := settingsPages(m, pages)
+	now, err := settingsPages(dir, pages)
 	for page, text := range now {
-		err = errors.Join(err, os.WriteFile(filepath.Join(m.dir, page), []byte(text), 0o644))
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, page), []byte(text), 0o644))
 	}
 	return err
 }
 
-// settingsPages are the pages with the tables of today, one for each section. The
-// Chinese one keeps its explanations.
-func settingsPages(m *module, pages map[string]string) (map[string]string, error) {
+// settingsPages returns the English and the Chinese page with regenerated tables, one table for each section of
+// the configuration. The Chinese explanations are written by hand, so they are taken from the existing page.
+func settingsPages(dir string, pages map[string]string) (map[string]string, error) {
 	if pages[settingsPage] == "" {
 		return nil, nil
 	}
-	source, err := os.ReadFile(filepath.Join(m.dir, settingsFile))
+	source, err := os.ReadFile(filepath.Join(dir, settingsFile))
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +78,7 @@ func settingsPages(m *module, pages map[string]string) (map[string]string, error
 	var page, twin strings.Builder
 	section := ""
 	for _, row := range settingRow.FindAllStringSubmatch(string(source), -1) {
-		key, value, meaning := row[1], row[2], row[3]+moreOfIt.ReplaceAllString(row[4], " ")
+		key, value, meaning := row[1], row[2], row[3]+lineBreak.ReplaceAllString(row[4], " ")
 		if key == "key" {
 			page.WriteString("| key | default | meaning |\n|---|---|---|\n")
 			twin.WriteString("| 键 | 默认值 | 含义 |\n|---|---|---|\n")
@@ -103,5 +102,5 @@ func settingsPages(m *module, pages map[string]string) (map[string]string, error
 	}, nil
 }
 
-// escape keeps a text from being a template of ReplaceAllString.
+// escape doubles dollar signs, which Regexp.ReplaceAllString would otherwise expand.
 func escape(text string) string { return strings.ReplaceAll(text, "$", "$$") }

@@ -1,0 +1,121 @@
+# "make lint" runs golangci-lint with this file, in the version that scripts/tool.sh pins.
+version: "2"
+
+linters:
+  default: none
+  enable: [depguard, gocritic, govet, lll, revive, staticcheck, unused]
+  settings:
+    gocritic:
+      disable-all: true
+      enabled-checks: [initClause] # no "if doSomething(); condition"
+    lll:
+      line-length: 120
+    revive:
+      rules:
+        - name: exported
+          arguments: [disable-stuttering-check]
+        - name: package-comments
+    staticcheck:
+      # The defaults of the stand-alone staticcheck. revive checks the comments.
+      checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
+
+    # The import rules. Tests may import anything. A path matches as a prefix unless it ends with "$".
+    depguard:
+      rules:
+        # These rules list everything that the packages may import.
+        store-contract:
+          list-mode: strict
+          files: ["${config-path}/store/*.go", "!$test"]
+          allow: [$gostd]
+        no-clock-no-goroutines-no-io:
+          list-mode: strict
+          files: ["${config-path}/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]
+          allow:
+            - crypto/sha256
+            - encoding/binary
+            - errors
+            - fmt
+            - math
+            - slices
+            - time
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/store$
+        keys-know-no-broker:
+          list-mode: strict
+          files: ["${config-path}/dedup/key/*.go", "!$test"]
+          allow: [$gostd, github.com/tidwall/gjson]
+        no-third-party-code:
+          list-mode: strict
+          files:
+            - "${config-path}/{admin,admin/console,dedup}/*.go"
+            - "${config-path}/internal/*/*.go"
+            - "${config-path}/store/{filter,internal/*,layeredstore,memstore,reconcile,sweep}/*.go"
+            - "!${config-path}/internal/{demo,testserver}/**"
+            - "!$test"
+          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
+
+        # Imports point downward: cmd, config, listener and metrics, internal/consumer, dedup, its parts, store.
+        below-dedup:
+          list-mode: lax
+          files:
+            - "${config-path}/store/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,lossdetector,pool,protocol,report,writeback}/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup, desc: imports point downward}
+        below-the-consumer:
+          list-mode: lax
+          files:
+            - "${config-path}/{dedup,store}/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,lossdetector,pool,protocol,report,writeback}/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: imports point downward}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer, desc: imports point downward}
+        below-the-listeners:
+          list-mode: lax
+          files: ["${config-path}/{admin,dedup,internal,store}/**", "!${config-path}/internal/demo/**", "!$test"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/listener, desc: imports point downward}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/metrics, desc: imports point downward}
+        below-config:
+          list-mode: lax
+          files: ["${config-path}/{admin,dedup,internal,listener,metrics,store}/**", "!$test"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/config, desc: imports point downward}
+        listener-only-consumes:
+          list-mode: lax
+          files: ["${config-path}/listener/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: administration is in listener/rmqadmin}
+
+        drivers-are-the-users-choice:
+          list-mode: lax
+          files: [$all, "!${config-path}/{cmd,config/open,config/openkafka,sample}/**", "!**test/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
+        no-test-libraries:
+          list-mode: lax
+          files: [$all, "!**test/*.go", "!${config-path}/internal/testserver/**", "!$test"]
+          deny:
+            - {pkg: testing, desc: only for tests and packages named ...test}
+            - {pkg: github.com/anishathalye/porcupine, desc: only for tests and packages named ...test}
+            - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: only for tests and packages named ...test}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver, desc: only for tests}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest, desc: only for tests}
+  exclusions:
+    rules:
+      - {path: _test\.go, linters: [lll, revive]}
+
+formatters:
+  enable: [gofmt, goimports]
+  settings:
+    goimports:
+      local-prefixes: [github.com/rocketmq-dedup]
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0

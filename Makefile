@@ -1,0 +1,25 @@
+# The pattern "work" stands for the packages of all modules in go.work. CONTRIBUTING.md explains the targets.
+.PHONY: test lint integration bench tidy generate cross
+
+test:
+	go test -short work
+
+lint:
+	scripts/check.sh lint
+
+integration:
+	scripts/test.sh
+
+bench:
+	scripts/bench.sh
+
+tidy:
+	scripts/tidy.sh
+
+generate:
+	go run ./scripts/gate api -write
+	go run ./scripts/gate pages -write
+
+cross:
+	GOOS=darwin go vet work
+	GOOS=windows go vet work

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Runs a pinned version of a development tool, and installs it in bin/ on first use. No go.mod names these tools,
+# so users of the library never download them.
+#
+#   scripts/tool.sh golangci-lint|gotestsum [ARGUMENT...]
+set -euo pipefail
+
+name=${1:-}
+case $name in
+  golangci-lint) version=2.12.2 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+  gotestsum) version=1.13.0 package=gotest.tools/gotestsum ;;
+  *) echo 'usage: scripts/tool.sh golangci-lint|gotestsum [ARGUMENT...]' >&2; exit 2 ;;
+esac
+prefix=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/bin/$name-$version
+
+# Compiling golangci-lint takes minutes, so conda-forge's build is preferred where micromamba is installed.
+from_conda() {
+  [ "$name" = golangci-lint ] && command -v micromamba >/dev/null &&
+    micromamba create -q -y -p "$prefix" -c conda-forge "$name=$version"
+}
+
+[ -x "$prefix/bin/$name" ] || from_conda >&2 || GOBIN=$prefix/bin go install "$package@v$version"
+exec "$prefix/bin/$name" "${@:2}"
