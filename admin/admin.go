@@ -32,12 +32,12 @@ type Options struct {
 type Admin struct {
 	store     store.Store
 	inspector store.Inspector
-	noter     store.Monitor
+	monitor   store.Monitor
 	options   Options
 }
 
 // callTimeout limits one call to the store.
-const callTime = 20 * time.Second
+const callTimeout = 20 * time.Second
 
 // New returns an Admin for s, which must be a [store.Inspector] and a [store.Monitor], as all
 // stores of this module are. It does no I/O.
@@ -46,11 +46,11 @@ func New(s store.Store, o Options) (*Admin, error) {
 		o.Audit = slog.Default()
 	}
 	inspector, inspects := store.As[store.Inspector](s)
-	noter, monitors := store.As[store.Monitor](s)
+	monitor, monitors := store.As[store.Monitor](s)
 	if !inspects || !monitors {
 		return nil, fmt.Errorf("admin: the store must be an Inspector and a Monitor: %w", errors.ErrUnsupported)
 	}
-	return &Admin{s, inspector, noter, o}, nil
+	return &Admin{s, inspector, monitor, o}, nil
 }
 
 // Application returns Options.Application.
@@ -63,7 +63,7 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	nodes, err := a.nodes(ctx)
+	nodes, err := a.latestReports(ctx)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -86,7 +86,7 @@ func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
 				"whole id: the Java library stores records under it")
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	r, err := a.inspector.Get(ctx, k)
 	if errors.Is(err, store.ErrNoRecord) {
@@ -100,15 +100,15 @@ func (a *Admin) covers(application string) bool {
 }
 
 // latestReports returns the latest report of each consumer process, by node ID.
-func (a *Admin) nodes(ctx context.Context) (map[string]*report.Report, error) {
+func (a *Admin) latestReports(ctx context.Context) (map[string]*report.Report, error) {
 	all, err := a.reports(ctx)
 	return latest(all), err
 }
 
 func (a *Admin) reports(ctx context.Context) ([]report.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	all, err := report.Read(ctx, a.noter)
+	all, err := report.Read(ctx, a.monitor)
 	return slices.DeleteFunc(all, func(r report.Report) bool { return !a.covers(r.Application) }), err
 }
 

@@ -27,10 +27,10 @@ type Broker interface {
 var ErrNoConsumer = errors.New("no consumer would run it")
 
 // checkGroup sets an error on each key whose replayed message no consumer of the group would receive.
-func (a *Admin) checkGroup(ctx context.Context, c Change, steps []step) {
+func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 	refusals := map[string]error{} // by topic
-	for i := range steps {
-		s, topic := &steps[i], steps[i].Entry.Key.Topic
+	for i := range changes {
+		s, topic := &changes[i], changes[i].Entry.Key.Topic
 		if s.Err != nil {
 			continue
 		}
@@ -81,13 +81,13 @@ var ErrIncomplete = errors.New("not all brokers could be searched")
 // findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
 // record nor the operator names a message.
-func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
+func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange) error {
 	if a.options.Broker == nil {
 		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
 	}
-	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}, map[store.Key]*step{}
-	for i := range steps {
-		if s := &steps[i]; s.Err == nil {
+	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}, map[store.Key]*keyChange{}
+	for i := range changes {
+		if s := &changes[i]; s.Err == nil {
 			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s
 		}
 	}
@@ -95,7 +95,7 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 		return nil
 	}
 	err := a.options.Broker.Search(ctx, search, func(m Message) bool {
-		if s := open[m.Key.Bounded()]; s != nil && s.offer(m, c.MessageID) {
+		if s := open[m.Key.Bounded()]; s != nil && s.consider(m, c.MessageID) {
 			delete(open, m.Key.Bounded())
 		}
 		return len(open) > 0
@@ -121,7 +121,7 @@ func (a *Admin) find(ctx context.Context, c Change, steps []step) error {
 
 // consider keeps a found message if it is the best candidate so far. It reports whether the message is exactly the
 // one that the record or the operator names.
-func (s *step) offer(m Message, id string) (exact bool) {
+func (s *keyChange) consider(m Message, id string) (exact bool) {
 	exact = m.ID == id
 	if id == "" {
 		exact = m.Number == s.Entry.Record.Owner.Message()

@@ -39,7 +39,7 @@ var (
 		"run dedupctl with their store.layered and store.redis")
 	errInMemory = errors.New("the consumers keep done keys in memory and would skip it: " +
 		"forget the key, restart the consumers, then replay it by its whole key")
-	errRemembered = errors.New("its record is removed, but running consumers can still skip it: " +
+	errStillCached = errors.New("its record is removed, but running consumers can still skip it: " +
 		"restart them, or wait for store.layered.retention")
 )
 
@@ -49,8 +49,8 @@ type layered interface {
 	Evict(context.Context, store.Key) error
 }
 
-// index returns the store without its cache.
-func (a *Admin) index() store.Store {
+// database returns the store without its cache.
+func (a *Admin) database() store.Store {
 	type index interface {
 		store.Store
 		store.Inspector
@@ -68,7 +68,7 @@ func (a *Admin) index() store.Store {
 }
 
 // cacheTimeout limits one lookup in the cache.
-const cacheTime = 3 * time.Second
+const cacheTimeout = 3 * time.Second
 
 // askCache looks a key up in the cache of a layered store. It returns "" if the store has no cache.
 func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
@@ -76,7 +76,7 @@ func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 	if !ok {
 		return "", nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, cacheTime)
+	ctx, cancel := context.WithTimeout(ctx, cacheTimeout)
 	defer cancel()
 	switch done, err := l.Cached(ctx, k); {
 	case err != nil:
@@ -102,9 +102,9 @@ func (a *Admin) evict(ctx context.Context, e Entry) error {
 
 // foreignCaches are the caches of an application's consumers that an Admin cannot clear.
 type foreignCaches struct {
-	shared   bool          // the consumers use a Redis cache that this Admin is not configured with
-	memories []string      // the IDs of the consumers' in-memory caches
-	keep     time.Duration // the longest retention of the in-memory caches
+	shared    bool          // the consumers use a Redis cache that this Admin is not configured with
+	memories  []string      // the IDs of the consumers' in-memory caches
+	retention time.Duration // the longest retention of the in-memory caches
 }
 
 // anyMemory replaces the list of in-memory cache IDs if the IDs are unknown or too many to save.
@@ -126,12 +126,12 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 		case c.Shared():
 			sharedNow, sharedLately = sharedNow || r.Alive(), sharedLately || r.Age < c.Retention
 		case c.Memory != "" && c.Memory != own.Memory && r.Alive():
-			f.memories, f.keep = append(f.memories, c.Memory), max(f.keep, c.Retention)
+			f.memories, f.retention = append(f.memories, c.Memory), max(f.retention, c.Retention)
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || !alive && sharedLately)
 	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
-		f.memories, f.keep = []string{anyMemory}, own.Retention
+		f.memories, f.retention = []string{anyMemory}, own.Retention
 	}
 	return f
 }
@@ -143,7 +143,7 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 	case action != Forget && action != Replay:
 		return nil
 	case e.Cached == CachedInMemory && (action == Replay || e.Status == Absent):
-		return errRemembered
+		return errStillCached
 	case e.Status == Done && f.shared:
 		return errLacksLayer
 	case e.Status == Done && action == Replay && len(f.memories) > 0:
@@ -154,20 +154,20 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 
 // saveMemoryCaches saves, before a done key is forgotten, which in-memory caches may still hold the key. Later
 // commands use that list to warn that the key may still be skipped.
-func (a *Admin) noteMemories(ctx context.Context, k store.Key, f foreignCaches) error {
+func (a *Admin) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
 	if len(text) > limits.MaxMetadata {
 		text = anyMemory
 	}
-	note := store.Metadata{Group: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Retention: f.keep + cacheTime}
-	if err := a.noter.PutMetadata(ctx, []store.Metadata{note}); err != nil {
+	note := store.Metadata{Group: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Retention: f.retention + cacheTimeout}
+	if err := a.monitor.PutMetadata(ctx, []store.Metadata{note}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}
 	return nil
 }
 
 // anyCacheAlive reports whether one of the in-memory caches in a saved list may belong to a running consumer.
-func remembered(note string, nodes map[string]*report.Report) bool {
+func anyCacheAlive(note string, nodes map[string]*report.Report) bool {
 	memories := strings.Fields(note)
 	for _, r := range nodes {
 		if r.Alive() && slices.Contains(memories, r.Cache.Memory) {

@@ -101,7 +101,7 @@ type Result struct {
 }
 
 // maxParallel is how many keys are changed concurrently. A layered store needs a second to forget one key.
-const atOnce = 32
+const maxParallel = 32
 
 // Apply changes the entries, and calls onResult with the result of each, one call at a time. It leaves out a
 // key whose record has changed since its entry was read. It returns an error if it stopped early: ctx
@@ -109,7 +109,7 @@ const atOnce = 32
 //
 // It refuses a key without changing it if it can know that consumers would not act on the change. A Replay
 // waits for the runs after each thousand messages, and stops if none of them has ended within c.Wait.
-func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(Result)) error {
+func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult func(Result)) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
@@ -117,23 +117,23 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var mu sync.Mutex // guards the calls of told
-	tell := func(r Result) {
+	finish := func(r Result) {
 		mu.Lock()
 		defer mu.Unlock()
 		_, failed := errors.AsType[*store.Error](r.Err)
 		if failed || errors.Is(r.Err, errUnsent) || errors.Is(r.Err, errCache) || errors.Is(r.Err, errUnaudited) {
 			stop(r.Err)
 		}
-		told(r)
+		onResult(r)
 	}
 	left := len(entries)
 	for part := range slices.Chunk(entries, pageSize) {
-		steps, err := a.plan(ctx, c, part)
+		changes, err := a.plan(ctx, c, part)
 		if err != nil {
 			return err
 		}
-		sent := a.take(ctx, c, steps, tell)
-		noneRan := len(sent) > 0 && !a.await(waiting, c, sent, tell)
+		sent := a.applyAll(ctx, c, changes, finish)
+		noneRan := len(sent) > 0 && !a.waitForRuns(waiting, c, sent, finish)
 		left -= len(part)
 		switch {
 		case ctx.Err() != nil:
@@ -146,7 +146,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, told func(
 }
 
 // keyChange tracks the change of one key.
-type step struct {
+type keyChange struct {
 	Result
 	caches foreignCaches
 
@@ -156,38 +156,38 @@ type step struct {
 	runs    int       // how many runs of the key had failed before the replay
 }
 
-func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]step, error) {
-	nodes, err := a.nodes(ctx)
+func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChange, error) {
+	nodes, err := a.latestReports(ctx)
 	if err != nil {
 		return nil, err
 	}
-	steps := make([]step, len(entries))
+	changes := make([]keyChange, len(entries))
 	for i, e := range entries {
-		s := &steps[i]
+		s := &changes[i]
 		s.Entry, s.caches = e, a.foreignCaches(nodes, e.Key.Application)
 		s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
 	}
 	if c.Action != Replay {
-		return steps, nil
+		return changes, nil
 	}
-	if err := a.find(ctx, c, steps); err != nil {
+	if err := a.findMessages(ctx, c, changes); err != nil {
 		return nil, err
 	}
-	a.checkGroup(ctx, c, steps)
-	return steps, nil
+	a.checkGroup(ctx, c, changes)
+	return changes, nil
 }
 
 // applyAll changes the keys at the configured rate until ctx ends. It returns the keys whose messages were replayed,
 // so that the caller can wait for their runs, and reports the results of all other keys at once.
-func (a *Admin) take(ctx context.Context, c Change, steps []step, tell func(Result)) (sent []*step) {
+func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, finish func(Result)) (sent []*keyChange) {
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
-	slots := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, maxParallel)
 	var begun sync.WaitGroup
-	for i := range steps {
-		s := &steps[i]
+	for i := range changes {
+		s := &changes[i]
 		if s.Err != nil || c.DryRun {
-			tell(s.Result)
+			finish(s.Result)
 			continue
 		}
 		<-pace.C
@@ -199,14 +199,14 @@ func (a *Admin) take(ctx context.Context, c Change, steps []step, tell func(Resu
 			defer func() { <-slots }()
 			s.Err = a.write(context.WithoutCancel(ctx), c, s)
 			if s.sent.IsZero() {
-				tell(s.Result)
+				finish(s.Result)
 			}
 		})
 	}
 	begun.Wait()
-	for i := range steps {
-		if !steps[i].sent.IsZero() {
-			sent = append(sent, &steps[i])
+	for i := range changes {
+		if !changes[i].sent.IsZero() {
+			sent = append(sent, &changes[i])
 		}
 	}
 	return sent

@@ -104,20 +104,20 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 func (a *Admin) annotate(
 	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
 ) error {
-	byBoard := map[string]*Entry{}
+	byGroup := map[string]*Entry{}
 	for i := range entries {
 		if e := &entries[i]; wanted(e) {
-			byBoard[report.KeyBoard(e.Key)] = e
+			byGroup[report.KeyBoard(e.Key)] = e
 		}
 	}
-	if len(byBoard) == 0 {
+	if len(byGroup) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	notes, err := a.noter.GetMetadata(ctx, slices.Collect(maps.Keys(byBoard)))
+	notes, err := a.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
 	for _, n := range notes {
-		switch e := byBoard[n.Group]; n.Name {
+		switch e := byGroup[n.Group]; n.Name {
 		case report.NoteError:
 			e.Error = n.Text
 		case report.NoteDead:
@@ -125,12 +125,12 @@ func (a *Admin) annotate(
 		case report.NoteOperator:
 			e.Operator = n.Text
 		case report.NoteMemories:
-			if e.Status != Done && remembered(n.Text, nodes) {
+			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
 				e.Cached = CachedInMemory
 			}
 		}
 	}
-	for _, e := range byBoard {
+	for _, e := range byGroup {
 		if e.Status == Dead {
 			e.Error = cmp.Or(e.Error, "unknown")
 		}

@@ -29,9 +29,9 @@ func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
 
 // resets returns a warning for each queue whose offset a consumer has reset within the last day.
 func (a *Admin) resets(ctx context.Context) (all []Finding) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resets, err := report.Resets(ctx, a.noter)
+	resets, err := report.Resets(ctx, a.monitor)
 	if err != nil {
 		return []Finding{diag.Unchecked("offsets", err)}
 	}

@@ -69,7 +69,7 @@ func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) e
 
 // scan lists the store once for each status, and visits the selected entries until visit returns false.
 func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
-	nodes, err := a.nodes(ctx)
+	nodes, err := a.latestReports(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,14 +95,14 @@ func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, s
 func (a *Admin) page(
 	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
 ) (entries []Entry, next string, _ error) {
-	call, cancel := context.WithTimeout(ctx, callTime)
+	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	page, err := a.inspector.Scan(call, q)
 	if err != nil {
 		return nil, "", err
 	}
 	for _, r := range page.Records {
-		if e := entryOf(r.Locator(), r, nodes); !ours(r.Key) && s.matches(&e) {
+		if e := entryOf(r.Locator(), r, nodes); !isInternal(r.Key) && s.matches(&e) {
 			entries = append(entries, e)
 		}
 	}
@@ -110,7 +110,7 @@ func (a *Admin) page(
 }
 
 // isInternal reports whether the key belongs to one of this library's bookkeeping records and not to a message.
-func ours(k store.Key) bool {
+func isInternal(k store.Key) bool {
 	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
 		k.Application == "dedup-filter" || k.Application == "dedup-check"
 }
@@ -145,7 +145,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 	if err != nil {
 		return nil, err
 	}
-	keys, complete := a.guess(reports, topic, id)
+	keys, complete := a.candidateKeys(reports, topic, id)
 	for _, k := range keys {
 		e, err := a.Get(ctx, k)
 		if err != nil {
@@ -177,7 +177,7 @@ func hasRecord(e Entry) bool { return e.Status != Absent }
 
 // candidateKeys returns the untagged keys that a business ID could have in the known applications and topics.
 // complete is true if the consumers' reports show that no other key is possible.
-func (a *Admin) guess(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
+func (a *Admin) candidateKeys(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
 	add := func(application, name string) {
 		k := store.Key{Application: application, Topic: name, ID: id}
 		if application != "" && name != "" && (topic == "" || topic == name) && !slices.Contains(keys, k) {

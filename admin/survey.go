@@ -36,7 +36,7 @@ func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duratio
 	err := a.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
 		switch {
 		case e.Status == Dead:
-			s.park(e)
+			s.addDead(e)
 		case e.Status == Running && (e.Age >= olderThan || e.OwnerGone):
 			s.Running.add(e)
 		case e.Status == Retrying && e.Age >= olderThan:
@@ -51,7 +51,7 @@ func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duratio
 	return s, nil
 }
 
-func (s *Survey) park(e Entry) {
+func (s *Survey) addDead(e Entry) {
 	i := slices.IndexFunc(s.Dead, func(g Group) bool { return g.Error == e.Error })
 	switch {
 	case i >= 0:

@@ -21,24 +21,24 @@ var (
 
 var errNoneRan = errors.New("none of the messages has run so far, so no more were sent")
 
-// lookEvery is how often a replay polls the store to see whether its messages have run.
-const lookEvery = 250 * time.Millisecond
+// pollInterval is how often a replay polls the store to see whether its messages have run.
+const pollInterval = 250 * time.Millisecond
 
 // waitForRuns polls the records of replayed messages until their runs end or Change.Wait is over, and reports the
 // result for each key. It returns whether any run has ended.
-func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Result)) (ended bool) {
+func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
 		select {
-		case <-time.After(min(lookEvery, time.Until(end))):
+		case <-time.After(min(pollInterval, time.Until(end))):
 		case <-ctx.Done():
 		}
-		sent = slices.DeleteFunc(sent, func(s *step) bool {
-			if ctx.Err() != nil || time.Since(end) > callTime || !a.look(ctx, s) {
+		sent = slices.DeleteFunc(sent, func(s *keyChange) bool {
+			if ctx.Err() != nil || time.Since(end) > callTimeout || !a.pollRun(ctx, s) {
 				return false
 			}
 			ended = true
-			tell(s.Result)
+			finish(s.Result)
 			return true
 		})
 	}
@@ -46,7 +46,7 @@ func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Res
 		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && a.failedSince(ctx, s) {
 			s.Err, ended = errRetried, true
 		}
-		tell(s.Result)
+		finish(s.Result)
 	}
 	return ended
 }
@@ -54,7 +54,7 @@ func (a *Admin) await(ctx context.Context, c Change, sent []*step, tell func(Res
 var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
 
 // pollRun reads the record of a replayed key, updates the key's result, and reports whether the run has ended.
-func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
+func (a *Admin) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 	r, err := a.record(ctx, s.Entry.Key)
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
 	case err != nil:
@@ -75,13 +75,13 @@ func (a *Admin) look(ctx context.Context, s *step) (ended bool) {
 
 // failedSince reports whether a consumer has saved an error class for the key since its message was replayed. A
 // failed transaction rolls its record back, so the error class is the only trace.
-func (a *Admin) failedSince(ctx context.Context, s *step) bool {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+func (a *Admin) failedSince(ctx context.Context, s *keyChange) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if s.Err != ErrNotRun { // the key is running, or the store does not answer
 		return false
 	}
 	since := time.Since(s.sent)
-	notes, _ := a.noter.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // after an error, assume no run
+	notes, _ := a.monitor.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // after an error, assume no run
 	return slices.ContainsFunc(notes, func(n store.Metadata) bool { return n.Name == report.NoteError && n.Age < since })
 }

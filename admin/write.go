@@ -26,8 +26,8 @@ var (
 )
 
 // write changes one key. It writes the audit line first, so that no change is ever missing from the audit log.
-func (a *Admin) write(ctx context.Context, c Change, s *step) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	e := s.Entry
 	unlock, err := a.lock(ctx, e.Key)
@@ -57,24 +57,24 @@ func (a *Admin) write(ctx context.Context, c Change, s *step) error {
 	}
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
-	_ = a.noter.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
+	_ = a.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
 		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
 		return ErrNotRun // waitForRuns replaces this result
-	case c.Action == Forget && s.remembered():
-		return errRemembered
+	case c.Action == Forget && s.inMemoryCache():
+		return errStillCached
 	}
 	return nil
 }
 
 // lease is the lease of the claims that an Admin takes itself. It is longer than the change of one key can take.
-const lease = callTime + 10*time.Second
+const lease = callTimeout + 10*time.Second
 
 // lock stops other operators from changing a key at the same time, by claiming a separate lock record.
 func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
-	one := single.Of(a.index())
+	one := single.Of(a.database())
 	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State != store.Claimed {
@@ -83,7 +83,7 @@ func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // if the release fails, the lock expires
 }
 
-func (a *Admin) act(ctx context.Context, c Change, s *step) error {
+func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
 	one, k, owner := single.Of(a.store), s.Entry.Key, s.Entry.Record.Owner
 	switch c.Action {
 	case Release:
@@ -101,22 +101,22 @@ func (a *Admin) act(ctx context.Context, c Change, s *step) error {
 }
 
 // inMemoryCache reports whether a running consumer's in-memory cache may hold the key as done.
-func (s *step) remembered() bool {
+func (s *keyChange) inMemoryCache() bool {
 	return s.Entry.Status == Done && len(s.caches.memories) > 0 || s.Entry.Cached == CachedInMemory
 }
 
 // forget removes a key from the database, then from the cache.
-func (a *Admin) forget(ctx context.Context, s *step) error {
+func (a *Admin) forget(ctx context.Context, s *keyChange) error {
 	e := s.Entry
-	if e.Status == Done && s.remembered() {
-		if err := a.noteMemories(ctx, e.Key, s.caches); err != nil {
+	if e.Status == Done && s.inMemoryCache() {
+		if err := a.saveMemoryCaches(ctx, e.Key, s.caches); err != nil {
 			return err
 		}
 	}
 	if err := a.resetRuns(ctx, e.Key, e.Record.Owner.Message()); err != nil {
 		return err
 	}
-	errIndex := forget(ctx, a.index(), e.Key)
+	errIndex := forget(ctx, a.database(), e.Key)
 	if errIndex != nil && !errors.Is(errIndex, store.ErrNoRecord) {
 		return errIndex
 	}
@@ -131,7 +131,7 @@ func (a *Admin) forget(ctx context.Context, s *step) error {
 
 // replay makes a key runnable again and resends its message. It marks the key as retrying before the slow cache
 // eviction, so that dedupctl stuck lists the key if the replay is killed half way.
-func (a *Admin) replay(ctx context.Context, s *step) error {
+func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 	if err := a.resetRuns(ctx, s.Entry.Key, s.message.Number); err != nil {
 		return err
 	}
@@ -155,15 +155,15 @@ func (a *Admin) replay(ctx context.Context, s *step) error {
 // restore makes a key done or dead again after its change failed half way. No done record is lost that way, and
 // repeating the command finds the key again. It returns the cause with advice for the operator.
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
 	defer cancel()
 	token, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
 	var err error
 	switch e.Status {
 	case Done:
-		_, err = single.Of(a.index()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
+		_, err = single.Of(a.database()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
 	case Dead:
-		_, err = a.touch(ctx, e.Key, store.NewOwner().For(token.Message()).AsDead(), left)
+		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(token.Message()).AsDead(), left)
 	default:
 		return fmt.Errorf("%w; repeat the command with the whole key", cause)
 	}
@@ -190,7 +190,7 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 // without running it.
 func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
 	// Bypass the cache, which never holds run counters.
-	if err := forget(ctx, a.index(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
+	if err := forget(ctx, a.database(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
 	return nil
@@ -199,13 +199,13 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 // reopen sets a key to retrying and records which message is replayed, so that the key is listed as stuck if that
 // message gets lost. A key that is not done is claimed instead of deleted, because a claim cannot undo a success
 // that happened in the meantime.
-func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
-	e, horizon := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
+func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
+	e, retention := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
 	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
 	case e.Status == Done, e.Status == Corrupt, dead && deadMessage == 0:
-		err = forget(ctx, a.index(), e.Key)
+		err = forget(ctx, a.database(), e.Key)
 	case dead:
-		_, err = a.touch(ctx, e.Key, store.NewOwner().For(deadMessage+1), horizon) // only another message may claim a dead key
+		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(deadMessage+1), retention) // only another message may claim a dead key
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -213,7 +213,7 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 	case err != nil:
 		return err
 	}
-	s.runs, err = a.touch(ctx, e.Key, store.NewOwner().For(s.message.Number), horizon)
+	s.runs, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(s.message.Number), retention)
 	if errors.Is(err, ErrChanged) && e.Status == Done {
 		return fmt.Errorf("%w: its done record is removed, and a duplicate is running it now", err)
 	}
@@ -222,9 +222,9 @@ func (a *Admin) reopen(ctx context.Context, s *step) (err error) {
 
 // claimAndRelease claims a key and releases it at once, which leaves the key retrying under the given owner ID. It
 // returns how many runs of the key have failed.
-func (a *Admin) touch(ctx context.Context, k store.Key, t store.Owner, horizon time.Duration) (runs int, _ error) {
-	one := single.Of(a.index())
-	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: horizon})
+func (a *Admin) claimAndRelease(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) (runs int, _ error) {
+	one := single.Of(a.database())
+	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {
 	case err != nil:
 		return 0, err

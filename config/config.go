@@ -26,7 +26,7 @@ type Config struct {
 	MaxPendingWrites int           `yaml:"max_pending_writes"` // successes that may wait to be recorded
 	Log              Log           `yaml:"log"`
 
-	found Problems // warnings about the file or the environment, found by Load
+	loadWarnings Problems // warnings about the file or the environment, found by Load
 }
 
 // RocketMQ is the section of the consumer.
@@ -216,7 +216,7 @@ func (c Config) KeyOf(t Topic) string { return cmp.Or(t.Key, "default") }
 
 var modes = []dedup.Mode{dedup.Enforce, dedup.Shadow}
 
-var outages = []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected}
+var storeDownActions = []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected}
 
 func (p Policy) dedup() dedup.Policy {
 	out := dedup.Policy{
@@ -228,7 +228,7 @@ func (p Policy) dedup() dedup.Policy {
 			out.Mode = m
 		}
 	}
-	for _, o := range outages {
+	for _, o := range storeDownActions {
 		if o.String() == p.OnStoreDown {
 			out.OnStoreDown = o
 		}
@@ -237,7 +237,7 @@ func (p Policy) dedup() dedup.Policy {
 }
 
 // fromDedup converts a policy of package dedup to its form in a configuration file.
-func written(p dedup.Policy) Policy {
+func fromDedup(p dedup.Policy) Policy {
 	return Policy{
 		p.Lease, p.MaxConsumeTime, p.Retention, p.AttemptRetention, p.MaxAttempts,
 		p.Mode.String(), p.OnStoreDown.String(), p.StoreWait, p.BusyWait,
@@ -248,9 +248,9 @@ func written(p dedup.Policy) Policy {
 func (c Config) String() string {
 	topics := slices.Clone(c.Topics)
 	for i, t := range topics {
-		topics[i].Policy = written(c.PolicyOf(t))
+		topics[i].Policy = fromDedup(c.PolicyOf(t))
 	}
-	c.Topics, c.Defaults = topics, written(c.PolicyOf(Topic{}))
+	c.Topics, c.Defaults = topics, fromDedup(c.PolicyOf(Topic{}))
 	text, err := yaml.Marshal(c)
 	if err != nil {
 		return "config: " + err.Error()

@@ -17,7 +17,7 @@ import (
 )
 
 // envName returns the environment variable of a key, such as DEDUP_STORE_REDIS_DB for store.redis.db.
-func variable(path string) string {
+func envName(path string) string {
 	return "DEDUP_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
@@ -36,7 +36,7 @@ func decode(tree map[string]any, c *Config, r *report) error {
 		return err
 	}
 	for path := range schema().leaves("") {
-		if err := v.BindEnv(path, variable(path)); err != nil {
+		if err := v.BindEnv(path, envName(path)); err != nil {
 			return err
 		}
 		if meansZero(path, v.Get(path)) {
@@ -49,7 +49,7 @@ func decode(tree map[string]any, c *Config, r *report) error {
 		d.WeaklyTypedInput = false
 		d.DecodeHook = mapstructure.DecodeHookFuncValue(convert)
 	})
-	return reportAll(err, r)
+	return reportMismatches(err, r)
 }
 
 // zeroWords lists, by key, the words that set the key to zero or turn it off. Other duration keys refuse zero,
@@ -68,7 +68,7 @@ func meansZero(path string, raw any) bool { return slices.Contains(zeroWords[pat
 
 // reportMismatches reports each wrong value in the decoder's error as a problem. It returns the remaining errors,
 // which are not the file's fault.
-func reportAll(err error, r *report) error {
+func reportMismatches(err error, r *report) error {
 	if place, ok := err.(*mapstructure.DecodeError); ok {
 		if why, ok := place.Unwrap().(*mismatch); ok {
 			r.wrong(place.Name(), why.value, "%s", why.want)
@@ -80,11 +80,11 @@ func reportAll(err error, r *report) error {
 	case interface{ Unwrap() []error }:
 		var rest []error
 		for _, one := range wrapper.Unwrap() {
-			rest = append(rest, reportAll(one, r))
+			rest = append(rest, reportMismatches(one, r))
 		}
 		return errors.Join(rest...)
 	case interface{ Unwrap() error }:
-		return reportAll(wrapper.Unwrap(), r)
+		return reportMismatches(wrapper.Unwrap(), r)
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func convert(from, to reflect.Value) (any, error) {
 	}
 	switch to.Type() {
 	case reflect.TypeFor[time.Duration]():
-		return duration(raw)
+		return toDuration(raw)
 	case reflect.TypeFor[Secret]():
 		text, ok := raw.(string)
 		if !ok {
@@ -123,17 +123,17 @@ func convert(from, to reflect.Value) (any, error) {
 			return nil, notText(raw)
 		}
 	case reflect.Int:
-		return whole(raw)
+		return toInt(raw)
 	case reflect.Float64:
-		return number(raw)
+		return toFloat(raw)
 	case reflect.Bool:
-		return truth(raw)
+		return toBool(raw)
 	case reflect.Slice:
 		if text, ok := raw.(string); ok {
 			if to.Type() == reflect.TypeFor[[]time.Duration]() { // the broker's messageDelayLevel has spaces
 				text = strings.Join(strings.Fields(text), ",")
 			}
-			return items(text), nil
+			return splitList(text), nil
 		}
 		if _, ok := raw.([]any); !ok {
 			return nil, &mismatch{shown(raw), "want a list"}
@@ -149,7 +149,7 @@ func notText(raw any) error {
 	return &mismatch{shown(raw), "want a text; put it in quotes"}
 }
 
-func duration(raw any) (any, error) {
+func toDuration(raw any) (any, error) {
 	text, isText := raw.(string)
 	if n, err := strconv.ParseFloat(fmt.Sprint(raw), 64); err == nil {
 		example := raw
@@ -168,7 +168,7 @@ func duration(raw any) (any, error) {
 	return d, nil
 }
 
-func whole(raw any) (any, error) {
+func toInt(raw any) (any, error) {
 	switch n := raw.(type) {
 	case int:
 		return n, nil
@@ -192,7 +192,7 @@ func whole(raw any) (any, error) {
 	return nil, &mismatch{shown(raw), "want a whole number"}
 }
 
-func number(raw any) (any, error) {
+func toFloat(raw any) (any, error) {
 	if _, isBool := raw.(bool); !isBool {
 		if n, err := strconv.ParseFloat(fmt.Sprint(raw), 64); err == nil {
 			return n, nil
@@ -201,7 +201,7 @@ func number(raw any) (any, error) {
 	return nil, &mismatch{shown(raw), "want a number such as 0.1"}
 }
 
-func truth(raw any) (any, error) {
+func toBool(raw any) (any, error) {
 	switch b := raw.(type) {
 	case bool:
 		return b, nil
@@ -214,7 +214,7 @@ func truth(raw any) (any, error) {
 }
 
 // splitList splits a list written as one string, as in an environment variable, at commas and semicolons.
-func items(text string) []string {
+func splitList(text string) []string {
 	var list []string
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ';' }) {
 		if item = strings.TrimSpace(item); item != "" {

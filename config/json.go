@@ -21,7 +21,7 @@ func (p *parser) json(data []byte) (map[string]any, error) {
 		line := 1 + bytes.Count(data[:decoder.InputOffset()], []byte{'\n'})
 		return nil, fmt.Errorf("line %d: %w", line, err)
 	}
-	return section(tree, nil)
+	return topSection(tree, nil)
 }
 
 func (p *parser) jsonValue(d *json.Decoder, path string, depth int) (any, error) {
@@ -65,7 +65,7 @@ func (p *parser) jsonSection(d *json.Decoder, path string, depth int) (any, erro
 			return nil, err
 		}
 		if _, taken := section[name]; taken {
-			p.twice(join(path, name), "")
+			p.reportDuplicate(join(path, name), "")
 			continue
 		}
 		section[name] = v

@@ -68,7 +68,7 @@ func (k Kafka) check(r *report) {
 	r.oneOf("kafka.order", k.Order, "key", "partition", "none")
 	r.between("kafka.parallel", k.Parallel, 1, settings.MaxKafkaParallel)
 	r.between("kafka.window", k.Window, 1, settings.MaxKafkaWindow)
-	r.positive("kafka.session_timeout", k.SessionTimeout, time.Second)
+	r.atLeast("kafka.session_timeout", k.SessionTimeout, time.Second)
 	if len(k.Retries) > maxLevels {
 		r.wrong("kafka.retries", strconv.Itoa(len(k.Retries)), "want %d at most", maxLevels)
 	}

@@ -16,7 +16,7 @@ func (s Store) checkLayers(r *report) {
 	const path = "store.layered"
 	r.oneOf(path+".index", s.Layered.Index, "mysql", "sqlite")
 	r.oneOf(path+".recent", s.Layered.Recent, "redis", "memory")
-	r.positive(path+".retention", s.Layered.Retention, time.Second)
+	r.atLeast(path+".retention", s.Layered.Retention, time.Second)
 	r.between(path+".filter_keys", s.Layered.FilterKeys, 0, 130_000_000)
 	for kind, shares := range map[string]bool{"redis": s.Redis.JavaCompatible, "mysql": s.MySQL.JavaCompatible} {
 		if s.Uses(kind) && shares {

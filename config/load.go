@@ -24,23 +24,23 @@ import (
 //
 // Paths in *_file keys are relative to the folder of file.
 func Load(file string) (Config, error) {
-	c, r, err := gather(file, func(tree map[string]any) map[string]any { return tree })
+	c, r, err := readConfig(file, func(tree map[string]any) map[string]any { return tree })
 	if err != nil {
 		return Config{}, err
 	}
-	unknownVariables(r)
+	warnOfUnknownVariables(r)
 	c.check(r)
 	if err := r.err(); err != nil {
 		return Config{}, err
 	}
-	c.found = r.warnings
+	c.loadWarnings = r.warnings
 	return c, nil
 }
 
 // LoadStore is [Load] for tools that only look at records. It reads and checks only the
 // section store and its variables.
 func LoadStore(file string) (Store, error) {
-	c, r, err := gather(file, func(tree map[string]any) map[string]any {
+	c, r, err := readConfig(file, func(tree map[string]any) map[string]any {
 		return map[string]any{"store": tree["store"]}
 	})
 	if err != nil {
@@ -56,19 +56,19 @@ func LoadStore(file string) (Store, error) {
 
 // readConfig decodes the file and the environment without validating the result. The function part selects the
 // sections of the file to decode. Values that cannot be decoded are problems in the returned report.
-func gather(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
+func readConfig(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
 	unreadable := func(err error) (Config, *report, error) {
 		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
 	}
-	data, err := read(file, maxFile)
+	data, err := readFile(file, maxFile)
 	if err != nil {
 		return unreadable(err)
 	}
 	leaves := schema().leaves("")
 	r := newReport(func(field string) string {
 		key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
-		if leaves[key] != nil && os.Getenv(variable(key)) != "" {
-			return "environment " + variable(key)
+		if leaves[key] != nil && os.Getenv(envName(key)) != "" {
+			return "environment " + envName(key)
 		}
 		return file
 	})
@@ -81,31 +81,31 @@ func gather(file string, part func(tree map[string]any) map[string]any) (Config,
 	if err := decode(known, &c, r); err != nil {
 		return unreadable(err)
 	}
-	c.settle(known)
+	c.fillDerived(known)
 	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
 	return c, r, nil
 }
 
 // readFile reads a regular file of at most limit bytes. It refuses devices and pipes, because opening or reading
 // them can block forever.
-func read(file string, limit int64) ([]byte, error) {
+func readFile(file string, limit int64) ([]byte, error) {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, cause(err)
+		return nil, withoutPath(err)
 	}
 	defer func() { _ = f.Close() }() // it was only read
 	data, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(data)) > limit {
 		err = fmt.Errorf("over %d bytes long", limit)
 	}
-	return data, cause(err)
+	return data, withoutPath(err)
 }
 
 // withoutPath removes the file name from a file error, because the problem's message already shows the name.
-func cause(err error) error {
+func withoutPath(err error) error {
 	if path := (*os.PathError)(nil); errors.As(err, &path) {
 		return path.Err
 	}
@@ -113,11 +113,11 @@ func cause(err error) error {
 }
 
 // fillDerived sets the defaults that depend on other keys, or on whether a key is present in the file.
-func (c *Config) settle(tree map[string]any) {
+func (c *Config) fillDerived(tree map[string]any) {
 	if c.Application == "" {
 		c.Application = c.Group()
 	}
-	if c.Store.Redis.JavaCompatible && !given(tree, "store.redis.prefix") {
+	if c.Store.Redis.JavaCompatible && !isSet(tree, "store.redis.prefix") {
 		c.Store.Redis.Prefix = "" // the Java library's records have no prefix
 	}
 	if m := &c.Store.MySQL; c.Store.Uses("mysql") && m.Table == "" {
@@ -143,8 +143,8 @@ func (c *Config) settle(tree map[string]any) {
 }
 
 // isSet reports whether the environment or the parsed file has a value for the key at path.
-func given(tree map[string]any, path string) bool {
-	if os.Getenv(variable(path)) != "" {
+func isSet(tree map[string]any, path string) bool {
+	if os.Getenv(envName(path)) != "" {
 		return true
 	}
 	names := strings.Split(path, ".")
@@ -187,7 +187,7 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 		r.wrong(fileKey, "", "%s is set too; want one of the two", named)
 		return
 	}
-	data, err := read(file, maxSecret)
+	data, err := readFile(file, maxSecret)
 	if err != nil {
 		r.wrong(fileKey, shown(file), "%v", err)
 		return
@@ -202,24 +202,24 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 
 // foreignVariable matches DEDUP_ variables that are not settings and need no warning. They are set by this project's
 // tests, by dedupctl for its commands, and by Kubernetes for each service whose name begins with "dedup".
-var foreign = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|RECONSUME_TIMES|ATTEMPT)$` +
+var foreignVariable = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|RECONSUME_TIMES|ATTEMPT)$` +
 	`|_SERVICE_HOST$|_SERVICE_PORT(_|$)|_PORT$|_PORT_[0-9]`)
 
 // behindName matches a value that was written into the name of its variable, as in NAME:secret.
 var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 
 // warnOfUnknownVariables warns of DEDUP_ environment variables that match no configuration key.
-func unknownVariables(r *report) {
+func warnOfUnknownVariables(r *report) {
 	var known []string
 	for path := range schema().leaves("") {
-		known = append(known, variable(path))
+		known = append(known, envName(path))
 	}
 	slices.Sort(known)
 	entries := os.Environ()
 	slices.Sort(entries)
 	for _, entry := range entries {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, "DEDUP_") || value == "" || slices.Contains(known, name) || foreign.MatchString(name) {
+		if !strings.HasPrefix(name, "DEDUP_") || value == "" || slices.Contains(known, name) || foreignVariable.MatchString(name) {
 			continue
 		}
 		w := Problem{Source: "environment " + behindName.ReplaceAllString(name, "…"), Text: "no such setting"}

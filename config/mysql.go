@@ -49,10 +49,10 @@ func (c MySQL) check(r *report) {
 	if r.valid(path + ".max_open") {
 		r.between(path+".max_idle", c.MaxIdle, 0, c.MaxOpen)
 	}
-	r.positive(path+".max_lifetime", c.MaxLifetime, time.Second)
-	r.positive(path+".dial_timeout", c.DialTimeout, time.Millisecond)
-	r.positive(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
-	r.positive(path+".write_timeout", c.WriteTimeout, time.Millisecond)
+	r.atLeast(path+".max_lifetime", c.MaxLifetime, time.Second)
+	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
+	r.atLeast(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
+	r.atLeast(path+".write_timeout", c.WriteTimeout, time.Millisecond)
 	if c.Table != "" && (len(c.Table) > 64 || !mysqlTable.MatchString(c.Table)) {
 		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
 	}

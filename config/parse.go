@@ -59,7 +59,7 @@ func (p *parser) count(depth int) error {
 
 // reportDuplicate reports a known key that is set twice. It skips unknown keys: they are reported elsewhere, and
 // their names may contain a secret.
-func (p *parser) twice(path, where string) {
+func (p *parser) reportDuplicate(path, where string) {
 	n := schema()
 	for name := range strings.SplitSeq(path, ".") {
 		name, _, inList := strings.Cut(name, "[")
@@ -73,7 +73,7 @@ func (p *parser) twice(path, where string) {
 	p.report.wrong(path, "", "the key is set twice%s", where)
 }
 
-func section(tree any, err error) (map[string]any, error) {
+func topSection(tree any, err error) (map[string]any, error) {
 	top, ok := tree.(map[string]any)
 	if err == nil && !ok && tree != nil {
 		err = errors.New("want sections such as rocketmq: at the top")
@@ -88,7 +88,7 @@ var oddName = regexp.MustCompile(`(?s)\b(key|table) .*[:=@].* (is already|alread
 
 // withoutQuotes removes quoted parts of the file from a parser's error, because they may be secrets. For example,
 // YAML reads a password that begins with * as an alias and prints its name.
-func unquoted(err error) error {
+func withoutQuotes(err error) error {
 	text := quoted.ReplaceAllString(err.Error(), "…")
 	text = oddName.ReplaceAllString(text, "$1 … $2")
 	if strings.Contains(text, "anchor") {
@@ -105,10 +105,10 @@ func (p *parser) toml(data []byte) (map[string]any, error) {
 	err := toml.Unmarshal(data, &tree)
 	if where := (*toml.DecodeError)(nil); errors.As(err, &where) {
 		line, column := where.Position()
-		return nil, fmt.Errorf("line %d, column %d: %w", line, column, unquoted(err))
+		return nil, fmt.Errorf("line %d, column %d: %w", line, column, withoutQuotes(err))
 	}
 	if err != nil {
-		return nil, unquoted(err)
+		return nil, withoutQuotes(err)
 	}
 	return tree, nil
 }

@@ -22,9 +22,9 @@ func (c Redis) check(r *report) {
 	r.between(path+".db", c.DB, 0, 1<<31-1)
 	c.checkTopology(r)
 	r.between(path+".pool_size", c.PoolSize, 0, 100_000)
-	r.positive(path+".dial_timeout", c.DialTimeout, time.Millisecond)
-	r.positive(path+".read_timeout", c.ReadTimeout, time.Millisecond)
-	r.positive(path+".write_timeout", c.WriteTimeout, time.Millisecond)
+	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
+	r.atLeast(path+".read_timeout", c.ReadTimeout, time.Millisecond)
+	r.atLeast(path+".write_timeout", c.WriteTimeout, time.Millisecond)
 	c.TLS.check(path+".tls", r)
 }
 

@@ -81,7 +81,7 @@ func (n *node) known(tree any, path string, r *report) any {
 	case isSection:
 		r.wrong(path, "", "want a value, not a section")
 	case n.secret():
-		r.warn(path, "a secret in the file; better in %s or a file named by %s_file", variable(path), path)
+		r.warn(path, "a secret in the file; better in %s or a file named by %s_file", envName(path), path)
 		return tree
 	default:
 		return tree
@@ -145,7 +145,7 @@ func nearest(name string, candidates []string) string {
 		if strings.HasSuffix(name, "_"+c) {
 			return c // for example, consumer_group means group
 		}
-		if d := edits(name, c); d < distance {
+		if d := editDistance(name, c); d < distance {
 			best, distance = c, d
 		}
 	}
@@ -167,7 +167,7 @@ func (n *node) named(name, path string) (paths []string) {
 }
 
 // editDistance returns the Levenshtein distance of two keys in bytes, or 64 if either is longer than that.
-func edits(a, b string) int {
+func editDistance(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return 64
 	}

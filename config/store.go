@@ -38,56 +38,56 @@ func (s Store) check(r *report) {
 	if s.Uses("sqlite") {
 		s.SQLite.check(r)
 	}
-	if s.sweeps() {
+	if s.needsSweeper() {
 		s.Sweep.check(r)
 	}
 }
 
 // needsSweeper reports whether the store keeps expired records until a sweeper deletes them.
-func (s Store) sweeps() bool { return s.Uses("mysql") || s.Uses("sqlite") }
+func (s Store) needsSweeper() bool { return s.Uses("mysql") || s.Uses("sqlite") }
 
 // checkDefaultType handles a file that fills in another store's section but leaves store.type at its default, redis.
 // It reports the forgotten type instead of the missing Redis address.
 func (s Store) checkDefaultType(r *report) {
-	for _, section := range s.filled() {
-		r.wrong("store.type", shown(s.Type), "%s is set, but store.redis.addrs is not: want %s", section.key, section.of)
+	for _, section := range s.usedSections() {
+		r.wrong("store.type", shown(s.Type), "%s is set, but store.redis.addrs is not: want %s", section.key, section.storeType)
 		r.bad["store.redis.addrs"] = true
 	}
 }
 
 // usedSection is a key that the user has set, and the store type that the key belongs to.
-type filled struct{ key, of string }
+type usedSection struct{ key, storeType string }
 
 // usedSections returns the store sections that the user has filled in.
-func (s Store) filled() (list []filled) {
+func (s Store) usedSections() (list []usedSection) {
 	for _, section := range []struct {
-		filled
+		usedSection
 		given bool
 	}{
-		{filled{"store.layered", "layered"}, s.Layered != Default().Store.Layered},
-		{filled{"store.redis.addrs", "redis"}, len(s.Redis.Addrs) > 0},
-		{filled{"store.mysql.dsn", "mysql"}, s.MySQL.DSN != ""},
-		{filled{"store.mysql.address", "mysql"}, s.MySQL.Address != ""},
-		{filled{"store.sqlite.file", "sqlite"}, s.SQLite.File != ""},
+		{usedSection{"store.layered", "layered"}, s.Layered != Default().Store.Layered},
+		{usedSection{"store.redis.addrs", "redis"}, len(s.Redis.Addrs) > 0},
+		{usedSection{"store.mysql.dsn", "mysql"}, s.MySQL.DSN != ""},
+		{usedSection{"store.mysql.address", "mysql"}, s.MySQL.Address != ""},
+		{usedSection{"store.sqlite.file", "sqlite"}, s.SQLite.File != ""},
 	} {
 		if section.given {
-			list = append(list, section.filled)
+			list = append(list, section.usedSection)
 		}
 	}
 	return list
 }
 
 // warn warns of store settings that work but are probably not intended.
-func (s Store) diagnose(r *report) {
+func (s Store) warn(r *report) {
 	if s.Type == "memory" {
 		r.warn("store.type", "memory: records end with the process and are not shared with other consumers")
 	}
-	for _, section := range s.filled() {
-		if section.of != s.Type && !s.Uses(section.of) {
+	for _, section := range s.usedSections() {
+		if section.storeType != s.Type && !s.Uses(section.storeType) {
 			r.warn(section.key, "not used by store.type %s", s.Type)
 		}
 	}
-	if s.sweeps() && !s.Sweep.Enabled {
+	if s.needsSweeper() && !s.Sweep.Enabled {
 		r.warn("store.sweep.enabled", "false: expired records take up disk space until you delete them")
 	}
 }

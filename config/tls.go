@@ -52,7 +52,7 @@ func (t TLS) Config() (*tls.Config, error) {
 	}
 	c := &tls.Config{ServerName: t.ServerName, InsecureSkipVerify: t.Insecure, MinVersion: tls.VersionTLS12}
 	if t.CAFile != "" {
-		pem, err := read(t.CAFile, maxFile)
+		pem, err := readFile(t.CAFile, maxFile)
 		c.RootCAs = x509.NewCertPool()
 		if err == nil && !c.RootCAs.AppendCertsFromPEM(pem) {
 			err = errors.New("no certificate in it")
@@ -75,7 +75,7 @@ func (t TLS) pair() (pair tls.Certificate, err error) {
 		if part.value == "" {
 			part.err = errors.New("missing; set both cert_file and key_file, or neither")
 		} else {
-			pems[i], part.err = read(part.value, maxFile)
+			pems[i], part.err = readFile(part.value, maxFile)
 		}
 		if part.err != nil {
 			return pair, &part

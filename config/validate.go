@@ -29,7 +29,7 @@ func (c Config) Validate() error {
 func (c Config) Warnings() []Problem {
 	r := newReport(func(string) string { return "config" })
 	c.check(r)
-	found := slices.Clone(c.found)
+	found := slices.Clone(c.loadWarnings)
 	for _, w := range r.warnings {
 		same := func(f Problem) bool { return f.Field == w.Field && f.Text == w.Text }
 		if !slices.ContainsFunc(found, same) {
@@ -53,14 +53,14 @@ func (c Config) check(r *report) {
 	}
 	c.Store.check(r)
 	c.checkTopics(r)
-	r.positive("drain_timeout", c.DrainTimeout, time.Millisecond)
+	r.atLeast("drain_timeout", c.DrainTimeout, time.Millisecond)
 	guard := dedup.Options{Linger: c.Linger, MaxPendingWrites: c.MaxPendingWrites}
 	for _, e := range settings.FieldErrors(guard.Validate()) {
 		r.fieldError(keyOf[Config](e.Field), e)
 	}
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	r.oneOf("log.format", c.Log.Format, "text", "json")
-	c.diagnose(r)
+	c.checkCombinations(r)
 }
 
 func (m RocketMQ) check(r *report) {
@@ -80,7 +80,7 @@ func (m RocketMQ) check(r *report) {
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)
 	r.between("rocketmq.parallel", m.Parallel, 1, 1024)
 	r.between("rocketmq.max_reconsume_times", m.MaxReconsumeTimes, 1, 1<<31-1) // the RocketMQ client takes an int32
-	r.positive("rocketmq.consume_timeout", m.ConsumeTimeout, time.Second)
+	r.atLeast("rocketmq.consume_timeout", m.ConsumeTimeout, time.Second)
 	m.checkDelays(r)
 }
 
@@ -94,7 +94,7 @@ func (m RocketMQ) checkDelays(r *report) {
 	}
 	for i, d := range m.DelayLevels {
 		at := fmt.Sprintf("%s[%d]", field, i)
-		r.positive(at, d, time.Millisecond)
+		r.atLeast(at, d, time.Millisecond)
 		if i > 0 && r.valid(at) && d <= m.DelayLevels[i-1] {
 			r.wrong(at, short(d), "want more than the previous level, %s", short(m.DelayLevels[i-1]))
 		}
@@ -210,11 +210,11 @@ func (p Policy) check(path string, r *report) {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())
 	}
 	if p.OnStoreDown != "" {
-		r.oneOf(join(path, "on_store_down"), p.OnStoreDown, outages[0].String(), outages[1].String(), outages[2].String())
+		r.oneOf(join(path, "on_store_down"), p.OnStoreDown, storeDownActions[0].String(), storeDownActions[1].String(), storeDownActions[2].String())
 	}
 }
 
-func (r *report) positive(field string, d, least time.Duration) {
+func (r *report) atLeast(field string, d, least time.Duration) {
 	if d < least || d > store.MaxDuration {
 		r.wrong(field, short(d), "want %s to %s", short(least), short(store.MaxDuration))
 	}

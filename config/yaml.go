@@ -16,13 +16,13 @@ func (p *parser) yaml(data []byte) (map[string]any, error) {
 	case errors.Is(err, io.EOF):
 		return nil, nil
 	case err != nil:
-		return nil, unquoted(err)
+		return nil, withoutQuotes(err)
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("more than one document")
 	}
 	tree, err := p.yamlValue(document.Content[0], "", 0)
-	return section(tree, err)
+	return topSection(tree, err)
 }
 
 func (p *parser) yamlValue(n *yaml.Node, path string, depth int) (any, error) {
@@ -70,7 +70,7 @@ func (p *parser) yamlSection(n *yaml.Node, path string, depth int) (any, error) 
 			continue
 		}
 		if _, taken := section[key.Value]; taken {
-			p.twice(join(path, key.Value), fmt.Sprintf(", again in line %d", key.Line))
+			p.reportDuplicate(join(path, key.Value), fmt.Sprintf(", again in line %d", key.Line))
 			continue
 		}
 		section[key.Value] = v

@@ -44,20 +44,20 @@ type console struct {
 	stats   *cache[admin.Stats]
 	survey  *cache[admin.Survey]
 	census  *cache[admin.Census]
-	work    chan struct{} // semaphore for the requests that may scan the store
+	slots   chan struct{} // semaphore for the requests that may scan the store
 }
 
 // Limits of one request.
 const (
-	maxInput = 8 << 10 // bytes of a query or a form
-	readTime = time.Minute
+	maxInput    = 8 << 10 // bytes of a query or a form
+	readTimeout = time.Minute
 )
 
 // New returns the page for a. Mount it at a path that ends in a slash, with http.StripPrefix. It is safe for
 // concurrent use, and asks the store only while somebody is looking.
 func New(a *admin.Admin, o Options) http.Handler {
 	c := &console{
-		admin: a, options: o, pages: map[language]*template.Template{}, work: make(chan struct{}, 4),
+		admin: a, options: o, pages: map[language]*template.Template{}, slots: make(chan struct{}, 4),
 		stats:  newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
 		survey: newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
 		census: newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
@@ -75,12 +75,12 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.Handle("GET /keys", c.page("keys", c.queued(c.keys)))
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
 	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
-	return guarded(http.NewCrossOriginProtection().Handler(mux))
+	return withSecurityHeaders(http.NewCrossOriginProtection().Handler(mux))
 }
 
 // withSecurityHeaders limits the size of requests, and tells browsers to run only our scripts and never to show the
 // page in a frame.
-func guarded(next http.Handler) http.Handler {
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'")
@@ -184,11 +184,11 @@ func statusOf(err error) int {
 // queued lets at most four requests query the store at once, so that visitors cannot slow down the consumers.
 func (c *console) queued(fill func(context.Context, *view) error) func(*view) error {
 	return func(v *view) error {
-		ctx, cancel := context.WithTimeout(v.request.Context(), readTime)
+		ctx, cancel := context.WithTimeout(v.request.Context(), readTimeout)
 		defer cancel()
 		select {
-		case c.work <- struct{}{}:
-			defer func() { <-c.work }()
+		case c.slots <- struct{}{}:
+			defer func() { <-c.slots }()
 			return fill(ctx, v)
 		case <-ctx.Done():
 			return ctx.Err()

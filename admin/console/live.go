@@ -39,7 +39,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	defer leave()
 	var mu sync.Mutex // guards w
 	var streams sync.WaitGroup
-	for _, next := range []func(context.Context, *view) update{c.counts, c.open} {
+	for _, next := range []func(context.Context, *view) update{c.counts, c.openKeys} {
 		v := c.view(r)
 		streams.Go(func() {
 			for ctx.Err() == nil {
@@ -74,7 +74,7 @@ func (c *console) counts(ctx context.Context, v *view) update {
 	return u
 }
 
-func (c *console) open(ctx context.Context, v *view) update {
+func (c *console) openKeys(ctx context.Context, v *view) update {
 	v.Survey, v.Err = c.survey.get(ctx)
 	return c.parts(v, "running", "dead")
 }
@@ -96,7 +96,7 @@ type cache[T any] struct {
 	load  func(context.Context) (T, error)
 	stale atomic.Bool
 
-	turn  chan struct{} // a lock for the fields below; a channel, so that waiting can be cancelled
+	lock  chan struct{} // a lock for the fields below; a channel, so that waiting can be cancelled
 	value T
 	err   error
 	until time.Time
@@ -104,25 +104,25 @@ type cache[T any] struct {
 
 // cacheFactor says how long a query's result is cached: ten times as long as the query took. The page then keeps the
 // store busy for at most a tenth of the time.
-const rest = 10
+const cacheFactor = 10
 
 func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
-	return &cache[T]{load: load, turn: make(chan struct{}, 1)}
+	return &cache[T]{load: load, lock: make(chan struct{}, 1)}
 }
 
 func (c *cache[T]) expire() { c.stale.Store(true) }
 
 func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.lock <- struct{}{}:
+		defer func() { <-c.lock }()
 	case <-ctx.Done():
 		return none, ctx.Err()
 	}
 	began, stale := time.Now(), c.stale.Swap(false)
 	if stale || c.err != nil || began.After(c.until) {
 		c.value, c.err = c.load(ctx)
-		c.until = time.Now().Add(max(refresh/2, rest*time.Since(began)))
+		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(began)))
 	}
 	return c.value, c.err
 }

@@ -5,4 +5,4 @@ package main
 import "os"
 
 // anonymousFile returns an empty temporary file that has no name.
-func namelessFile() (*os.File, error) { return removedFile() }
+func anonymousFile() (*os.File, error) { return unlinkedTempFile() }

@@ -8,10 +8,10 @@ import (
 
 // anonymousFile returns an empty in-memory file, which needs no writable folder. If the system forbids such files,
 // it falls back to a temporary file.
-func namelessFile() (*os.File, error) {
+func anonymousFile() (*os.File, error) {
 	fd, err := unix.MemfdCreate("body", unix.MFD_CLOEXEC)
 	if err != nil {
-		return removedFile()
+		return unlinkedTempFile()
 	}
 	return os.NewFile(uintptr(fd), "body"), nil
 }

@@ -7,7 +7,7 @@ import "os"
 // bodyFile returns an anonymous file with a message's body, as standard input for a command. With a pipe, the
 // command would read a truncated body if dedupctl were killed while writing.
 func bodyFile(body []byte) (*os.File, error) {
-	f, err := namelessFile()
+	f, err := anonymousFile()
 	if err != nil {
 		return nil, err
 	}
@@ -19,7 +19,7 @@ func bodyFile(body []byte) (*os.File, error) {
 }
 
 // unlinkedTempFile creates a temporary file that only its owner may read, and deletes its name at once.
-func removedFile() (*os.File, error) {
+func unlinkedTempFile() (*os.File, error) {
 	f, err := os.CreateTemp("", "dedupctl-")
 	if err != nil {
 		return nil, err

@@ -20,19 +20,19 @@ import (
 )
 
 // changeFlags are the flags of replay, release, mark-done and forget.
-type order struct {
+type changeFlags struct {
 	admin.Change
-	keys choice
+	keys keySelector
 	yes  bool
 }
 
 func (t *tool) change(action admin.Action, short string) *cobra.Command {
-	o := &order{Change: admin.Change{Action: action}}
-	c, s := t.operate(string(action)+" [KEY]", short, o.run)
+	o := &changeFlags{Change: admin.Change{Action: action}}
+	c, op := t.operate(string(action)+" [KEY]", short, o.run)
 	c.Long = short + ". Name one KEY, or select keys by flags.\n" + action.Effect()
 	o.keys.selectionFlags(c)
 	o.keys.tagFlag(c)
-	s.auditFlag(c)
+	op.auditFlag(c)
 	f := c.Flags()
 	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
 	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be changed, and change nothing")
@@ -49,39 +49,39 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	return c
 }
 
-func (o *order) run(ctx context.Context, s *desk, args []string) error {
-	o.Who, o.Retention = who(), cmp.Or(o.Retention, s.longestKeep())
+func (o *changeFlags) run(ctx context.Context, op *operator, args []string) error {
+	o.Who, o.Retention = operatorName(), cmp.Or(o.Retention, op.longestRetention())
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
-	if err := o.prepare(ctx, s, args); err != nil {
+	if err := o.prepare(ctx, op, args); err != nil {
 		return err
 	}
-	bar := newProgress(s.stderr)
-	s.stderr = bar
-	a, entries, err := s.choose(ctx, &o.keys, args)
+	bar := newProgress(op.stderr)
+	op.stderr = bar
+	a, entries, err := op.selectEntries(ctx, &o.keys, args)
 	switch {
 	case err != nil:
 		return err
 	case len(entries) == 0:
 		return errors.New("no record matches; to name a key without a record, give it as KEY")
-	case entries[0].Status == admin.Absent && s.incomplete == nil && !s.consumes(entries[0].Key):
+	case entries[0].Status == admin.Absent && op.incomplete == nil && !op.consumes(entries[0].Key):
 		return usageError("KEY has no record, and its application, topic or tag is not in the file: check its spelling")
-	case !o.DryRun && !o.yes && !o.confirmed(ctx, s, entries):
+	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
 	}
 	ctx, stop := untilHangup(ctx)
 	defer stop()
-	told, sum := 0, outcomes{of: len(entries)}
+	told, sum := 0, outcomes{total: len(entries)}
 	err = a.Apply(ctx, o.Change, entries, func(r admin.Result) {
 		told++
 		sum.count(r)
-		if r.Err != nil || o.DryRun || s.format == "json" {
+		if r.Err != nil || o.DryRun || op.format == "json" {
 			bar.clear()
-			o.tell(s, r)
+			o.printResult(op, r)
 		}
 		bar.show(told, len(entries))
 	})
 	bar.clear()
-	return o.sum(s, sum, err)
+	return o.summarize(op, sum, err)
 }
 
 // untilHangup turns SIGHUP into a cancelled context and ignores SIGPIPE, so that a closed terminal or pipe cannot
@@ -94,31 +94,31 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
-func (o *order) prepare(ctx context.Context, s *desk, args []string) error {
+func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) error {
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the audit line")
-	case o.Action == admin.MarkDone && o.Retention == 0 && !s.onlyStore():
+	case o.Action == admin.MarkDone && o.Retention == 0 && !op.onlyStore():
 		return usageError("--retention is missing: the file has mistakes, which dedupctl config validate shows")
-	case len(args) == 0 && o.keys != choice{} && s.application == "":
+	case len(args) == 0 && o.keys != keySelector{} && op.application == "":
 		return errNoApplication
 	}
 	if err := o.Validate(); err != nil || o.Action != admin.Replay {
 		return err
 	}
-	return s.openBroker(ctx)
+	return op.openBroker(ctx)
 }
 
-func (o *order) confirmed(ctx context.Context, s *desk, entries []admin.Entry) bool {
-	printSome(s.stderr, entries, len(entries))
-	fmt.Fprintln(s.stderr, o.Action.Effect())
-	if !isTerminal(s.stdin) {
+func (o *changeFlags) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
+	printSome(op.stderr, entries, len(entries))
+	fmt.Fprintln(op.stderr, o.Action.Effect())
+	if !isTerminal(op.stdin) {
 		return false
 	}
-	fmt.Fprintf(s.stderr, "%s %d? [y/N] ", o.Action, len(entries))
+	fmt.Fprintf(op.stderr, "%s %d? [y/N] ", o.Action, len(entries))
 	answer := make(chan string, 1)
 	go func() { // reading cannot be cancelled, so this goroutine may last until the program exits
-		line, _ := bufio.NewReader(s.stdin).ReadString('\n') // a read error counts as "no"
+		line, _ := bufio.NewReader(op.stdin).ReadString('\n') // a read error counts as "no"
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -129,7 +129,7 @@ func (o *order) confirmed(ctx context.Context, s *desk, entries []admin.Entry) b
 	}
 }
 
-func (o *order) tell(s *desk, r admin.Result) {
+func (o *changeFlags) printResult(op *operator, r admin.Result) {
 	line := struct {
 		Key       string       `json:"key"`
 		Was       admin.Status `json:"was"`
@@ -149,13 +149,13 @@ func (o *order) tell(s *desk, r admin.Result) {
 	if r.Err != nil {
 		line.Error = r.Err.Error()
 	}
-	_ = s.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
+	_ = op.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
 		fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
 	})
 }
 
 // outcomes counts the results of a change, for its summary line.
-type outcomes struct{ of, fine, remembered, failed, notRun int }
+type outcomes struct{ total, fine, stillCached, failed, notRun int }
 
 func (n *outcomes) count(r admin.Result) {
 	switch {
@@ -166,11 +166,11 @@ func (n *outcomes) count(r admin.Result) {
 	case errors.Is(r.Err, admin.ErrNotRun):
 		n.notRun++
 	case r.Changed:
-		n.remembered++
+		n.stillCached++
 	}
 }
 
-func (o *order) sum(s *desk, n outcomes, err error) error {
+func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 	verb := "changed"
 	switch {
 	case o.DryRun:
@@ -178,7 +178,7 @@ func (o *order) sum(s *desk, n outcomes, err error) error {
 	case o.Action == admin.Replay:
 		verb = "done"
 	}
-	text := fmt.Sprintf("%s: %d of %d %s", o.Action, n.fine, n.of, verb)
+	text := fmt.Sprintf("%s: %d of %d %s", o.Action, n.fine, n.total, verb)
 	add := func(count int, what string) {
 		if count > 0 {
 			text += fmt.Sprintf("; %d %s", count, what)
@@ -186,20 +186,20 @@ func (o *order) sum(s *desk, n outcomes, err error) error {
 	}
 	add(n.failed, "failed")
 	add(n.notRun, admin.ErrNotRun.Error())
-	add(n.remembered, "removed, but consumers may still skip it: restart them")
+	add(n.stillCached, "removed, but consumers may still skip it: restart them")
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", text, err)
-	case n.fine < n.of:
+	case n.fine < n.total:
 		return errors.New(text)
-	case s.format == "table":
-		_, err = fmt.Fprintln(s.stdout, text)
+	case op.format == "table":
+		_, err = fmt.Fprintln(op.stdout, text)
 	}
 	return err
 }
 
 // operatorName returns user@host of the person who runs dedupctl, for the audit line.
-func who() string {
+func operatorName() string {
 	name := fmt.Sprint("uid ", os.Getuid())
 	if u, err := user.Current(); err == nil {
 		name = u.Username

@@ -13,8 +13,8 @@ import (
 
 // Exit codes with a special meaning for the --exec command. 0 means done, and any other code means retry.
 const (
-	exitPermanent = 65  // dead-letter the message; EX_DATAERR in sysexits.h
-	exitFinished  = 199 // done, even after SIGTERM; no common program uses this code
+	exitPermanent     = 65  // dead-letter the message; EX_DATAERR in sysexits.h
+	exitDoneAfterStop = 199 // done, even after SIGTERM; no common program uses this code
 )
 
 // message is the part of a RocketMQ or Kafka message that the --exec command gets.
@@ -27,19 +27,19 @@ type message struct {
 // handle runs the command for one message.
 func (c *command) handle(ctx context.Context, m message) error {
 	claim, _ := dedup.FromContext(ctx)
-	state, told, err := c.run(ctx, append(c.env, variables(claim, m)...), m.body)
+	state, stopCause, err := c.run(ctx, append(c.env, messageEnv(claim, m)...), m.body)
 	if err != nil {
 		return fmt.Errorf("command: %w", err)
 	}
-	if told != nil {
-		return lateVerdict(state, told)
+	if stopCause != nil {
+		return errorAfterStop(state, stopCause)
 	}
-	return dedup.WithClass(state.String(), verdict(state))
+	return dedup.WithClass(state.String(), exitError(state))
 }
 
-func verdict(state *os.ProcessState) error {
+func exitError(state *os.ProcessState) error {
 	switch state.ExitCode() {
-	case 0, exitFinished:
+	case 0, exitDoneAfterStop:
 		return nil
 	case exitPermanent:
 		return dedup.Permanent(fmt.Errorf("command: %s", state))
@@ -49,20 +49,20 @@ func verdict(state *os.ProcessState) error {
 
 // errorAfterStop interprets the exit code of a command that got SIGTERM. Only 199 means done: a 0 may come from a
 // shell trap and a 65 from a killed child, so neither shows whether the work happened.
-func lateVerdict(state *os.ProcessState, told error) error {
+func errorAfterStop(state *os.ProcessState, stopCause error) error {
 	switch state.ExitCode() {
-	case exitFinished:
+	case exitDoneAfterStop:
 		return nil
 	case 0, exitPermanent:
 		return fmt.Errorf("command: %s after SIGTERM, want %d if the work is done: %w",
-			state, exitFinished, told)
+			state, exitDoneAfterStop, stopCause)
 	}
-	return fmt.Errorf("command: %s: %w", state, told)
+	return fmt.Errorf("command: %s: %w", state, stopCause)
 }
 
 // messageEnv returns the DEDUP_ environment variables that describe a message to the command. A NUL in a key is
 // written as %00, because variables cannot hold NUL.
-func variables(claim dedup.Running, m message) []string {
+func messageEnv(claim dedup.Running, m message) []string {
 	id := claim.Key.ID
 	if len(id) > limits.MaxPart {
 		id = claim.Key.Bounded().ID
@@ -82,7 +82,7 @@ func variables(claim dedup.Running, m message) []string {
 }
 
 // inheritedEnv returns the environment without the DEDUP_ variables, some of which are secrets.
-func inherited(env []string) []string {
+func inheritedEnv(env []string) []string {
 	kept := make([]string, 0, len(env))
 	for _, v := range env {
 		if !strings.HasPrefix(v, "DEDUP_") {

@@ -17,7 +17,7 @@ type command struct {
 
 var errUnix = errors.New("consume: commands run only on Unix systems")
 
-func init1() (int, error) { return 0, errUnix }
+func runAsInit() (int, error) { return 0, errUnix }
 
 func newCommand(string, time.Duration, *tool) (*command, error) { return nil, errUnix }
 

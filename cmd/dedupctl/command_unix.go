@@ -35,19 +35,21 @@ type command struct {
 	env            []string
 
 	mu   sync.Mutex // guards idle
-	idle []*guard
+	idle []*watchdog
 }
 
 func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
 	if _, err := exec.LookPath(shell); err != nil {
 		return nil, fmt.Errorf("consume: %w", err) // fail at the start, not for every message
 	}
-	return &command{line: line, grace: grace, stdout: t.stdout, stderr: t.stderr, env: inherited(t.env)}, nil
+	return &command{line: line, grace: grace, stdout: t.stdout, stderr: t.stderr, env: inheritedEnv(t.env)}, nil
 }
 
 // run runs the command once and kills any processes that it leaves behind. stopCause is the reason why the command
 // got SIGTERM, or nil. err is set only if the command could not start, and is a [dedup.NotStarted].
-func (c *command) run(ctx context.Context, env []string, body []byte) (state *os.ProcessState, told, err error) {
+func (c *command) run(
+	ctx context.Context, env []string, body []byte,
+) (state *os.ProcessState, stopCause, err error) {
 	if ctx.Err() != nil {
 		return nil, nil, dedup.NotStarted(context.Cause(ctx))
 	}
@@ -56,7 +58,7 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 		return nil, nil, dedup.NotStarted(err)
 	}
 	defer stdin.Close()
-	g, err := c.guard()
+	w, err := c.acquireWatchdog()
 	if err != nil {
 		return nil, nil, dedup.NotStarted(err)
 	}
@@ -64,11 +66,11 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 	cmd.Env = env
 	cmd.Stdin = stdin
 	cmd.Stdout, cmd.Stderr = c.stdout, c.stderr
-	cmd.ExtraFiles = []*os.File{g.line}
+	cmd.ExtraFiles = []*os.File{w.input}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.WaitDelay = time.Second // a leftover child may keep the output pipe open
 	if err := cmd.Start(); err != nil {
-		c.unguard(g)
+		c.releaseWatchdog(w)
 		return nil, nil, dedup.NotStarted(err)
 	}
 	s := session(cmd.Process.Pid)
@@ -82,41 +84,41 @@ func (c *command) run(ctx context.Context, env []string, body []byte) (state *os
 	case <-ctx.Done():
 		// Check that the command is still alive: it may have exited while Wait still reads its output.
 		if cmd.Process.Signal(syscall.Signal(0)) == nil {
-			told = context.Cause(ctx)
+			stopCause = context.Cause(ctx)
 			s.terminate(c.grace, ended)
 		}
 	}
 	s.signal(syscall.SIGKILL)
 	<-ended
-	signalled := c.unguard(g)
-	if signalled && told == nil {
-		told = errAllStopped
+	signalled := c.releaseWatchdog(w)
+	if signalled && stopCause == nil {
+		stopCause = errAllStopped
 	}
-	return cmd.ProcessState, told, nil
+	return cmd.ProcessState, stopCause, nil
 }
 
-func (c *command) guard() (*guard, error) {
+func (c *command) acquireWatchdog() (*watchdog, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for last := len(c.idle) - 1; last >= 0; last-- {
-		g := c.idle[last]
+		w := c.idle[last]
 		c.idle = c.idle[:last]
-		if _, err := g.end(); err == nil { // clears any signal that the idle watchdog has seen
-			return g, nil
+		if _, err := w.end(); err == nil { // clears any signal that the idle watchdog has seen
+			return w, nil
 		}
 	}
-	return newGuard()
+	return newWatchdog()
 }
 
 // releaseWatchdog returns a watchdog to the idle pool. It reports whether a stop signal may have been sent to all
 // processes while the command ran.
-func (c *command) unguard(g *guard) bool {
-	told, err := g.end()
+func (c *command) releaseWatchdog(w *watchdog) bool {
+	signalled, err := w.end()
 	if err != nil {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.idle = append(c.idle, g)
-	return told
+	c.idle = append(c.idle, w)
+	return signalled
 }

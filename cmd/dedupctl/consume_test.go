@@ -31,7 +31,7 @@ func client(t *testing.T) *redis.Client {
 func forget(t *testing.T, prefix string) {
 	t.Helper()
 	c := client(t)
-	ctx, cancel := context.WithTimeout(context.Background(), ample) // the test's own has ended
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout) // the test's own has ended
 	defer cancel()
 	for names := c.Scan(ctx, 0, prefix+"*", 1000).Iterator(); names.Next(ctx); {
 		c.Del(ctx, names.Val())
@@ -46,7 +46,7 @@ func sortedLines(text string) []string {
 
 func TestTheCommandRunsOncePerKey(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	got := s.produce(t, "K", "-count", "5", "-resend", "40", "-tag", "paid", "-body", `{"no":"{key}"}`)
 	if want := "sent=7 distinct=5 resent=2\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -78,7 +78,7 @@ func TestTheCommandRunsOncePerKey(t *testing.T) {
 
 func TestTheExitCodeOfTheCommandDecides(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "fails")
 	s.produce(t, "hopeless")
 	p := s.consume(t, `echo "$DEDUP_KEY $DEDUP_ATTEMPT $DEDUP_RECONSUME_TIMES" >>ran
@@ -99,7 +99,7 @@ func TestTheExitCodeOfTheCommandDecides(t *testing.T) {
 
 func TestTheSummaryTellsWhatWasDone(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K", "-count", "3")
 	began := time.Now()
 	p := call(t, []string{"DEDUP_LOG_LEVEL=error", "DEDUP_LOG_FORMAT=json"}, "consume", "-config", s.file,
@@ -127,7 +127,7 @@ func TestTheSummaryTellsWhatWasDone(t *testing.T) {
 
 func TestTheCommandDoesNotSeeOurSettings(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K")
 	p := call(t, []string{"DEDUP_LOG_LEVEL=debug", "MINE=kept"},
 		"consume", "-config", s.file, "-exec", "env >'"+s.dir+"/env'; echo >'"+s.dir+"/done'")
@@ -142,7 +142,7 @@ func TestTheCommandDoesNotSeeOurSettings(t *testing.T) {
 
 func TestKeysThatNoVariableCanHold(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "key: keys", "key: json:no")
+	s := newFixture(t, "key: keys", "key: json:no")
 	long := strings.Repeat("x", 300)
 	s.produce(t, "nul", "-body", `{"no":"a\u0000b"}`)
 	s.produce(t, "long", "-body", `{"no":"`+long+`"}`)
@@ -164,7 +164,7 @@ const family = `trap "$TRAP" TERM; echo $$ >$DEDUP_ATTEMPT.parent; n=0
 	while [ $n -lt 2000 ]; do sleep 0.1; n=$((n+1)); done`
 
 // ids waits for the family of one attempt.
-func (s scene) ids(t *testing.T, attempt int) (ids []int) {
+func (s fixture) ids(t *testing.T, attempt int) (ids []int) {
 	t.Helper()
 	for _, name := range []string{"parent", "child"} {
 		file := strconv.Itoa(attempt) + "." + name
@@ -187,7 +187,7 @@ func TestKillingUsKillsTheCommandAndAnotherTakesOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, hasty...)
+			s := newFixture(t, shortLease...)
 			s.write(t, "family", family)
 			s.produce(t, "K")
 			p := s.consume(t, `export TRAP=; `+line)
@@ -206,7 +206,7 @@ func TestKillingUsKillsTheCommandAndAnotherTakesOver(t *testing.T) {
 
 func TestADrainWaitsForTheCommand(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K")
 	p := s.consume(t, `echo >began; sleep 2; echo >ended`)
 	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
@@ -225,7 +225,7 @@ func TestADrainOverItsLimitEndsTheCommandAndGivesItsClaimBack(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, "drain_timeout: 20s", "drain_timeout: 500ms", "LEASE", "30s")
+			s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms", "LEASE", "30s")
 			s.produce(t, "K")
 			p := s.consume(t, `export TRAP='`+row.trap+`'; `+family, "-kill-after", row.killAfter)
 			ids := s.ids(t, 1)
@@ -259,7 +259,7 @@ func TestADrainOverItsLimitEndsTheCommandAndGivesItsClaimBack(t *testing.T) {
 
 func TestALostClaimKillsTheCommand(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, hasty...)
+	s := newFixture(t, shortLease...)
 	s.produce(t, "K")
 	p := s.consume(t, `export TRAP=; [ "$DEDUP_RECONSUME_TIMES" = 0 ] || { echo >again; exit; }; `+family, "-kill-after", "500ms")
 	ids := s.ids(t, 1)
@@ -288,7 +288,7 @@ func TestACommandThatTakesTooLongIsKilled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, append(hasty, "max_consume_time: 1m", "max_consume_time: 9s")...)
+			s := newFixture(t, append(shortLease, "max_consume_time: 1m", "max_consume_time: 9s")...)
 			s.write(t, "family", family)
 			s.produce(t, "K")
 			p := s.consume(t, `[ "$DEDUP_ATTEMPT" = 1 ] || exit 0; `+line, "-kill-after", "500ms")
@@ -310,7 +310,7 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t)
+			s := newFixture(t)
 			s.produce(t, "K")
 			p := s.consume(t, left+` & echo $! >left; sleep 1`)
 			eventually(t, "the command has run", func() bool { return strings.HasSuffix(s.read("left"), "\n") })
@@ -327,7 +327,7 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 
 func TestFailuresToStart(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	for _, row := range []struct {
 		name  string
 		env   []string
@@ -354,7 +354,7 @@ func TestFailuresToStart(t *testing.T) {
 
 func TestWhoConsumesAMissingTopicIsToldHowToCreateIt(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "name: OWN", "name: nowhere")
+	s := newFixture(t, "name: OWN", "name: nowhere")
 	p := call(t, nil, "consume", "-config", s.file, "-exec", "true")
 	p.exits(t, 1)
 	lines := strings.Split(strings.TrimSpace(p.stderr.String()), "\n")
@@ -365,7 +365,7 @@ func TestWhoConsumesAMissingTopicIsToldHowToCreateIt(t *testing.T) {
 
 func TestASignalWhileStartingIsNoFailure(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, ", key: keys", "") // which it warns of just before
+	s := newFixture(t, ", key: keys", "") // which it warns of just before
 	silent := testserver.NewProxy(t, "127.0.0.1:1")
 	silent.BlackHole(true)
 	p := call(t, []string{"DEDUP_STORE_REDIS_ADDRS=" + silent.Addr()}, "consume", "-config", s.file, "-exec", "true")

@@ -15,10 +15,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-const sceneStore = `store: {redis: {addrs: [REDIS], prefix: "OWN:", read_timeout: READ}}`
+const fixtureStore = `store: {redis: {addrs: [REDIS], prefix: "OWN:", read_timeout: READ}}`
 
 // runsEachOnce consumes copies and looks at what is recorded of them.
-func runsEachOnce(t *testing.T, s scene, table string, open func() (*sql.DB, error)) {
+func runsEachOnce(t *testing.T, s fixture, table string, open func() (*sql.DB, error)) {
 	t.Helper()
 	s.produce(t, "K", "-count", "4", "-resend", "50")
 	p := s.consume(t, `echo "$DEDUP_KEY $DEDUP_ATTEMPT" >>ran`)
@@ -65,20 +65,20 @@ func TestConsumeWithRecordsInADatabase(t *testing.T) {
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	open := func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") }
 	table := newTable(t, open)
-	s := newScene(t, sceneStore, "store: {type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, "+
+	s := newFixture(t, fixtureStore, "store: {type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, "+
 		"table: "+table+", migrate: true}}")
 	runsEachOnce(t, s, table, open)
 }
 
 func TestConsumeWithRecordsInLayers(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "store: {", "store: {type: layered, layered: {index: sqlite}, sqlite: {file: records.db}, ")
+	s := newFixture(t, "store: {", "store: {type: layered, layered: {index: sqlite}, sqlite: {file: records.db}, ")
 	runsEachOnce(t, s, "dedup_record", func() (*sql.DB, error) { return sql.Open("sqlite", s.dir+"/records.db") })
 }
 
 func TestConsumeWithRecordsInAFile(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, sceneStore, "store: {type: sqlite, sqlite: {file: records.db}}")
+	s := newFixture(t, fixtureStore, "store: {type: sqlite, sqlite: {file: records.db}}")
 	runsEachOnce(t, s, "dedup_record", func() (*sql.DB, error) { return sql.Open("sqlite", s.dir+"/records.db") })
 }
 

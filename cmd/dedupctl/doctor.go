@@ -17,13 +17,13 @@ import (
 
 func (t *tool) doctor() *cobra.Command {
 	c, _ := t.operate("doctor", "Check the configuration, the store, the broker and the consumers",
-		func(ctx context.Context, s *desk, _ []string) (verdict error) {
-			for _, check := range []func(context.Context) []admin.Finding{s.checkFile, s.checkStore, s.checkBroker} {
+		func(ctx context.Context, op *operator, _ []string) (verdict error) {
+			for _, check := range []func(context.Context) []admin.Finding{op.checkFile, op.checkStore, op.checkBroker} {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 				findings := check(ctx)
 				cancel()
 				for _, f := range findings {
-					if err := s.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
+					if err := op.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
 						return err
 					}
 					if f.Level == diag.Problem {
@@ -45,43 +45,43 @@ func printFinding(w io.Writer, f admin.Finding) {
 	}
 }
 
-func (s *desk) checkFile(context.Context) (all []admin.Finding) {
+func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
 		for _, p := range problems {
 			all = append(all, diag.Found(check, "%v", p).
-				If(true, level, why, "change that, then run dedupctl config validate "+quoted(s.file)))
+				If(true, level, why, "change that, then run dedupctl config validate "+shellQuote(op.file)))
 		}
 	}
-	problems, _ := errors.AsType[config.Problems](s.incomplete)
+	problems, _ := errors.AsType[config.Problems](op.incomplete)
 	switch {
-	case s.onlyStore():
+	case op.onlyStore():
 		all = append(all, diag.Found(check, "it describes only a store").
 			If(true, diag.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
 	case problems != nil:
 		list(problems, diag.Problem, "consumers refuse to start")
 	default:
 		all = append(all, diag.Found(check, "lease, retention and retries fit together"))
-		list(s.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
+		list(op.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all
 }
 
-func (s *desk) checkStore(ctx context.Context) []admin.Finding {
-	all := open.Examine(ctx, s.config.Store)
-	a, err := s.admin(ctx)
+func (op *operator) checkStore(ctx context.Context) []admin.Finding {
+	all := open.Examine(ctx, op.config.Store)
+	a, err := op.admin(ctx)
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return append(all, a.Examine(ctx, s.config.ShortestLease())...)
+	return append(all, a.Examine(ctx, op.config.ShortestLease())...)
 }
 
-func (s *desk) checkBroker(ctx context.Context) []admin.Finding {
-	if s.incomplete != nil {
+func (op *operator) checkBroker(ctx context.Context) []admin.Finding {
+	if op.incomplete != nil {
 		return nil // checkFile has already reported the incomplete file
 	}
-	if err := s.openBroker(ctx); err != nil {
+	if err := op.openBroker(ctx); err != nil {
 		return []admin.Finding{diag.Unchecked("broker", err)}
 	}
-	return s.broker.Examine(ctx)
+	return op.broker.Examine(ctx)
 }

@@ -18,24 +18,24 @@ import (
 var errNoRecord = errors.New("no record: a message with this key would run")
 
 func (t *tool) get() *cobra.Command {
-	var ch choice
+	var ks keySelector
 	c, _ := t.operate("get [KEY]", "Show the record of a key, and what its next delivery will get",
-		func(ctx context.Context, s *desk, args []string) error {
-			if len(args) == 0 && ch.ID == "" {
+		func(ctx context.Context, op *operator, args []string) error {
+			if len(args) == 0 && ks.ID == "" {
 				return errNoKeyGiven
 			}
-			_, entries, err := s.choose(ctx, &ch, args)
+			_, entries, err := op.selectEntries(ctx, &ks, args)
 			if err == nil && (len(entries) == 0 || entries[0].Status == admin.Absent && entries[0].Cached == "") {
 				return errNoRecord
 			}
 			for i := 0; i < len(entries) && err == nil; i++ {
-				err = s.print(entries[i], func(w io.Writer) { describe(w, entries[i]) })
+				err = op.print(entries[i], func(w io.Writer) { describe(w, entries[i]) })
 			}
 			return err
 		})
 	c.Example = "  dedupctl get -c consumer.yaml billing:orders:paid:A42\n  dedupctl get -c consumer.yaml --id A42"
-	ch.keyFlags(c)
-	ch.tagFlag(c)
+	ks.keyFlags(c)
+	ks.tagFlag(c)
 	return c
 }
 
@@ -60,34 +60,34 @@ func describe(w io.Writer, e admin.Entry) {
 }
 
 func (t *tool) ls() *cobra.Command {
-	var ch choice
+	var ks keySelector
 	c, _ := t.operate("ls", "List keys by status, topic, error or age",
-		func(ctx context.Context, s *desk, _ []string) error { return s.list(ctx, ch.Selection) })
+		func(ctx context.Context, op *operator, _ []string) error { return op.list(ctx, ks.Selection) })
 	c.Example = "  dedupctl ls -c consumer.yaml --status dead --newer-than 3h"
-	ch.selectionFlags(c)
+	ks.selectionFlags(c)
 	return c
 }
 
 // list prints the selected keys while the store is scanned. The columns have fixed widths, because later rows are
 // not known yet.
-func (s *desk) list(ctx context.Context, selection admin.Selection) (err error) {
+func (op *operator) list(ctx context.Context, selection admin.Selection) (err error) {
 	if err := selection.Validate(); err != nil {
 		return err
 	}
-	a, err := s.admin(ctx)
+	a, err := op.admin(ctx)
 	if err != nil {
 		return err
 	}
-	w, watched := bufio.NewWriter(s.stdout), isTerminal(s.stdout)
+	w, watched := bufio.NewWriter(op.stdout), isTerminal(op.stdout)
 	defer func() { err = cmp.Or(err, w.Flush()) }()
 	const row = "%-40v  %-10v  %9v  %-24v  %v\n"
-	if s.format == "table" {
+	if op.format == "table" {
 		fmt.Fprintf(w, row, "KEY", "STATUS", "FOR", "OWNER", "LAST ERROR")
 	}
 	for e, err := range a.List(ctx, selection) {
 		switch {
 		case err != nil:
-		case s.format == "json":
+		case op.format == "json":
 			err = json.NewEncoder(w).Encode(e)
 		default:
 			_, err = fmt.Fprintf(w, row, e.Key, e.Status, rounded(e.Age), owner(e), cmp.Or(e.Error, "-"))

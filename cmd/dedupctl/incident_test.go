@@ -25,7 +25,7 @@ import (
 )
 
 // ctl runs a command for operators, and logs it as docs/operations.md shows it.
-func (s scene) ctl(t *testing.T, code int, args ...string) string {
+func (s fixture) ctl(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	stdout, _ := once(t, code, append(args, "-c", s.file)...)
 	t.Logf("$ dedupctl %s\n%.2000s", strings.Join(args, " "), stdout)
@@ -35,7 +35,7 @@ func (s scene) ctl(t *testing.T, code int, args ...string) string {
 // shows waits until look has all the wanted patterns.
 func shows(t *testing.T, look func() string, patterns ...string) (text string) {
 	t.Helper()
-	for end := time.Now().Add(2 * ample); ; time.Sleep(500 * time.Millisecond) {
+	for end := time.Now().Add(2 * testTimeout); ; time.Sleep(500 * time.Millisecond) {
 		text = look()
 		if !slices.ContainsFunc(patterns, func(p string) bool { return !regexp.MustCompile(p).MatchString(text) }) {
 			return text
@@ -47,7 +47,7 @@ func shows(t *testing.T, look func() string, patterns ...string) (text string) {
 }
 
 // answers repeats a command until it prints all the patterns.
-func (s scene) answers(t *testing.T, line string, patterns ...string) {
+func (s fixture) answers(t *testing.T, line string, patterns ...string) {
 	t.Helper()
 	t.Logf("$ dedupctl %s\n%s", line, shows(t, func() string {
 		out, _ := exec.Command(binary, append(strings.Fields(line), "-c", s.file)...).CombinedOutput()
@@ -63,11 +63,11 @@ const charge = `case $DEDUP_KEY in
 esac; echo $DEDUP_KEY >>charged`
 
 // incident starts a consumer on RocketMQ, MariaDB and Redis whose filter is 85 % full.
-func incident(t *testing.T) (scene, *process) {
+func incident(t *testing.T) (fixture, *process) {
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	mysql := "mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " + table + "}"
-	s := newScene(t, "store: {", "store: {type: layered, layered: {filter_keys: 2000}, "+mysql+", ",
+	s := newFixture(t, "store: {", "store: {type: layered, layered: {filter_keys: 2000}, "+mysql+", ",
 		"max_consume_time: 1m", "max_consume_time: 10m, max_attempts: 2")
 	_, records := inUse(t, "type: mysql, "+mysql)
 	yesterday := make([]store.Settlement, 1700)
@@ -80,7 +80,7 @@ func incident(t *testing.T) (scene, *process) {
 }
 
 // troubles brings four more, and mends the bug.
-func (s scene) troubles(t *testing.T) {
+func (s fixture) troubles(t *testing.T) {
 	s.produce(t, "A42", "--tag", "paid")
 	s.answers(t, "ls --status done", "A42")
 	s.produce(t, "A42", "--tag", "paid") // somebody resends it, and nothing happens
@@ -94,7 +94,7 @@ func (s scene) troubles(t *testing.T) {
 }
 
 // solved wants every order charged once, A42 twice and the poison never.
-func (s scene) solved(t *testing.T) {
+func (s fixture) solved(t *testing.T) {
 	s.answers(t, "stuck --older-than 0s", "No key is dead")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {

@@ -11,7 +11,7 @@ import (
 )
 
 // first starts dedupctl as the first process of a PID namespace, as a container does.
-func (s scene) first(t *testing.T, line string) *process {
+func (s fixture) first(t *testing.T, line string) *process {
 	t.Helper()
 	unshare, err := exec.LookPath("unshare")
 	if err == nil {
@@ -30,7 +30,7 @@ func (s scene) first(t *testing.T, line string) *process {
 
 func TestTheFirstProcessOfAContainerLeavesNoZombies(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K")
 	p := s.first(t, `i=0; while [ $i -lt 50 ]; do setsid sh -c 'sleep 0.1 & echo >>daemons' & i=$((i+1)); done; wait
 		echo >ended; exec sleep 600`)
@@ -44,7 +44,7 @@ func TestTheFirstProcessOfAContainerLeavesNoZombies(t *testing.T) {
 
 func TestTheFirstProcessOfAContainerPassesSignalsAndExitCodeOn(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "drain_timeout: 20s", "drain_timeout: 500ms")
+	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
 	s.produce(t, "K")
 	p := s.first(t, `trap "echo >>told; exit" TERM; echo >began; while :; do sleep 0.1; done`)
 	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })

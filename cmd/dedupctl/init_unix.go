@@ -11,7 +11,7 @@ import (
 // runAsInit is used when dedupctl is process 1 of a container. It starts dedupctl again as a child, forwards
 // signals, reaps orphaned processes, and returns the child's exit code. The consumer cannot reap orphans itself,
 // because that would take its commands' exit codes away from package os/exec.
-func init1() (int, error) {
+func runAsInit() (int, error) {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals)
 	self, err := os.Executable()

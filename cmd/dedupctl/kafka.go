@@ -69,25 +69,25 @@ func kafkaClient(c config.Config) (*kgo.Client, error) {
 }
 
 // openKafka is openBroker for a configuration with Kafka.
-func (s *desk) openKafka(records store.Store) error {
+func (op *operator) openKafka(records store.Store) error {
 	if records == nil {
 		records = struct{ store.Store }{} // the listener then only computes keys
 	}
-	l, _, err := openkafka.Listener(s.config, records, openkafka.Options{})
+	l, _, err := openkafka.Listener(op.config, records, openkafka.Options{})
 	if err != nil {
 		return err
 	}
-	client, err := kafkaClient(s.config)
+	client, err := kafkaClient(op.config)
 	if err != nil {
 		return err
 	}
-	s.broker, s.closers = l.Broker(client), append(s.closers, func() error { client.Close(); return nil })
+	op.broker, op.closers = l.Broker(client), append(op.closers, func() error { client.Close(); return nil })
 	return nil
 }
 
 // sendKafka is send for a configuration with Kafka.
-func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
-	if s.tag != "" {
+func (t *tool) sendKafka(ctx context.Context, c config.Config, fl produceFlags) error {
+	if fl.tag != "" {
 		return usageError("produce: Kafka has no tags: leave --tag out")
 	}
 	p, err := kafkaClient(c)
@@ -98,17 +98,17 @@ func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
 	if err := p.Ping(ctx); err != nil {
 		return fmt.Errorf("kafka.brokers: none answers: %w", err)
 	}
-	first, err := s.record(c, s.keyOf(1))
+	first, err := fl.record(c, fl.keyOf(1))
 	if err != nil {
 		return err
 	}
-	if telling(expression(c, s.topic)) {
+	if isBusinessKey(keyExpression(c, fl.topic)) {
 		if _, err := kafkaKey(c, first); err != nil {
 			t.log.Warn("dedupctl: " + err.Error() + "; see --body")
 		}
 	}
-	return t.sendAll(s, func(key string) error {
-		r, err := s.record(c, key)
+	return t.sendAll(fl, func(key string) error {
+		r, err := fl.record(c, key)
 		if err != nil {
 			return err
 		}
@@ -120,10 +120,10 @@ func (t *tool) sendKafka(ctx context.Context, c config.Config, s series) error {
 }
 
 // record is a new record with key where the configuration looks for it, as far as that is a header.
-func (s series) record(c config.Config, key string) (*kgo.Record, error) {
-	body, err := s.bodyFor(key)
-	r := &kgo.Record{Topic: s.topic, Key: []byte(key), Value: body}
-	if name, ok := strings.CutPrefix(expression(c, s.topic), "property:"); ok {
+func (fl produceFlags) record(c config.Config, key string) (*kgo.Record, error) {
+	body, err := fl.bodyFor(key)
+	r := &kgo.Record{Topic: fl.topic, Key: []byte(key), Value: body}
+	if name, ok := strings.CutPrefix(keyExpression(c, fl.topic), "property:"); ok {
 		r.Headers = headers(map[string]string{name: key})
 	}
 	return r, err
@@ -148,8 +148,8 @@ func (t *tool) testKafkaKey(c config.Config, r *kgo.Record) error {
 
 // kafkaKey is the key that consumers of c will give to r. An error says why it has no business key.
 func kafkaKey(c config.Config, r *kgo.Record) (store.Key, error) {
-	expr := expression(c, r.Topic)
-	if !telling(expr) {
+	expr := keyExpression(c, r.Topic)
+	if !isBusinessKey(expr) {
 		return store.Key{}, errNoKey(r.Topic)
 	}
 	find, err := key.Parse(expr, nil)

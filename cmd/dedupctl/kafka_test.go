@@ -14,15 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// newKafkaScene has a broker of its own with the topic orders.
-func newKafkaScene(t *testing.T) (scene, kgo.Opt) {
+// newKafkaFixture has a broker of its own with the topic orders.
+func newKafkaFixture(t *testing.T) (fixture, kgo.Opt) {
 	t.Helper()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	s := scene{dir: t.TempDir(), topic: "orders"}
+	s := fixture{dir: t.TempDir(), topic: "orders"}
 	s.file = s.write(t, "consumer.yaml", `
 kafka: {brokers: ["`+cluster.ListenAddrs()[0]+`"], group: billing, consume_from: first}
 store: {type: memory}
@@ -34,7 +34,7 @@ topics: [{name: orders, key: json:order.no}]
 
 func TestOrdersFromKafkaRunOnce(t *testing.T) {
 	t.Parallel()
-	s, kafka := newKafkaScene(t)
+	s, kafka := newKafkaFixture(t)
 	send := func(flags ...string) {
 		p := call(t, nil, append([]string{"produce", "-config", s.file, "-topic", "orders", "-body", `{"order":{"no":"{key}"}}`}, flags...)...)
 		p.exits(t, 0)
@@ -66,7 +66,7 @@ func TestOrdersFromKafkaRunOnce(t *testing.T) {
 
 func TestACommandForKafkaThatOutlastsTheDrainIsTold(t *testing.T) {
 	t.Parallel()
-	s, _ := newKafkaScene(t)
+	s, _ := newKafkaFixture(t)
 	call(t, nil, "produce", "-config", s.file, "-topic", "orders", "-key", "A1").exits(t, 0)
 	c := s.consume(t, `trap "echo told >>got" TERM; echo began >>got; sleep 30 & wait; sleep 0.1`)
 	eventually(t, "the command runs", func() bool { return s.read("got") != "" })
@@ -118,7 +118,7 @@ func TestAKafkaConsumerThatCanGetNothingSaysSo(t *testing.T) {
 					return refusal, nil, true
 				})
 			}
-			s := scene{dir: t.TempDir()}
+			s := fixture{dir: t.TempDir()}
 			s.file = s.write(t, "consumer.yaml", `
 kafka:
   brokers: ["`+cluster.ListenAddrs()[0]+`"]
@@ -141,7 +141,7 @@ topics: [{name: `+c.topic+`, key: json:order.no}]
 
 func TestKeysAreTriedOutForKafka(t *testing.T) {
 	t.Parallel()
-	s, _ := newKafkaScene(t)
+	s, _ := newKafkaFixture(t)
 	body := s.write(t, "body.json", `{"order":{"no":"A1"}}`)
 	p := call(t, nil, "config", "test-key", "-config", s.file, "-topic", "orders", "-body", body)
 	if p.exits(t, 0); p.stdout.String() != "billing:orders::A1\n" {

@@ -95,7 +95,7 @@ import (
 
 func main() {
 	if os.Getpid() == 1 && len(os.Args) > 1 && os.Args[1] == "consume" {
-		code, err := init1()
+		code, err := runAsInit()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "dedupctl: as the first process of a container:", err)
 			code = exitFailed

@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// ample is longer than anything here takes.
-const ample = 60 * time.Second
+// testTimeout is longer than anything here takes.
+const testTimeout = 60 * time.Second
 
 // process is a running dedupctl.
 type process struct {
@@ -89,7 +89,7 @@ func (p *process) exits(t *testing.T, code int) {
 	t.Helper()
 	select {
 	case <-p.ended:
-	case <-time.After(ample):
+	case <-time.After(testTimeout):
 		t.Fatal("dedupctl does not end")
 	}
 	if got := p.ProcessState.ExitCode(); got != code {
@@ -126,8 +126,8 @@ func (p *process) says(t *testing.T, text string) {
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > ample {
-			t.Fatalf("not in %v: %s", ample, what)
+		if time.Since(began) > testTimeout {
+			t.Fatalf("not in %v: %s", testTimeout, what)
 		}
 	}
 }
@@ -149,25 +149,25 @@ func (b *buffer) String() string {
 	return b.text.String()
 }
 
-// scene is a topic of its own, a configuration for it, and a folder that
+// fixture is a topic of its own, a configuration for it, and a folder that
 // commands write to.
-type scene struct {
+type fixture struct {
 	dir, file, topic, prefix string
 }
 
-// hasty is a lease for tests that wait for its end, and what must be shorter.
-var hasty = []string{"LEASE", "8s", "READ", "600ms"}
+// shortLease is a lease for tests that wait for its end, and what must be shorter.
+var shortLease = []string{"LEASE", "8s", "READ", "600ms"}
 
-// newScene makes a scene; changes are pairs of old and new text of its file.
-func newScene(t *testing.T, changes ...string) scene {
+// newFixture makes a fixture; changes are pairs of old and new text of its file.
+func newFixture(t *testing.T, changes ...string) fixture {
 	t.Helper()
 	namesrv := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	own := "ctl-" + store.NewOwner().String()[:12]
-	s := scene{dir: t.TempDir(), topic: own, prefix: own + ":"}
+	s := fixture{dir: t.TempDir(), topic: own, prefix: own + ":"}
 	text := strings.NewReplacer(append(changes,
 		"NAMESRV", namesrv, "REDIS", testserver.Shared(t, "DEDUP_TEST_REDIS"), "OWN", own,
 		"READ", "1s", "LEASE", "15s",
-	)...).Replace(sceneFile)
+	)...).Replace(fixtureFile)
 	s.file = s.write(t, "consumer.yaml", text)
 	err := rmqadmin.CreateTopic(t.Context(), own, 2, []string{namesrv}, rmqadmin.Options{})
 	if err != nil {
@@ -177,7 +177,7 @@ func newScene(t *testing.T, changes ...string) scene {
 	return s
 }
 
-const sceneFile = `
+const fixtureFile = `
 rocketmq:
   name_servers: [NAMESRV]
   group: OWN
@@ -189,7 +189,7 @@ drain_timeout: 20s
 topics: [{name: OWN, key: keys}]
 `
 
-func (s scene) write(t *testing.T, name, text string) string {
+func (s fixture) write(t *testing.T, name, text string) string {
 	t.Helper()
 	file := filepath.Join(s.dir, name)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -199,21 +199,21 @@ func (s scene) write(t *testing.T, name, text string) string {
 }
 
 // read returns what commands wrote so far.
-func (s scene) read(name string) string {
+func (s fixture) read(name string) string {
 	text, _ := os.ReadFile(filepath.Join(s.dir, name)) // it may not be there yet
 	return string(text)
 }
 
 // consume starts a consumer and waits until it has started. The command runs in
-// the scene's folder.
-func (s scene) consume(t *testing.T, line string, flags ...string) *process {
+// the fixture's folder.
+func (s fixture) consume(t *testing.T, line string, flags ...string) *process {
 	t.Helper()
 	p := call(t, nil, append([]string{"consume", "-config", s.file, "-exec", "cd '" + s.dir + "'; " + line}, flags...)...)
 	p.says(t, consuming)
 	return p
 }
 
-func (s scene) produce(t *testing.T, key string, flags ...string) string {
+func (s fixture) produce(t *testing.T, key string, flags ...string) string {
 	t.Helper()
 	p := call(t, nil, append([]string{"produce", "-config", s.file, "-topic", s.topic, "-key", key}, flags...)...)
 	p.exits(t, 0)

@@ -24,8 +24,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// onKafka moves a scene to the real Kafka.
-func onKafka(t *testing.T, s scene) scene {
+// onKafka moves a fixture to the real Kafka.
+func onKafka(t *testing.T, s fixture) fixture {
 	address := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	kafka, err := kadm.NewOptClient(kgo.SeedBrokers(address))
 	if err == nil {
@@ -40,7 +40,7 @@ func onKafka(t *testing.T, s scene) scene {
 	return s
 }
 
-func inNamespace(t *testing.T, s scene) scene {
+func inNamespace(t *testing.T, s fixture) fixture {
 	servers := []string{testserver.Shared(t, "DEDUP_TEST_NAMESRV")}
 	if err := rmqadmin.CreateTopic(t.Context(), s.topic, 2, servers, rmqadmin.Options{Namespace: "ns"}); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func inNamespace(t *testing.T, s scene) scene {
 }
 
 // variant is s with another configuration file.
-func (s scene) variant(t *testing.T, name string, changes ...string) scene {
+func (s fixture) variant(t *testing.T, name string, changes ...string) fixture {
 	s.file = s.write(t, name, strings.NewReplacer(changes...).Replace(s.read("consumer.yaml")))
 	return s
 }
@@ -57,11 +57,11 @@ func (s scene) variant(t *testing.T, name string, changes ...string) scene {
 // No index of a broker knows these keys. The body is long enough for RocketMQ's client to compress it.
 func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 	t.Parallel()
-	for name, move := range map[string]func(*testing.T, scene) scene{"RocketMQ": inNamespace, "Kafka": onKafka} {
+	for name, move := range map[string]func(*testing.T, fixture) fixture{"RocketMQ": inNamespace, "Kafka": onKafka} {
 		for _, key := range []string{"json:no", "default"} {
 			t.Run(name+", "+key, func(t *testing.T) {
 				t.Parallel()
-				s := move(t, newScene(t, "key: keys", "key: "+key))
+				s := move(t, newFixture(t, "key: keys", "key: "+key))
 				s.consume(t, `no=$(cut -d'"' -f4); test -e fixed -o $no != x-K-3 || exit 65; echo $no >>got`)
 				s.variant(t, "other.yaml", "group: ", "group: other-", "key: "+key, "key: default").consume(t, "echo >>other")
 				s.produce(t, "K", "--count", "3", "--body", `{"no":"x-{key}"}`+strings.Repeat(" ", 5000))
@@ -85,7 +85,7 @@ func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 
 func TestTheDoctorFindsAGroupThatDisagrees(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.answers(t, "doctor", `warning +retry topic: .* does not exist`, `warning +group: .* 0 members`, `warning +consumers`)
 	s.consume(t, "true")
 	twins := s.variant(t, "twins.yaml", "rocketmq:", "rocketmq:\n  instance_name: twin", "key: keys", "key: keys, tags: paid")
@@ -103,22 +103,22 @@ func TestTheDoctorFindsASilentBroker(t *testing.T) {
 	}
 	const connectionsOfAGroup = 203
 	b.DropReplies(connectionsOfAGroup, 100)
-	scene{file: file(t, strings.Replace(valid, "127.0.0.1:1", b.NameServer(), 1))}.answers(t, "doctor", `problem +broker`)
+	fixture{file: file(t, strings.Replace(valid, "127.0.0.1:1", b.NameServer(), 1))}.answers(t, "doctor", `problem +broker`)
 }
 
 func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	t.Parallel()
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
-	scene{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
+	fixture{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
-	scene{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
-	scene{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
+	fixture{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
+	fixture{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
 
 	for _, server := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_MYSQL", "DEDUP_TEST_NEWEST_MYSQL"} {
 		f, _, table, run := inMySQL(t, server)
 		run("DROP INDEX status_expire_time ON " + table)
-		scene{file: f}.answers(t, "doctor", `problem +mysql: .*no index`, "ADD KEY", `ok +clock`, `ok +persistence`, "neither semi")
+		fixture{file: f}.answers(t, "doctor", `problem +mysql: .*no index`, "ADD KEY", `ok +clock`, `ok +persistence`, "neither semi")
 	}
 }
 
@@ -182,8 +182,8 @@ func withDeadKeys(t *testing.T, n int) string {
 
 func TestATypoMarksNothingAsDone(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "key: keys", "key: keys, tags: paid || sent")
-	markDone := func(s scene, code int, key string, more ...string) {
+	s := newFixture(t, "key: keys", "key: keys, tags: paid || sent")
+	markDone := func(s fixture, code int, key string, more ...string) {
 		s.ctl(t, code, append([]string{"mark-done", strings.ReplaceAll(key, "OWN", s.topic), "-y", "--reason=r"}, more...)...)
 	}
 	for key, code := range map[string]int{"x:OWN:paid:1": 2, "OWN:x:paid:1": 2, "OWN:OWN:x:1": 2, "OWN:OWN:sent:1": 0} {
@@ -196,12 +196,12 @@ func TestATypoMarksNothingAsDone(t *testing.T) {
 
 func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
 	t.Parallel()
-	scene{file: withDeadKeys(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
+	fixture{file: withDeadKeys(t, 1)}.answers(t, "stuck --application g", `replay .* --application g `)
 }
 
 func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	t.Parallel()
-	s := scene{file: withDeadKeys(t, 100)}
+	s := fixture{file: withDeadKeys(t, 100)}
 	forget := strings.Fields("forget --application g --status dead -y --reason r -o json -c " + s.file)
 	if !signal.Ignored(syscall.SIGHUP) { // or the tool would inherit that
 		p := call(t, nil, append(forget, "--rate", "2")...)
@@ -225,7 +225,7 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "store: {", "store: {mysql: {password: never-shown}, ")
+	s := newFixture(t, "store: {", "store: {mysql: {password: never-shown}, ")
 	consumer := s.consume(t, "sleep 0.2", "--metrics", "127.0.0.1:0")
 	s.produce(t, "K", "--count", "40", "--resend", "50")
 	v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}

@@ -15,11 +15,11 @@ import (
 )
 
 // print writes a value as JSON with -o json. Otherwise it calls table, and aligns the tab-separated columns.
-func (s *desk) print(v any, table func(io.Writer)) error {
-	if s.format == "json" {
-		return json.NewEncoder(s.stdout).Encode(v)
+func (op *operator) print(v any, table func(io.Writer)) error {
+	if op.format == "json" {
+		return json.NewEncoder(op.stdout).Encode(v)
 	}
-	w := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
+	w := tabwriter.NewWriter(op.stdout, 0, 0, 2, ' ', 0)
 	table(w)
 	return w.Flush()
 }
@@ -27,7 +27,7 @@ func (s *desk) print(v any, table func(io.Writer)) error {
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)
 
 // shellQuote quotes a text so that a shell reads it as one word.
-func quoted(text string) string {
+func shellQuote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}

@@ -21,7 +21,7 @@ func TestTheKeyGoesWhereTheConfigurationLooksForIt(t *testing.T) {
 	} {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, "key: keys", "key: "+key)
+			s := newFixture(t, "key: keys", "key: "+key)
 			p := call(t, nil, append([]string{"produce", "-config", s.file, "-topic", s.topic, "-key", "A1"}, flags...)...)
 			p.exits(t, 0)
 			if strings.Contains(p.stderr.String(), "key") {
@@ -48,7 +48,7 @@ func TestAKeyThatConsumersWillNotFindIsWarnedOf(t *testing.T) {
 		{"no JSON", "the body is not JSON"},
 		{`{"other":"{key}"}`, "json:order.no finds nothing"},
 	} {
-		s := newScene(t, "key: keys", "key: json:order.no")
+		s := newFixture(t, "key: keys", "key: json:order.no")
 		p := call(t, nil, "produce", "-config", s.file, "-topic", s.topic, "-key", "A1", "-body", row.body)
 		p.exits(t, 0)
 		if !strings.Contains(p.stderr.String(), row.want) {
@@ -60,7 +60,7 @@ func TestAKeyThatConsumersWillNotFindIsWarnedOf(t *testing.T) {
 func TestABodyFromAFileArrivesAsItIs(t *testing.T) {
 	t.Parallel()
 	body := "{key}\x00\xff\n" + strings.Repeat("long", 100_000)
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "A1", "-file", s.write(t, "body", body))
 	c := s.consume(t, `cat >part && mv part got`)
 	eventually(t, "the command runs", func() bool { return s.read("got") != "" })
@@ -73,7 +73,7 @@ func TestABodyFromAFileArrivesAsItIs(t *testing.T) {
 
 func TestFailuresToSend(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	p := call(t, nil, "produce", "-config", s.file, "-topic", s.topic, "-key", "A1",
 		"-file", filepath.Join(s.dir, "nowhere"))
 	p.exits(t, 1)
@@ -112,7 +112,7 @@ func TestATopicThatIsNotConfiguredIsWarnedOf(t *testing.T) {
 
 func TestADefaultKeyIsNothingToBeWarnedOf(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "key: keys", "key: default")
+	s := newFixture(t, "key: keys", "key: default")
 	p := call(t, nil, "produce", "-config", s.file, "-topic", s.topic, "-key", "A1")
 	p.exits(t, 0)
 	if got := p.stderr.String(); strings.Contains(got, "dedupctl: ") {
@@ -122,7 +122,7 @@ func TestADefaultKeyIsNothingToBeWarnedOf(t *testing.T) {
 
 func TestTheBodyMayComeFromStandardInput(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	in, out, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

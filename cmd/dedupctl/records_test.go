@@ -30,7 +30,7 @@ import (
 // inUse writes a configuration with nothing but a store, and returns it with that store.
 func inUse(t *testing.T, section string) (string, store.Store) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	only := "store: {" + section + "}\n"
 	c, err := config.Load(file(t, only+"rocketmq: {name_servers: ['127.0.0.1:1'], group: g}\ntopics: [{name: t, key: keys}]\n"))
@@ -101,12 +101,12 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 			return g.Deliver(t.Context(), d, func(context.Context) error { return err })
 		}
 		g.MarkDead(t.Context(), d, deliver(errors.New("boom")))
-		scene{file: f}.answers(t, "get "+d.Key.String(), "status: +dead", "expires: +in 2[34]h")
+		fixture{file: f}.answers(t, "get "+d.Key.String(), "status: +dead", "expires: +in 2[34]h")
 		if got := deliver(nil); got.Outcome != dedup.Ran {
 			t.Errorf("the dead letter itself: got %+v, want it to run", got)
 		}
 		g.MarkDead(t.Context(), d, dedup.Result{Outcome: dedup.Failed, Attempt: 1})
-		scene{file: f}.answers(t, "get "+d.Key.String(), "status: +done")
+		fixture{file: f}.answers(t, "get "+d.Key.String(), "status: +done")
 	}
 }
 
@@ -173,8 +173,8 @@ func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
 			t.Errorf("got %v, %v, want %v", v.State, err, want)
 		}
 		if want == store.Done {
-			scene{file: f}.says(t, 0, "get --application g --topic t --id "+k.ID, "will be skipped")
-			scene{file: f}.says(t, 0, "forget -y --reason=test --application g --topic t --id "+k.ID, "1 of 1 changed")
+			fixture{file: f}.says(t, 0, "get --application g --topic t --id "+k.ID, "will be skipped")
+			fixture{file: f}.says(t, 0, "forget -y --reason=test --application g --topic t --id "+k.ID, "1 of 1 changed")
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 	if _, stderr := once(t, 1, "forget", "-y", "--reason=test", "-config", f, k.String()); !strings.Contains(stderr, "restart them") {
 		t.Errorf("got %q, want what else to do", stderr)
 	}
-	scene{file: f}.says(t, 0, "get "+k.String(), "may be skipped")
+	fixture{file: f}.says(t, 0, "get "+k.String(), "may be skipped")
 }
 
 func TestRecordsThatCannotBeReached(t *testing.T) {
@@ -227,7 +227,7 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 
 func TestARecordEditedByHandIsToldOfAndForgotten(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	k := store.Key{Application: s.topic, Topic: s.topic, ID: "K"}
 	if err := client(t).Set(t.Context(), s.prefix+"{"+k.String()+"}", "done", time.Hour).Err(); err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func TestTheLogPrintsKeysAsAShellTakesThem(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, "key: keys", "key: json:no")
+			s := newFixture(t, "key: keys", "key: json:no")
 			for _, id := range ids {
 				body, err := json.Marshal(map[string]string{"no": id})
 				if err != nil {

@@ -15,20 +15,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// onBothBrokers runs a test with one retry for each message. changes are those of newScene.
-func onBothBrokers(t *testing.T, test func(*testing.T, scene), changes ...string) {
+// onBothBrokers runs a test with one retry for each message. changes are those of newFixture.
+func onBothBrokers(t *testing.T, test func(*testing.T, fixture), changes ...string) {
 	t.Run("RocketMQ", func(t *testing.T) {
 		t.Parallel()
-		test(t, newScene(t, changes...).variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  max_reconsume_times: 1"))
+		test(t, newFixture(t, changes...).variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  max_reconsume_times: 1"))
 	})
 	t.Run("Kafka", func(t *testing.T) {
 		t.Parallel()
-		test(t, onKafka(t, newScene(t, changes...)).variant(t, "consumer.yaml", "kafka: {", "kafka: {retries: [1s], "))
+		test(t, onKafka(t, newFixture(t, changes...)).variant(t, "consumer.yaml", "kafka: {", "kafka: {retries: [1s], "))
 	})
 }
 
 // says runs a command once, and wants an exit code and a text in its output.
-func (s scene) says(t *testing.T, code int, line, want string) {
+func (s fixture) says(t *testing.T, code int, line, want string) {
 	t.Helper()
 	stdout, stderr := once(t, code, append(strings.Fields(line), "-c", s.file)...)
 	if !strings.Contains(stdout+stderr, want) {
@@ -37,7 +37,7 @@ func (s scene) says(t *testing.T, code int, line, want string) {
 }
 
 // withLayers is s with a SQLite file, and in front of it recent: redis or memory.
-func (s scene) withLayers(t *testing.T, recent string) scene {
+func (s fixture) withLayers(t *testing.T, recent string) fixture {
 	return s.variant(t, "consumer.yaml", "store: {",
 		"store: {type: layered, layered: {index: sqlite, recent: "+recent+"}, sqlite: {file: '"+s.dir+"/records.db'}, ")
 }
@@ -49,7 +49,7 @@ const (
 
 func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
+	onBothBrokers(t, func(t *testing.T, s fixture) {
 		consumer := s.consume(t, "echo >>runs; test -e fixed || exit 3; while test -e slow; do sleep 0.1; done")
 		s.produce(t, "K")
 		s.answers(t, "stuck", `1 dead: exit status 3\n`, "dead letters")
@@ -73,7 +73,7 @@ func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 
 func TestAReplayIsRefusedWithoutAConsumer(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
+	onBothBrokers(t, func(t *testing.T, s fixture) {
 		consumer := s.consume(t, "true")
 		s.produce(t, "K")
 		s.answers(t, "get --id K", "will be skipped")
@@ -88,8 +88,8 @@ func TestAReplayIsRefusedWithoutAConsumer(t *testing.T) {
 
 func TestAReplayIsRefusedIfTheGroupDoesNotReadTheTopic(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
-		other := newScene(t)
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		other := newFixture(t)
 		if strings.Contains(s.read("consumer.yaml"), "kafka:") {
 			onKafka(t, other)
 		}
@@ -101,7 +101,7 @@ func TestAReplayIsRefusedIfTheGroupDoesNotReadTheTopic(t *testing.T) {
 
 func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 	t.Parallel()
-	s := onKafka(t, newScene(t))
+	s := onKafka(t, newFixture(t))
 	_, records := inUse(t, "redis: {addrs: ['"+testserver.Shared(t, "DEDUP_TEST_REDIS")+"'], prefix: '"+s.prefix+"'}")
 	guard, err := dedup.New(records, dedup.Options{})
 	if err != nil {
@@ -114,7 +114,7 @@ func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 	}
 	defer kafka.Close()
 	s.produce(t, "K")
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for r := range kafka.PollFetches(ctx).RecordsAll() {
 		k := store.Key{Application: s.topic, Topic: r.Topic, ID: string(r.Key)}
@@ -128,7 +128,7 @@ func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 
 func TestAFileThatLacksTheConsumersLayerChangesNoDoneKey(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
+	onBothBrokers(t, func(t *testing.T, s fixture) {
 		s = s.withLayers(t, "redis")
 		s.consume(t, "echo >>runs")
 		s.produce(t, "K")
@@ -146,7 +146,7 @@ func TestAFileThatLacksTheConsumersLayerChangesNoDoneKey(t *testing.T) {
 
 func TestAKeyThatConsumersRememberIsReplayedAfterForgetAndARestart(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
+	onBothBrokers(t, func(t *testing.T, s fixture) {
 		s = s.withLayers(t, "memory")
 		consumer := s.consume(t, "echo >>runs")
 		s.produce(t, "K")
@@ -174,7 +174,7 @@ func TestAKeyThatConsumersRememberIsReplayedAfterForgetAndARestart(t *testing.T)
 
 func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 	t.Parallel()
-	onBothBrokers(t, func(t *testing.T, s scene) {
+	onBothBrokers(t, func(t *testing.T, s fixture) {
 		s = s.withLayers(t, "redis")
 		s.consume(t, "echo >>runs")
 		s.produce(t, "K")

@@ -17,60 +17,60 @@ import (
 )
 
 // serveFlags are the flags of "dedupctl serve".
-type site struct {
+type serveFlags struct {
 	address, passwordFile string
 	writes                bool
 }
 
 func (t *tool) page() *cobra.Command {
-	var p site
-	c, s := t.operate("serve", "Show the live page in a browser", p.run)
+	var p serveFlags
+	c, op := t.operate("serve", "Show the live page in a browser", p.run)
 	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; any but loopback needs --password-file")
 	c.Flags().StringVar(&p.passwordFile, "password-file", "",
 		"`FILE` with the password of the page; visitors choose their name. There is no TLS: use a tunnel or a proxy")
 	c.Flags().BoolVar(&p.writes, "allow-changes", false, "let visitors change records; needs --password-file")
 	c.Flags().Lookup("output").Hidden = true
-	s.auditFlag(c)
+	op.auditFlag(c)
 	return c
 }
 
-func (p *site) run(ctx context.Context, s *desk, _ []string) error {
+func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	password, err := p.password()
 	if err != nil {
 		return err
 	}
-	o := console.Options{Retention: s.longestKeep()}
+	o := console.Options{Retention: op.longestRetention()}
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}
 	switch {
-	case s.incomplete == nil:
-		o.Configuration, err = s.config.String(), s.openBroker(ctx)
-	case p.writes && !s.onlyStore():
-		err = s.incomplete
-	case p.writes && s.application == "":
+	case op.incomplete == nil:
+		o.Configuration, err = op.config.String(), op.openBroker(ctx)
+	case p.writes && !op.onlyStore():
+		err = op.incomplete
+	case p.writes && op.application == "":
 		err = errNoApplication
 	}
 	if err != nil {
 		return err
 	}
-	a, err := s.admin(ctx)
+	a, err := op.admin(ctx)
 	if err != nil {
 		return err
 	}
-	log := logger(s.stderr, s.config.Log.Format, slog.LevelWarn)
-	address, stop, err := listen(ctx, p.address, admit(password, log, console.New(a, o)))
+	log := logger(op.stderr, op.config.Log.Format, slog.LevelWarn)
+	address, stop, err := listen(ctx, p.address, restrictAccess(password, log, console.New(a, o)))
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
-	fmt.Fprintf(s.stderr, "dedupctl: the page is at http://%s/\n", address)
+	fmt.Fprintf(op.stderr, "dedupctl: the page is at http://%s/\n", address)
 	<-ctx.Done()
 	return stop()
 }
 
 const minPassword = 12
 
-func (p *site) password() (string, error) {
+func (p *serveFlags) password() (string, error) {
 	if p.passwordFile == "" {
 		if p.writes || !isLoopback(p.address) {
 			return "", usageError("--password-file is missing: without it the page only reads, and only on loopback")
@@ -89,7 +89,7 @@ func (p *site) password() (string, error) {
 
 // restrictAccess requires the password if one is set. Otherwise it accepts only loopback host names, because another
 // website could point its own name at 127.0.0.1 and read the page (DNS rebinding).
-func admit(password string, log *slog.Logger, next http.Handler) http.Handler {
+func restrictAccess(password string, log *slog.Logger, next http.Handler) http.Handler {
 	if password != "" {
 		return newLogin(password, log, next)
 	}

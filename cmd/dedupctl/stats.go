@@ -16,19 +16,19 @@ import (
 func (t *tool) stats() *cobra.Command {
 	var records bool
 	c, _ := t.operate("stats", "Count today's duplicates and deliveries, or the records",
-		func(ctx context.Context, s *desk, _ []string) error {
-			a, err := s.admin(ctx)
+		func(ctx context.Context, op *operator, _ []string) error {
+			a, err := op.admin(ctx)
 			if err != nil {
 				return err
 			}
 			if records {
-				return s.census(ctx, a)
+				return op.census(ctx, a)
 			}
 			stats, err := a.Stats(ctx, report.Today())
 			if err != nil {
 				return err
 			}
-			return s.print(stats, func(w io.Writer) { printStats(w, &stats) })
+			return op.print(stats, func(w io.Writer) { printStats(w, &stats) })
 		})
 	c.Flags().BoolVar(&records, "records", false, "count the records and the storage they use; reads all of them")
 	return c
@@ -48,22 +48,22 @@ func printStats(w io.Writer, s *admin.Stats) {
 	}
 }
 
-func (s *desk) census(ctx context.Context, a *admin.Admin) error {
-	bar := newProgress(s.stderr)
+func (op *operator) census(ctx context.Context, a *admin.Admin) error {
+	bar := newProgress(op.stderr)
 	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
 	bar.clear()
 	if err != nil {
 		return err
 	}
-	return s.print(c, func(w io.Writer) {
+	return op.print(c, func(w io.Writer) {
 		for _, status := range admin.Statuses() {
 			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
 		}
 		bytes, of := c.DiskBytes, "disk"
 		switch {
-		case s.config.Store.Type == "redis":
+		case op.config.Store.Type == "redis":
 			bytes, of = c.MemoryBytes, "memory"
-		case s.config.Store.Uses("sqlite"):
+		case op.config.Store.Uses("sqlite"):
 			bytes /= 2
 		}
 		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
@@ -74,8 +74,8 @@ func (t *tool) stuck() *cobra.Command {
 	var topic string
 	var olderThan time.Duration
 	c, _ := t.operate("stuck", "Show the keys that need a person, and the commands that help",
-		func(ctx context.Context, s *desk, _ []string) error {
-			a, err := s.admin(ctx)
+		func(ctx context.Context, op *operator, _ []string) error {
+			a, err := op.admin(ctx)
 			if err != nil {
 				return err
 			}
@@ -83,31 +83,31 @@ func (t *tool) stuck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.print(survey, func(w io.Writer) { s.printSurvey(w, survey, topic, olderThan) })
+			return op.print(survey, func(w io.Writer) { op.printSurvey(w, survey, topic, olderThan) })
 		})
 	c.Flags().StringVar(&topic, "topic", "", "only keys of this `TOPIC`")
 	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or retrying key counts as stuck")
 	return c
 }
 
-func (s *desk) printSurvey(w io.Writer, survey admin.Survey, topic string, olderThan time.Duration) {
+func (op *operator) printSurvey(w io.Writer, survey admin.Survey, topic string, olderThan time.Duration) {
 	group := func(g admin.Group, what, when, verb, keys string) {
 		if g.Count == 0 {
 			return
 		}
 		fmt.Fprintf(w, "%d %s\n", g.Count, what)
 		printSome(w, g.Oldest, g.Count)
-		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, quoted(s.file), keys)
+		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, shellQuote(op.file), keys)
 	}
 	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release", "KEY")
 	group(survey.Retrying, "retrying", "if no retry comes", "replay", "KEY")
 	for _, g := range survey.Dead {
-		keys := "--status dead --error " + quoted(g.Error)
-		if s.application == "" || s.application != s.config.KeyApplication() {
-			keys += " --application " + quoted(cmp.Or(s.application, g.Oldest[0].Key.Application))
+		keys := "--status dead --error " + shellQuote(g.Error)
+		if op.application == "" || op.application != op.config.KeyApplication() {
+			keys += " --application " + shellQuote(cmp.Or(op.application, g.Oldest[0].Key.Application))
 		}
 		if topic != "" {
-			keys += " --topic " + quoted(topic)
+			keys += " --topic " + shellQuote(topic)
 		}
 		group(g, "dead: "+g.Error, "these are dead letters; when the cause is fixed", "replay", keys)
 	}

@@ -22,7 +22,7 @@ func TestExitZeroAfterSIGTERMIsNoProof(t *testing.T) {
 	t.Parallel()
 	t.Run("drain over its limit", func(t *testing.T) {
 		t.Parallel()
-		s := newScene(t, "drain_timeout: 20s", "drain_timeout: 500ms")
+		s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
 		s.produce(t, "K")
 		p := s.consume(t, careless)
 		eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
@@ -38,7 +38,7 @@ func TestExitZeroAfterSIGTERMIsNoProof(t *testing.T) {
 	})
 	t.Run("max_consume_time over", func(t *testing.T) {
 		t.Parallel()
-		s := newScene(t, append(hasty, "max_consume_time: 1m", "max_consume_time: 9s")...)
+		s := newFixture(t, append(shortLease, "max_consume_time: 1m", "max_consume_time: 9s")...)
 		s.produce(t, "K")
 		p := s.consume(t, careless)
 		eventually(t, "it runs again and charges", func() bool { return s.read("charged") == "\n" })
@@ -75,7 +75,7 @@ func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 	} {
 		t.Run("systemd stops the service, "+name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t)
+			s := newFixture(t)
 			s.produce(t, "K")
 			p := s.consume(t, line)
 			eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
@@ -92,7 +92,7 @@ func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 	}
 	t.Run("somebody stops the process group of the command", func(t *testing.T) {
 		t.Parallel()
-		s := newScene(t)
+		s := newFixture(t)
 		s.write(t, "charge.sh", careless)
 		s.produce(t, "K")
 		p := s.consume(t, "echo $$ >pid; sh ./charge.sh")
@@ -126,7 +126,7 @@ func TestACommandCanSayThatItIsDoneAlthoughToldToStop(t *testing.T) {
 
 func saysThatItIsDone(t *testing.T, line string) {
 	t.Helper()
-	s := newScene(t, "drain_timeout: 20s", "drain_timeout: 500ms", "LEASE", "30s")
+	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms", "LEASE", "30s")
 	s.write(t, "charge.sh", careful)
 	s.produce(t, "K")
 	p := s.consume(t, line, "-kill-after", "30s")

@@ -17,63 +17,63 @@ import (
 )
 
 // testKeyFlags are the flags of "dedupctl config test-key".
-type sample struct {
+type testKeyFlags struct {
 	file, topic, body, keys, tag string
 	properties                   map[string]string
 }
 
 func (t *tool) testKey() *cobra.Command {
-	s := sample{properties: map[string]string{}}
+	fl := testKeyFlags{properties: map[string]string{}}
 	c := newVerb("test-key", "Print the key that a message would get",
-		func(context.Context, []string) error { return t.printKey(s) }, "config", "topic")
+		func(context.Context, []string) error { return t.printKey(fl) }, "config", "topic")
 	f := c.Flags()
-	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
-	f.StringVar(&s.topic, "topic", "", "`TOPIC`, without namespace")
-	f.StringVar(&s.body, "body", "", "`FILE` that holds the message's body, - for the standard input")
-	f.StringVar(&s.keys, "keys", "", "KEYS of the message: one `KEY`")
-	f.StringVar(&s.tag, "tag", "", "`TAG` of the message")
+	f.StringVarP(&fl.file, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&fl.topic, "topic", "", "`TOPIC`, without namespace")
+	f.StringVar(&fl.body, "body", "", "`FILE` that holds the message's body, - for the standard input")
+	f.StringVar(&fl.keys, "keys", "", "KEYS of the message: one `KEY`")
+	f.StringVar(&fl.tag, "tag", "", "`TAG` of the message")
 	f.Func("property", "`NAME=VALUE` of a property of the message; may be repeated", func(text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
 			return errors.New("want NAME=VALUE")
 		}
-		s.properties[name] = value
+		fl.properties[name] = value
 		return nil
 	})
 	return c
 }
 
-func (t *tool) printKey(s sample) error {
-	c, err := config.Load(s.file)
+func (t *tool) printKey(fl testKeyFlags) error {
+	c, err := config.Load(fl.file)
 	if err != nil {
 		return err
 	}
-	if text := unconfigured(c, s.topic); text != "" {
+	if text := unknownTopicWarning(c, fl.topic); text != "" {
 		return usageError("config test-key: " + text)
 	}
 	var content []byte
-	if s.body != "" {
-		if content, err = t.read(s.body); err != nil {
+	if fl.body != "" {
+		if content, err = t.read(fl.body); err != nil {
 			return fmt.Errorf("--body: %w", err)
 		}
 	}
 	if c.UsesKafka() {
-		if s.tag != "" {
+		if fl.tag != "" {
 			return usageError("config test-key: Kafka has no tags: leave --tag out")
 		}
 		return t.testKafkaKey(c, &kgo.Record{
-			Topic: s.topic, Key: []byte(s.keys), Value: content, Headers: headers(s.properties),
+			Topic: fl.topic, Key: []byte(fl.keys), Value: content, Headers: headers(fl.properties),
 		})
 	}
-	m := open.Message(c, s.topic, content)
-	m.WithProperties(s.properties)
-	if s.keys != "" {
-		m.WithKeys([]string{s.keys})
+	m := open.Message(c, fl.topic, content)
+	m.WithProperties(fl.properties)
+	if fl.keys != "" {
+		m.WithKeys([]string{fl.keys})
 	}
-	if s.tag != "" {
-		m.WithTag(s.tag)
+	if fl.tag != "" {
+		m.WithTag(fl.tag)
 	}
-	k, err := keyOf(c, s.topic, m)
+	k, err := keyOf(c, fl.topic, m)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (t *tool) printKey(s sample) error {
 }
 
 // isBusinessKey reports whether a key setting reads a business key, as opposed to the message ID.
-func telling(expression string) bool {
+func isBusinessKey(expression string) bool {
 	return expression != "" && expression != "default" && expression != "message_id"
 }
 
@@ -103,8 +103,8 @@ func errKeyMissing(topic, expr string) error {
 // keyOf returns the key that the configured consumers would compute for a RocketMQ message, or an error that says
 // why the message has no business key.
 func keyOf(c config.Config, topic string, m *primitive.Message) (store.Key, error) {
-	expr := expression(c, topic)
-	if !telling(expr) {
+	expr := keyExpression(c, topic)
+	if !isBusinessKey(expr) {
 		return store.Key{}, errNoKey(topic)
 	}
 	arrived := &primitive.MessageExt{MsgId: "(not sent)", OffsetMsgId: "(not sent)"}

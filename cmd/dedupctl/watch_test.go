@@ -9,7 +9,7 @@ import (
 
 func TestTheLogTellsOfLostRecords(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	p := s.consume(t, "true")
 	c := client(t)
 	var names []string
@@ -27,7 +27,7 @@ func TestTheLogTellsOfLostRecords(t *testing.T) {
 
 func TestTheWatchCanBeTurnedOff(t *testing.T) {
 	t.Parallel()
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K")
 	p := call(t, []string{"DEDUP_STORE_WATCH=false"}, "consume", "-config", s.file, "-exec", "echo >'"+s.dir+"/done'")
 	eventually(t, "the command has run", func() bool { return s.read("done") != "" })

@@ -26,23 +26,23 @@ type cause struct {
 
 // redisCauses explain the errors of Redis. The first match is used.
 var redisCauses = slices.Concat([]cause{
-	{both(sentinels, says("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
+	{both(sentinelsUnreachable, hasText("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
 		"store.redis.sentinel.password", "the sentinels refused the user or the password"},
-	{both(sentinels, is(redis.Nil)), "store.redis.sentinel.master_name", "the sentinels do not know this master"},
-	{finding("maxmemory-policy"), "store.redis.allow_eviction", "the server may drop records when its memory is full"},
-	{finding("client"), "store.redis.cluster", "the server belongs to a cluster: set this to true"},
-	{says("cluster support disabled"), "store.redis.cluster", "the server belongs to no cluster: leave this out"},
-	{says("READONLY ", "MASTERDOWN "), "store.redis.addrs", "the server is a replica"},
-	{says("NOAUTH "), "store.redis.password", "the server wants a password"},
-	{says("WRONGPASS ", "ERR AUTH ", "ERR Client sent AUTH", "ERR invalid password"),
+	{both(sentinelsUnreachable, is(redis.Nil)), "store.redis.sentinel.master_name", "the sentinels do not know this master"},
+	{redisProblem("maxmemory-policy"), "store.redis.allow_eviction", "the server may drop records when its memory is full"},
+	{redisProblem("client"), "store.redis.cluster", "the server belongs to a cluster: set this to true"},
+	{hasText("cluster support disabled"), "store.redis.cluster", "the server belongs to no cluster: leave this out"},
+	{hasText("READONLY ", "MASTERDOWN "), "store.redis.addrs", "the server is a replica"},
+	{hasText("NOAUTH "), "store.redis.password", "the server wants a password"},
+	{hasText("WRONGPASS ", "ERR AUTH ", "ERR Client sent AUTH", "ERR invalid password"),
 		"store.redis.password", "the server refused the user or the password"},
-	{says("NOPERM ", "ERR ACL failure", "The user executing the script"),
+	{hasText("NOPERM ", "ERR ACL failure", "The user executing the script"),
 		"store.redis.username", "the user lacks a right; the comment of package redisstore has the list"},
-	{says("DB index is out of range", "SELECT is not allowed"), "store.redis.db", "the server has no such database"},
+	{hasText("DB index is out of range", "SELECT is not allowed"), "store.redis.db", "the server has no such database"},
 }, tlsCauses("store.redis.tls."), []cause{
 	{either(is(io.EOF), is(syscall.ECONNRESET)), "store.redis.tls.enabled", "the server hung up; it may expect TLS"},
-	{sentinels, "store.redis.addrs", "no sentinel answers"},
-	{says("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
+	{sentinelsUnreachable, "store.redis.addrs", "no sentinel answers"},
+	{hasText("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
 	{either(is(context.DeadlineExceeded), anyNet), "store.redis.addrs", "no server answers there"},
 })
 
@@ -53,7 +53,7 @@ func tlsCauses(path string) []cause {
 		{as[x509.UnknownAuthorityError], path + "ca_file", "the server's certificate is from an unknown authority"},
 		{as[*tls.CertificateVerificationError], path + "ca_file", "the server's certificate was refused"},
 		{as[tls.RecordHeaderError], path + "enabled", "the server does not speak TLS here"},
-		{operation("remote error"), path + "cert_file", "the server refused the client's certificate"},
+		{netOperation("remote error"), path + "cert_file", "the server refused the client's certificate"},
 	}
 }
 
@@ -66,10 +66,10 @@ var silentHandshake = []cause{{
 // rocketCauses explain the errors of RocketMQ. The first match is used.
 var rocketCauses = []cause{
 	{as[tls.RecordHeaderError], "rocketmq.tls", "the server does not speak TLS here"},
-	{says("code 16: ", "AclException", "access key"), "rocketmq.access_key", "the account was refused"},
-	{says("the consumer group "), "rocketmq.group", "the brokers do not create groups"},
-	{says("the topic "), "topics", "a topic is missing"},
-	{says("name server "), "rocketmq.name_servers", "no name server answers there"},
+	{hasText("code 16: ", "AclException", "access key"), "rocketmq.access_key", "the account was refused"},
+	{hasText("the consumer group "), "rocketmq.group", "the brokers do not create groups"},
+	{hasText("the topic "), "topics", "a topic is missing"},
+	{hasText("name server "), "rocketmq.name_servers", "no name server answers there"},
 }
 
 // explained puts the configuration key to check in front of each error that err joins. It keeps one error for each
@@ -77,7 +77,7 @@ var rocketCauses = []cause{
 func explained(err error, causes []cause) error {
 	var errs []error
 	var seen []string
-	for _, e := range parts(err) {
+	for _, e := range splitErrors(err) {
 		i := slices.IndexFunc(causes, func(c cause) bool { return c.is(e) })
 		if i < 0 {
 			errs = append(errs, fmt.Errorf("open: %w", e))
@@ -92,7 +92,7 @@ func explained(err error, causes []cause) error {
 }
 
 // splitErrors flattens an error made by errors.Join into a list.
-func parts(err error) (list []error) {
+func splitErrors(err error) (list []error) {
 	if err == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func parts(err error) (list []error) {
 		return []error{err}
 	}
 	for _, e := range joined.Unwrap() {
-		list = append(list, parts(e)...)
+		list = append(list, splitErrors(e)...)
 	}
 	return list
 }
@@ -128,24 +128,24 @@ func as[T error](err error) bool {
 }
 
 // hasText matches errors whose message contains one of the texts. Server errors have no type to match on.
-func says(texts ...string) func(error) bool {
+func hasText(texts ...string) func(error) bool {
 	return func(err error) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 	}
 }
 
-func finding(field string) func(error) bool {
+func redisProblem(field string) func(error) bool {
 	return func(err error) bool {
 		var f *redisstore.Problem
 		return errors.As(err, &f) && f.Field == field
 	}
 }
 
-func operation(name string) func(error) bool {
+func netOperation(name string) func(error) bool {
 	return func(err error) bool {
 		var e *net.OpError
 		return errors.As(err, &e) && e.Op == name
 	}
 }
 
-var sentinels = says("all sentinels specified in configuration are unreachable")
+var sentinelsUnreachable = hasText("all sentinels specified in configuration are unreachable")

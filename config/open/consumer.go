@@ -99,7 +99,7 @@ func NameServers(ctx context.Context, c config.Config) error {
 	if err := forRocketMQ(c); err != nil {
 		return err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
 	return explained(rmqadmin.CheckNameServers(ctx, c.RocketMQ.NameServers, topicOptions(c.RocketMQ)), rocketCauses)
 }

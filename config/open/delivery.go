@@ -23,12 +23,12 @@ func Delivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) 
 }
 
 // noStore replaces the configured store in a listener that only computes keys.
-type absent struct {
+type noStore struct {
 	store.Store // nil: computing keys never calls the store
-	is          config.Store
+	config      config.Store
 }
 
-func (a absent) SharesWithJava() bool { return a.is.SharesWithJava() }
+func (a noStore) SharesWithJava() bool { return a.config.SharesWithJava() }
 
 // Broker returns the brokers of c for package admin. With the store of c it also finds masters that the name
 // servers have forgotten; s may be nil. Of o, only Decompress counts. It connects to nothing.
@@ -47,7 +47,7 @@ func Broker(c config.Config, s store.Store, o Options) (*rmqadmin.Broker, error)
 // keysOnly returns a listener that computes keys and never consumes. The store may be nil.
 func keysOnly(c config.Config, s store.Store, o Options) (*listener.DedupConcurrentListener, error) {
 	if s == nil {
-		s = absent{is: c.Store}
+		s = noStore{config: c.Store}
 	}
 	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
 	return Listener(c, s, Options{Decompress: o.Decompress, Guard: silent})

@@ -21,7 +21,7 @@ import (
 // persistence and replicas of its servers. It creates no table. It writes test records, so it needs the
 // rights of a consumer.
 func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
 	if c.Uses("mysql") {
 		all = append(all, examineMySQL(ctx, c.MySQL)...)
@@ -37,11 +37,11 @@ func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
 
 // startFindings turns the error of a store's start-up checks into findings: one problem for each joined error, or
 // one "ok" if there is no error.
-func starts(server string, err error) (all []admin.Finding) {
+func startFindings(server string, err error) (all []admin.Finding) {
 	if err == nil {
 		return []admin.Finding{diag.Found(server, "passes the checks that a consumer makes at its start")}
 	}
-	for _, err := range parts(err) {
+	for _, err := range splitErrors(err) {
 		what, fix, _ := strings.Cut(err.Error(), "; ")
 		all = append(all, diag.Found(server, "%s", what).
 			If(true, diag.Problem, "consumers cannot use this store", cmp.Or(fix, "correct that setting")))
@@ -51,18 +51,18 @@ func starts(server string, err error) (all []admin.Finding) {
 
 // examineRedis checks a Redis store. If Redis is only the cache of a layered store, it skips the checks of eviction,
 // persistence and replicas.
-func examineRedis(ctx context.Context, c config.Redis, front bool) []admin.Finding {
-	c.AllowEviction = c.AllowEviction || front
-	client, s, err := overClient(c, store.MaxDuration)
+func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Finding {
+	c.AllowEviction = c.AllowEviction || isCache
+	client, s, err := newRedis(c, store.MaxDuration)
 	if err != nil {
-		return starts("redis", err)
+		return startFindings("redis", err)
 	}
 	defer client.Close()
 	if err = client.Ping(ctx).Err(); err != nil {
-		return starts("redis", explained(err, redisCausesOf(c.TLS.Enabled)))
+		return startFindings("redis", explained(err, redisCausesOf(c.TLS.Enabled)))
 	}
-	all := starts("redis", explained(s.Check(ctx), redisCausesOf(c.TLS.Enabled)))
-	if front {
+	all := startFindings("redis", explained(s.Check(ctx), redisCausesOf(c.TLS.Enabled)))
+	if isCache {
 		return all
 	}
 	var mu sync.Mutex // guards all
@@ -94,7 +94,7 @@ func examineMaster(ctx context.Context, master *redis.Client) ([]admin.Finding, 
 	policy, evicted := info["Memory"]["maxmemory_policy"], info["Stats"]["evicted_keys"]
 	logs, replicas := info["Persistence"]["aof_enabled"], info["Replication"]["connected_slaves"]
 	return []admin.Finding{
-		clock(at, func() (time.Time, error) { return master.Time(ctx).Result() }),
+		checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() }),
 		diag.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, evicted).
 			If(policy != "noeviction", diag.Warning, "a full memory loses records"+again,
 				"redis-cli CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE"),
@@ -110,26 +110,26 @@ func examineMaster(ctx context.Context, master *redis.Client) ([]admin.Finding, 
 func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
 	options, err := driverOptions(c)
 	if err != nil {
-		return starts("mysql", err)
+		return startFindings("mysql", err)
 	}
-	db, s, err := overPool(options, c)
+	db, s, err := newMySQL(options, c)
 	if err != nil {
-		return starts("mysql", err)
+		return startFindings("mysql", err)
 	}
 	defer db.Close()
 	c.Migrate = false
-	all := starts("mysql", startMySQL(ctx, db, s, options, c))
+	all := startFindings("mysql", startMySQL(ctx, db, s, options, c))
 	if db.PingContext(ctx) != nil {
 		return all
 	}
-	return append(all, clock(options.Addr, func() (time.Time, error) {
+	return append(all, checkClock(options.Addr, func() (time.Time, error) {
 		var seconds float64
 		err := db.QueryRowContext(ctx, "SELECT UNIX_TIMESTAMP(NOW(3))").Scan(&seconds)
 		return time.UnixMilli(int64(seconds * 1000)), err
-	}), flushes(ctx, db), replicates(ctx, db))
+	}), checkFlushing(ctx, db), checkReplication(ctx, db))
 }
 
-func flushes(ctx context.Context, db *sql.DB) admin.Finding {
+func checkFlushing(ctx context.Context, db *sql.DB) admin.Finding {
 	var flush int
 	if err := db.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush); err != nil {
 		return diag.Unchecked("persistence", err)
@@ -139,7 +139,7 @@ func flushes(ctx context.Context, db *sql.DB) admin.Finding {
 			"SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 }
 
-func replicates(ctx context.Context, db *sql.DB) admin.Finding {
+func checkReplication(ctx context.Context, db *sql.DB) admin.Finding {
 	var name, value string
 	err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS WHERE Value = 'ON' AND Variable_name IN "+
 		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status', 'wsrep_ready')").Scan(&name, &value)
@@ -159,12 +159,12 @@ func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
 	if err == nil {
 		err = errors.Join(explained(s.(interface{ Check(context.Context) error }).Check(ctx), sqliteCauses), closeStore())
 	}
-	return starts("sqlite", err)
+	return startFindings("sqlite", err)
 }
 
 // checkClock compares a server's clock with ours. A difference is only a warning, because no decision about a
 // message compares two clocks.
-func clock(server string, read func() (time.Time, error)) admin.Finding {
+func checkClock(server string, read func() (time.Time, error)) admin.Finding {
 	before := time.Now()
 	there, err := read()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // cacheCheckTimeout limits the check of the Redis cache when a layered store is opened.
-const recentTimeout = 3 * time.Second
+const cacheCheckTimeout = 3 * time.Second
 
 func layeredStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
 	layers := c.Store.Layered
@@ -25,17 +25,17 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if err != nil {
 		return nil, nil, err
 	}
-	recent, closeRecent, err := recentStore(ctx, c.Store)
+	recent, closeRecent, err := openCache(ctx, c.Store)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
 	o, stopFilter := layeredstore.Options{Retention: layers.Retention}, func() {}
 	if layers.FilterKeys > 0 {
-		keeper, err := filter.NewManager(index.(store.Digester), uint64(layers.FilterKeys), filter.ManagerOptions{})
+		manager, err := filter.NewManager(index.(store.Digester), uint64(layers.FilterKeys), filter.ManagerOptions{})
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeRecent(), closeIndex())
 		}
-		o.Filter, stopFilter = keeper, inBackground(keeper.Run)
+		o.Filter, stopFilter = manager, inBackground(manager.Run)
 	}
 	s, err := layeredstore.New(index.(layeredstore.Index), recent, o)
 	if err != nil {
@@ -53,19 +53,19 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 
 // openCache opens the cache of a layered store. If the Redis server fails its check, it only logs an error, because
 // consumers work without the cache.
-func recentStore(ctx context.Context, c config.Store) (store.Store, func() error, error) {
+func openCache(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	if c.Layered.Recent == "memory" {
 		s, err := memstore.New(memstore.Options{})
 		return s, func() error { return nil }, err
 	}
-	c.Redis.AllowEviction = true                             // an evicted key only costs one database query
-	client, s, err := overClient(c.Redis, store.MaxDuration) // a cache has no leases
+	c.Redis.AllowEviction = true                           // an evicted key only costs one database query
+	client, s, err := newRedis(c.Redis, store.MaxDuration) // a cache has no leases
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, recentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cacheCheckTimeout)
 	defer cancel()
-	for _, err := range parts(explained(s.Check(ctx), redisCausesOf(c.Redis.TLS.Enabled))) {
+	for _, err := range splitErrors(explained(s.Check(ctx), redisCausesOf(c.Redis.TLS.Enabled))) {
 		slog.ErrorContext(ctx, "dedup: "+err.Error()+"; duplicates go to the database until this is corrected")
 	}
 	return s, client.Close, nil
@@ -83,7 +83,7 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 	if layers.Recent == "memory" {
 		return behindMemory{index.(layeredstore.Index), layers.Retention}, closeIndex, nil
 	}
-	client, recent, err := overClient(c.Redis, store.MaxDuration)
+	client, recent, err := newRedis(c.Redis, store.MaxDuration)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
@@ -99,7 +99,7 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 // it.
 type behindMemory struct {
 	layeredstore.Index
-	keep time.Duration
+	retention time.Duration
 }
 
 // Unwrap returns the index.
@@ -111,10 +111,10 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 		return err
 	}
 	return fmt.Errorf("store.layered.recent: memory: the record is removed, but running consumers can still skip "+
-		"the key for %v: restart them if it must run sooner", b.keep)
+		"the key for %v: restart them if it must run sooner", b.retention)
 }
 
 // Cache describes the consumers' in-memory cache to package admin.
 func (b behindMemory) Cache() report.Cache {
-	return report.Cache{Retention: b.keep, Memory: "consumers"}
+	return report.Cache{Retention: b.retention, Memory: "consumers"}
 }

@@ -47,19 +47,19 @@ type redisLog struct{ clientLog }
 
 // Printf implements the logger of go-redis.
 func (l *redisLog) Printf(ctx context.Context, format string, v ...any) {
-	l.tell(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
+	l.warn(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
 }
 
 type mysqlLog struct{ clientLog }
 
 // Print implements the logger of the MySQL driver. The first argument, a source position, identifies repeats.
 func (l *mysqlLog) Print(v ...any) {
-	l.tell(context.Background(), fmt.Sprint(v[:min(1, len(v))]...), "mysql client: "+fmt.Sprint(v...))
+	l.warn(context.Background(), fmt.Sprint(v[:min(1, len(v))]...), "mysql client: "+fmt.Sprint(v...))
 }
 
 // warn logs a line, unless a line of the same kind was logged within the last ten seconds.
-func (l *clientLog) tell(ctx context.Context, kind, text string) {
-	suppressed, ok := l.show(kind)
+func (l *clientLog) warn(ctx context.Context, kind, text string) {
+	suppressed, ok := l.allow(kind)
 	if !ok {
 		return
 	}
@@ -71,7 +71,7 @@ func (l *clientLog) tell(ctx context.Context, kind, text string) {
 }
 
 // allow reports whether a line of this kind may be logged now, and how many were suppressed since the last one.
-func (l *clientLog) show(kind string) (suppressed int, ok bool) {
+func (l *clientLog) allow(kind string) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.kinds[kind]

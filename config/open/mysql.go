@@ -23,7 +23,7 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 	if err != nil {
 		return nil, nil, err
 	}
-	db, s, err := overPool(options, c.Store.MySQL)
+	db, s, err := newMySQL(options, c.Store.MySQL)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,7 +45,7 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 }
 
 // newMySQL returns a connection pool and a store that uses the pool. It does not connect yet.
-func overPool(options *mysql.Config, c config.MySQL) (*sql.DB, *mysqlstore.Store, error) {
+func newMySQL(options *mysql.Config, c config.MySQL) (*sql.DB, *mysqlstore.Store, error) {
 	connector, err := mysql.NewConnector(options)
 	if err != nil {
 		return nil, nil, refusedDSN(err)
@@ -80,14 +80,14 @@ func storeOptions(c config.MySQL) mysqlstore.Options {
 func startMySQL(
 	ctx context.Context, db *sql.DB, s *mysqlstore.Store, options *mysql.Config, c config.MySQL,
 ) error {
-	first, cancel := bounded(ctx)
+	first, cancel := withStartTimeout(ctx)
 	defer cancel()
 	err := db.PingContext(first)
 	if err == nil && c.Migrate {
 		err = migrate(ctx, options, c)
 	}
 	if err == nil {
-		check, cancel := bounded(ctx)
+		check, cancel := withStartTimeout(ctx)
 		defer cancel()
 		err = s.Check(check)
 	}
@@ -97,9 +97,9 @@ func startMySQL(
 // migrate creates or updates the table. It uses its own connection pool without a read timeout, because altering a
 // large table, or waiting for another instance to do so, can take long.
 func migrate(ctx context.Context, options *mysql.Config, c config.MySQL) error {
-	patient := options.Clone()
-	patient.ReadTimeout = 0
-	db, s, err := overPool(patient, c)
+	noTimeout := options.Clone()
+	noTimeout.ReadTimeout = 0
+	db, s, err := newMySQL(noTimeout, c)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func migrate(ctx context.Context, options *mysql.Config, c config.MySQL) error {
 
 // sessionDefaults are the MySQL variables that each connection sets unless the DSN overrides them: a short wait for
 // row locks, and autocommit.
-var sessions = map[string]string{"innodb_lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0"}
+var sessionDefaults = map[string]string{"innodb_lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0"}
 
 // driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in timeouts and
 // session variables. The result contains the password: never print it.
@@ -130,7 +130,7 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, c.WriteTimeout)
-	params := maps.Clone(sessions)
+	params := maps.Clone(sessionDefaults)
 	for name, value := range o.Params {
 		delete(params, strings.ToLower(name))
 		params[name] = value
@@ -167,14 +167,14 @@ func mysqlCauses(c config.MySQL) []cause {
 		{mysqlProblem("read_only"), address, "the server is a replica"},
 		{mysqlProblem("binlog_format"), address, "the server refuses every write"},
 		{mysqlProblem("server"), address, "this server cannot be used"},
-		{both(mysqlProblem("table "), says("; call Migrate")), own + "migrate", "set this to true to correct the table"},
+		{both(mysqlProblem("table "), hasText("; call Migrate")), own + "migrate", "set this to true to correct the table"},
 		{mysqlProblem("table "), own + "table", "this table cannot be used"},
-		{numbered(1044, 1049), database, "the server has no such database, or the user may not use it"},
-		{numbered(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
-		{numbered(1142, 1143, 1227), username, "the user lacks a right; the comment of package mysqlstore has the list"},
-		{numbered(1040, 1203), own + "max_open", "the server has too many connections"},
-		{numbered(1193, 1231), own + "dsn", "the server does not know a parameter, or its value"},
-		{numbered(3159, 4031), encryption + "enabled", "the server wants TLS"},
+		{hasErrorNumber(1044, 1049), database, "the server has no such database, or the user may not use it"},
+		{hasErrorNumber(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
+		{hasErrorNumber(1142, 1143, 1227), username, "the user lacks a right; the comment of package mysqlstore has the list"},
+		{hasErrorNumber(1040, 1203), own + "max_open", "the server has too many connections"},
+		{hasErrorNumber(1193, 1231), own + "dsn", "the server does not know a parameter, or its value"},
+		{hasErrorNumber(3159, 4031), encryption + "enabled", "the server wants TLS"},
 		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
@@ -190,7 +190,7 @@ func mysqlProblem(field string) func(error) bool {
 }
 
 // hasErrorNumber matches MySQL server errors with one of the given error numbers.
-func numbered(numbers ...uint16) func(error) bool {
+func hasErrorNumber(numbers ...uint16) func(error) bool {
 	return func(err error) bool {
 		var answer *mysql.MySQLError
 		return errors.As(err, &answer) && slices.Contains(numbers, answer.Number)

@@ -18,7 +18,7 @@ func Records(ctx context.Context, c config.Store) (store.Store, func() error, er
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
 	switch c.Type {
 	case "redis":
@@ -35,7 +35,7 @@ func Records(ctx context.Context, c config.Store) (store.Store, func() error, er
 }
 
 func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() error, error) {
-	client, s, err := overClient(c, store.MaxDuration) // tools need no check of the lease
+	client, s, err := newRedis(c, store.MaxDuration) // tools need no check of the lease
 	if err != nil {
 		return nil, nil, err
 	}
@@ -50,7 +50,7 @@ func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() erro
 	if err != nil {
 		return nil, nil, err
 	}
-	db, s, err := overPool(options, c)
+	db, s, err := newMySQL(options, c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,7 +64,7 @@ func sqliteRecords(ctx context.Context, c config.SQLite) (store.Store, func() er
 	if _, err := os.Stat(c.File); err != nil { // opening would create the missing file
 		return nil, nil, fmt.Errorf("store.sqlite.file: %w", err)
 	}
-	s, err := overFile(ctx, c)
+	s, err := openSQLite(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -14,14 +14,14 @@ import (
 
 // sqliteCauses explain the errors of SQLite. The first match is used.
 var sqliteCauses = []cause{
-	{says("Options.Table", `table "`), "store.sqlite.table", "this table cannot be used"},
+	{hasText("Options.Table", `table "`), "store.sqlite.table", "this table cannot be used"},
 	{func(error) bool { return true }, "store.sqlite.file", "this database cannot be used"},
 }
 
 func sqliteStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
-	s, err := overFile(ctx, c.Store.SQLite)
+	s, err := openSQLite(ctx, c.Store.SQLite)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -39,7 +39,7 @@ func sqliteStore(ctx context.Context, c config.Config) (store.Store, func() erro
 	}, nil
 }
 
-func overFile(ctx context.Context, c config.SQLite) (*sqlitestore.Store, error) {
+func openSQLite(ctx context.Context, c config.SQLite) (*sqlitestore.Store, error) {
 	s, err := sqlitestore.Open(ctx, c.File, sqlitestore.Options{
 		Table:       c.Table,
 		Synchronous: strings.ToUpper(c.Synchronous),

@@ -64,7 +64,7 @@ func CheckStore(c config.Config) error {
 		if c.Store.Type == "layered" {
 			lease = store.MaxDuration // a cache has no leases
 		}
-		client, _, err := overClient(c.Store.Redis, lease)
+		client, _, err := newRedis(c.Store.Redis, lease)
 		if err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func CheckStore(c config.Config) error {
 		if err != nil {
 			return err
 		}
-		db, _, err := overPool(options, c.Store.MySQL)
+		db, _, err := newMySQL(options, c.Store.MySQL)
 		if err != nil {
 			return err
 		}
@@ -88,11 +88,11 @@ func CheckStore(c config.Config) error {
 }
 
 func redisStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
-	client, s, err := overClient(c.Store.Redis, c.ShortestLease())
+	client, s, err := newRedis(c.Store.Redis, c.ShortestLease())
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := check(ctx, s, c.Store.Redis.TLS.Enabled); err != nil {
+	if err := checkRedis(ctx, s, c.Store.Redis.TLS.Enabled); err != nil {
 		return nil, nil, errors.Join(err, client.Close())
 	}
 	return s, func() error {
@@ -104,7 +104,7 @@ func redisStore(ctx context.Context, c config.Config) (store.Store, func() error
 }
 
 // newRedis returns a Redis client and a store that uses the client. It does not connect yet.
-func overClient(c config.Redis, minLease time.Duration) (redis.UniversalClient, *redisstore.Store, error) {
+func newRedis(c config.Redis, minLease time.Duration) (redis.UniversalClient, *redisstore.Store, error) {
 	options, err := clientOptions(c)
 	if err != nil {
 		return nil, nil, fmt.Errorf("store.redis.tls: %w", err)
@@ -162,8 +162,8 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 
 // checkRedis returns an error for each Redis setting that could lose records, and logs the settings that are only
 // unwise.
-func check(ctx context.Context, s *redisstore.Store, encrypted bool) error {
-	ctx, cancel := bounded(ctx)
+func checkRedis(ctx context.Context, s *redisstore.Store, encrypted bool) error {
+	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
 	findings, err := s.Inspect(ctx)
 	errs := []error{err}
@@ -184,7 +184,7 @@ func redisCausesOf(encrypted bool) []cause {
 	return redisCauses
 }
 
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func withStartTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, has := ctx.Deadline(); has {
 		return ctx, func() {}
 	}

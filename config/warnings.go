@@ -23,7 +23,7 @@ func (c Config) checkKey(field string, t Topic, r *report) {
 }
 
 // checkCombinations reports settings that are valid alone but wrong or unwise together.
-func (c Config) diagnose(r *report) {
+func (c Config) checkCombinations(r *report) {
 	if c.Application != c.Group() && !c.Store.SharesWithJava() && r.valid("application", c.groupField()) {
 		r.warn("application", "%s: consumer groups with the same application and store skip each other's messages; "+
 			"leave it out unless they are to share the work", shown(c.Application))
@@ -43,5 +43,5 @@ func (c Config) diagnose(r *report) {
 	if c.RocketMQ.TLS {
 		r.warn("rocketmq.tls", "the client encrypts the connection but does not verify the server")
 	}
-	c.Store.diagnose(r)
+	c.Store.warn(r)
 }

@@ -13,7 +13,7 @@ func TestTheCommandHasOnlyChildrenOfItsOwn(t *testing.T) {
 	if _, err := exec.LookPath("perl"); err != nil {
 		t.Skip("SKIPPED: needs perl, which waits for all children as servers do")
 	}
-	s := newScene(t)
+	s := newFixture(t)
 	s.produce(t, "K")
 	p := s.consume(t, `exec perl -e 'fork // die; 1 while wait() != -1; open F, ">ended"; print F "yes"'`)
 	eventually(t, "it has waited for all its children", func() bool { return s.read("ended") == "yes" })
@@ -23,7 +23,7 @@ func TestTheCommandHasOnlyChildrenOfItsOwn(t *testing.T) {
 
 func TestKillingUsKillsACommandThatResistsSIGTERM(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, "drain_timeout: 20s", "drain_timeout: 100ms", "LEASE", "30s")
+	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 100ms", "LEASE", "30s")
 	s.produce(t, "K")
 	p := s.consume(t, `export TRAP='echo no >>byes'; `+family, "-kill-after", "30s")
 	ids := s.ids(t, 1)

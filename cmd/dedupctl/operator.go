@@ -1,0 +1,187 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// operator holds the flags and connections that the on-call commands share, such as get, ls and replay.
+type operator struct {
+	*tool
+	file, application, format string
+	auditFile                 string
+
+	config     config.Config // if the file is incomplete, only its Store is loaded
+	incomplete error         // why the file is not a valid consumer configuration, or nil
+	broker     broker        // nil until openBroker
+	closers    []func() error
+	records    store.Store
+	storeErr   error // why the store could not be opened
+}
+
+// everyApplication is the value of --application that selects the keys of all applications.
+const everyApplication = "*"
+
+const (
+	errNoKeyGiven    usageError = "KEY is missing: copy it from the log, or use --id"
+	errNoApplication usageError = "--application is missing: the file describes no valid consumer, " +
+		"and others may share the store"
+)
+
+// operation is the body of an on-call command.
+type operation func(ctx context.Context, op *operator, args []string) error
+
+// operate returns an on-call command that loads the configuration, calls run, and closes the connections.
+func (t *tool) operate(use, short string, run operation) (*cobra.Command, *operator) {
+	s := &operator{tool: t}
+	c := newVerb(use, short, func(ctx context.Context, args []string) (err error) {
+		if s.format != "table" && s.format != "json" {
+			return usageError("-o wants table or json")
+		}
+		if err := s.load(); err != nil {
+			return err
+		}
+		defer func() {
+			for _, end := range slices.Backward(s.closers) {
+				err = errors.Join(err, end())
+			}
+		}()
+		return run(ctx, s, args)
+	}, "config")
+	c.GroupID, c.PreRunE = "operate", refuseEmpty
+	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only replay needs more than its store")
+	c.Flags().StringVar(&s.application, "application", "",
+		"first part of the keys, or '*' for all (default: that of the configuration)")
+	c.Flags().StringVarP(&s.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
+	complete(c, "output", "table", "json")
+	return c, s
+}
+
+// refuseEmpty rejects flags with an empty value, so that an unset variable in a script cannot select all keys.
+func refuseEmpty(c *cobra.Command, _ []string) (err error) {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if f.Value.String() == "" {
+			err = usageError("--" + f.Name + " is empty: give it a value, or leave it out")
+		}
+	})
+	return err
+}
+
+func (op *operator) load() (err error) {
+	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
+	op.config, op.incomplete = config.Load(op.file)
+	if op.incomplete != nil {
+		op.config = config.Default()
+		op.config.Store, err = config.LoadStore(op.file)
+	}
+	op.application = cmp.Or(op.application, op.config.KeyApplication())
+	return err
+}
+
+// onlyStore reports whether the file describes only a store on purpose: it has neither topics nor a group.
+func (op *operator) onlyStore() bool {
+	problems, _ := errors.AsType[config.Problems](op.incomplete)
+	missing := func(field string) bool {
+		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Field == field && p.Value == "" })
+	}
+	return missing("topics") && missing("rocketmq.group")
+}
+
+// consumes reports whether the key's application, topic and tag match the configured consumer.
+func (op *operator) consumes(k store.Key) bool {
+	k = k.Bounded()
+	for _, t := range op.config.Topics {
+		for tag := range strings.SplitSeq(cmp.Or(t.Tags, "*"), "||") {
+			tag = strings.TrimSpace(tag)
+			if t.KeyWithoutTag || op.config.UsesKafka() {
+				tag = ""
+			}
+			own := store.Key{Application: op.config.KeyApplication(), Topic: t.Name, Tag: tag}.Bounded()
+			if own.Application == k.Application && own.Topic == k.Topic && (tag == "*" || own.Tag == k.Tag) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// admin connects to the store and returns an Admin for it. For a replay, call openBroker first.
+func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
+	o := admin.Options{Broker: op.broker, Audit: logger(op.stderr, op.config.Log.Format, slog.LevelInfo)}
+	if op.application != everyApplication {
+		o.Application = op.application
+	}
+	for _, topic := range op.config.Topics {
+		o.Topics = append(o.Topics, topic.Name)
+	}
+	if op.auditFile != "" {
+		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+		if err != nil {
+			return nil, fmt.Errorf("--audit: %w", err)
+		}
+		o.Audit, op.closers = logger(f, "json", slog.LevelInfo), append(op.closers, f.Close)
+	}
+	records, err := op.openStore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return admin.New(records, o)
+}
+
+// openStore connects to the store once. Later calls get the same result.
+func (op *operator) openStore(ctx context.Context) (store.Store, error) {
+	if op.records == nil && op.storeErr == nil {
+		var closeRecords func() error
+		op.records, closeRecords, op.storeErr = open.Records(ctx, op.config.Store)
+		if op.storeErr == nil {
+			op.closers = append(op.closers, closeRecords)
+		}
+	}
+	return op.records, op.storeErr
+}
+
+func (op *operator) auditFlag(c *cobra.Command) {
+	c.Flags().StringVar(&op.auditFile, "audit", "", "append the audit lines to `FILE`, as JSON (default: standard error)")
+}
+
+// longestRetention returns the longest retention of all topics, which is the default for mark-done.
+func (op *operator) longestRetention() (retention time.Duration) {
+	for _, t := range op.config.Topics {
+		retention = max(retention, op.config.PolicyOf(t).Retention)
+	}
+	return retention
+}
+
+// broker is the administration client of RocketMQ or Kafka.
+type broker interface {
+	admin.Broker
+	Examine(context.Context) []admin.Finding
+}
+
+func (op *operator) openBroker(ctx context.Context) error {
+	if op.incomplete != nil {
+		return op.incomplete
+	}
+	records, _ := op.openStore(ctx) // the broker works without it, and admin reports the error
+	if op.config.UsesKafka() {
+		return op.openKafka(records)
+	}
+	var err error
+	op.broker, err = open.Broker(op.config, records, open.Options{Decompress: decompress})
+	return err
+}

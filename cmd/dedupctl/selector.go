@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// keySelector holds the flags that select keys.
+type keySelector struct {
+	admin.Selection
+	tag string
+}
+
+func (ks *keySelector) keyFlags(c *cobra.Command) {
+	c.Flags().StringVar(&ks.Topic, "topic", "", "only keys of this `TOPIC`")
+	c.Flags().StringVar(&ks.ID, "id", "", "only keys with this business `ID`, such as an order number")
+}
+
+func (ks *keySelector) tagFlag(c *cobra.Command) {
+	c.Flags().StringVar(&ks.tag, "tag", "", "with --topic and --id: the `TAG`, which saves a search")
+}
+
+func (ks *keySelector) selectionFlags(c *cobra.Command) {
+	ks.keyFlags(c)
+	f := c.Flags()
+	f.StringVar((*string)(&ks.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", admin.Statuses()))
+	f.StringVar(&ks.Error, "error", "", "only keys whose last error has this `CLASS`")
+	f.DurationVar(&ks.OlderThan, "older-than", 0, "only keys that have had their status for so long")
+	f.DurationVar(&ks.NewerThan, "newer-than", 0, "only keys that got their status within this time")
+	complete(c, "status", admin.Statuses()...)
+}
+
+// key returns the single key that the argument or the flags name, or the zero key if the flags select by search.
+func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
+	switch {
+	case len(args) > 0 && *ks != keySelector{}:
+		return store.Key{}, usageError("give a KEY or flags that select keys, not both")
+	case len(args) > 0:
+		op.application = everyApplication
+		return store.ParseKey(args[0])
+	case *ks == keySelector{}:
+		return store.Key{}, errNoKeyGiven
+	case ks.tag == "":
+		return store.Key{}, ks.Validate()
+	case !ks.byID() || ks.Topic == "" || op.application == "" || op.application == everyApplication:
+		return store.Key{}, usageError("--tag needs one --application, --topic and --id, and no other selection")
+	}
+	return store.Key{Application: op.application, Topic: ks.Topic, Tag: ks.tag, ID: ks.ID}, nil
+}
+
+func (ks *keySelector) byID() bool {
+	return ks.ID != "" && ks.Selection == admin.Selection{Topic: ks.Topic, ID: ks.ID}
+}
+
+// selectEntries connects to the store and reads the entries of the selected keys.
+func (op *operator) selectEntries(ctx context.Context, ks *keySelector, args []string) (*admin.Admin, []admin.Entry, error) {
+	k, err := ks.key(op, args)
+	if err != nil {
+		return nil, nil, err
+	}
+	a, err := op.admin(ctx)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case k != store.Key{}:
+		e, err := a.Get(ctx, k)
+		return a, []admin.Entry{e}, err
+	case ks.byID():
+		entries, err := a.Find(ctx, ks.Topic, ks.ID)
+		return a, entries, err
+	}
+	entries, more, err := a.Select(ctx, ks.Selection)
+	if more {
+		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", len(entries)))
+	}
+	return a, entries, err
+}

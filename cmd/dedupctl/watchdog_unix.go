@@ -1,0 +1,90 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"os"
+	"syscall"
+)
+
+// watchdogScript is the shell program of a watchdog. It reads a command's session ID, and "end" when the command has
+// exited. It answers "end" with 1 if it got a stop signal in between, which means that the signal went to all
+// processes, as with systemd. If its input closes because dedupctl died, it kills the session.
+const watchdogScript = `signalled=0 groups=
+trap "signalled=1 woken=1" HUP INT QUIT TERM
+trap "" ALRM PIPE USR1 USR2
+while :; do
+	woken=
+	if read -r word; then
+		groups=$word
+		[ "$word" = end ] && echo $signalled && signalled=0 groups=
+	elif [ -z "$woken" ]; then
+		break
+	fi
+done
+session=$groups known=
+if [ "$session" ]; then
+	kill -KILL -$session
+	for pass in 1 2 3; do # pkill, if installed, is much faster than reading /proc in the shell
+		pkill -KILL -s $session
+		case $? in 0) ;; 1) exit ;; *) break ;; esac
+	done
+fi
+while [ "$groups" ]; do
+	for group in $groups; do kill -KILL -$group; done
+	known="$known $groups " groups=
+	for stat in /proc/[0-9]*/stat; do
+		read -r line <$stat && set -- ${line##*) } && [ "$4" = "$session" ] || continue
+		case "$known$groups " in *" $3 "*) ;; *) groups="$groups $3" ;; esac
+	done
+done`
+
+// watchdog is a shell process that kills the running command if dedupctl is killed. It is reused for one command
+// after another. It is a child of dedupctl, so that a command that waits for all its children does not wait for it.
+type watchdog struct {
+	process *os.Process
+	input   *os.File // the watchdog's input; it closes when dedupctl dies
+	answers *os.File
+}
+
+func newWatchdog() (*watchdog, error) {
+	read, line, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer read.Close()
+	answers, write, err := os.Pipe()
+	if err != nil {
+		line.Close()
+		return nil, err
+	}
+	defer write.Close()
+	w := &watchdog{input: line, answers: answers}
+	w.process, err = os.StartProcess(shell, []string{shell, "-c", watchdogScript}, &os.ProcAttr{
+		Env: []string{}, Files: []*os.File{read, write}, Sys: &syscall.SysProcAttr{Setsid: true},
+	})
+	if err != nil {
+		w.close()
+		return nil, err
+	}
+	return w, nil
+}
+
+func (w *watchdog) close() {
+	w.input.Close()
+	w.answers.Close()
+}
+
+// end tells the watchdog that the command has exited, and reports whether the watchdog got a stop signal meanwhile.
+// An error means that the watchdog has died.
+func (w *watchdog) end() (signalled bool, err error) {
+	_, _ = w.input.WriteString("end\n") // if the watchdog has died, the read below fails too
+	answer := make([]byte, len("0\n"))
+	if _, err := io.ReadFull(w.answers, answer); err != nil {
+		w.close()
+		_, _ = w.process.Wait()
+		return false, err
+	}
+	return answer[0] != '0', nil
+}
