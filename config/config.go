@@ -137,16 +137,16 @@ func Default() Config {
 		RocketMQ: RocketMQ{
 			MessageModel:               "clustering",
 			ConsumeFrom:                "last",
-			ConsumeMessageBatchMaxSize: 32,
+			ConsumeMessageBatchMaxSize: settings.RocketMQBatchSize,
 			PullBatchSize:              32, // the most that a broker gives by default
 			ConsumeGoroutines:          20,
-			Parallel:                   4, // 80 messages of a topic at once
-			ConsumeTimeout:             listener.DefaultConsumeTimeout,
+			Parallel:                   settings.RocketMQParallel,
+			ConsumeTimeout:             settings.RocketMQConsumeTimeout,
 			MaxReconsumeTimes:          listener.DefaultMaxReconsumeTimes,
 			DelayLevels:                listener.DefaultDelayLevels(),
 		},
 		Kafka: Kafka{
-			ConsumeFrom: "last", Order: "key", SessionTimeout: 45 * time.Second,
+			ConsumeFrom: "first", Order: "key", SessionTimeout: 45 * time.Second,
 			Parallel: settings.KafkaParallel, Window: settings.KafkaWindow, Retries: settings.KafkaRetries(),
 		},
 		Store: Store{
@@ -174,7 +174,7 @@ func Default() Config {
 			},
 		},
 		DrainTimeout:     settings.DrainTimeout,
-		Linger:           listener.DefaultLinger,
+		Linger:           settings.Linger,
 		MaxPendingWrites: settings.MaxPendingWrites,
 		Log:              Log{Level: "info", Format: "text"},
 	}

@@ -66,14 +66,7 @@ func configured(ctx context.Context, charge listener.Handler) {
 	check(err)
 	l, err := open.Listener(cfg, records, open.Options{})
 	check(err)
-	c, err := open.PushConsumer(cfg, l)
-	check(err)
-	check(open.Subscribe(cfg, l, c, charge))
-	check(c.Start())
-	<-ctx.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), cfg.DrainTimeout)
-	defer cancel()
-	check(l.Shutdown(ctx, c))
+	check(open.Run(ctx, cfg, l, charge))
 	check(closeRecords())
 }
 
@@ -264,7 +257,7 @@ func batches(records store.Store) {
 		BatchSize: 32,
 	})
 	check(err)
-	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	_, _ = l, c // the rest is as with single messages
 }

@@ -69,7 +69,7 @@ func (s *scene) drainsIn(m *member, limit time.Duration) (took time.Duration) {
 	began := time.Now()
 	err := m.drain(limit)
 	took = time.Since(began)
-	if took > 2*limit || errors.Is(err, listener.ErrDraining) {
+	if took > 2*limit || errors.Is(err, dedup.ErrDraining) {
 		s.t.Errorf("the drain took %v, want about %v at most and nothing running: %v", took, limit, err)
 	}
 	return took

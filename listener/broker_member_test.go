@@ -56,11 +56,7 @@ func newMember(
 		return nil, err
 	}
 	m := &member{DedupConcurrentListener: l, name: name}
-	newConsumer := l.NewPushConsumer
-	if p.ClientConsumer {
-		newConsumer = rocketmq.NewPushConsumer
-	}
-	m.client, err = newConsumer(append([]consumer.Option{
+	options := append([]consumer.Option{
 		consumer.WithNamespace(p.Namespace),
 		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
 		consumer.WithGroupName(p.Group),
@@ -68,15 +64,22 @@ func newMember(
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 		consumer.WithConsumeMessageBatchMaxSize(max(1, o.BatchSize)),
 		consumer.WithMaxReconsumeTimes(cmp.Or(o.MaxReconsumeTimes, -1)),
-		consumer.WithConsumeTimeout(cmp.Or(o.ConsumeTimeout, listener.DefaultConsumeTimeout)),
-	}, more...)...)
+		consumer.WithConsumeTimeout(cmp.Or(o.ConsumeTimeout, 15*time.Minute)),
+	}, more...)
+	if !p.ClientConsumer {
+		options = l.ConsumerOptions(nil, options...)
+	}
+	m.client, err = rocketmq.NewPushConsumer(options...)
 	if err != nil {
 		return nil, err
 	}
 	if err := subscribe(m); err != nil {
 		return nil, err
 	}
-	return m, m.client.Start()
+	if p.ClientConsumer {
+		return m, m.client.Start()
+	}
+	return m, l.Start(m.client)
 }
 
 // instance is the instance name of a member's client.

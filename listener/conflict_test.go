@@ -56,7 +56,7 @@ func TestACrashBuriesNoMessageUnderAnAcceptedLease(t *testing.T) {
 	accepted(t, 1, policies, func(t *testing.T, r *rig, o listener.Options) {
 		cb := r.Each(r.handler())
 		last := o.MaxReconsumeTimes
-		if o.Policy.Lease >= listener.DefaultLastWait { // which is warned of
+		if o.Policy.Lease >= 100*time.Second { // which is warned of
 			last -= 2
 		}
 		for crashed := range last + 1 {

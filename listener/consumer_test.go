@@ -33,7 +33,7 @@ func wantError(t *testing.T, err error, part string) {
 	}
 }
 
-func TestNewPushConsumerRefusesWhatTheListenerCannotWorkWith(t *testing.T) {
+func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, listener.Options{})
 	for want, option := range map[string]consumer.Option{
@@ -46,12 +46,30 @@ func TestNewPushConsumerRefusesWhatTheListenerCannotWorkWith(t *testing.T) {
 		"WithConsumerOrder":                    consumer.WithConsumerOrder(true),
 		"resetOffsetByTime":                    consumer.WithConsumeFromWhere(consumer.ConsumeFromTimestamp),
 	} {
-		_, err := r.NewPushConsumer(unstarted(option)...)
-		wantError(t, err, want)
+		passed, appended := r.ConsumerOptions(nil, unstarted(option)...), append(r.ConsumerOptions(nil, unstarted()...), option)
+		for _, options := range [][]consumer.Option{passed, appended} {
+			wantError(t, r.Run(t.Context(), newPushConsumer(t, options...)), want)
+		}
 	}
-	if _, err := r.NewPushConsumer(unstarted(consumer.WithMaxReconsumeTimes(-1))...); err != nil {
-		t.Errorf("got %v, want the client's name for the default to be accepted", err)
+	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted(consumer.WithMaxReconsumeTimes(-1))...)...)
+	wantError(t, r.Run(t.Context(), c), "subscribe to a topic first")
+	if err := c.Subscribe("orders", consumer.MessageSelector{Expression: "已支付"}, r.Each(succeed)); err != nil {
+		t.Fatal(err)
 	}
+	wantError(t, r.Run(t.Context(), c), "listener.Tags")
+	if err := r.Shutdown(t.Context(), c); err != nil {
+		t.Errorf("got %v, want a consumer that never started to shut down", err)
+	}
+	wantError(t, newRig(t, listener.Options{}).Run(t.Context(), newPushConsumer(t, unstarted()...)), "ConsumerOptions")
+}
+
+func newPushConsumer(t *testing.T, options ...consumer.Option) rocketmq.PushConsumer {
+	t.Helper()
+	c, err := rocketmq.NewPushConsumer(options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }
 
 func TestSubscribeRefusesABroadcastingConsumer(t *testing.T) {
@@ -68,23 +86,13 @@ func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, listener.Options{Namespace: "shop"})
 	created, paid := consumer.MessageSelector{Expression: "created"}, consumer.MessageSelector{Expression: "paid"}
-	for name, newConsumer := range map[string]func(...consumer.Option) (rocketmq.PushConsumer, error){
-		"listener": r.NewPushConsumer, "client": rocketmq.NewPushConsumer,
-	} {
-		c, err := newConsumer(unstarted(consumer.WithNamespace("shop"))...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Subscribe("orders", created, r.Each(succeed)); err != nil {
-			t.Fatal(err)
-		}
-		wantError(t, r.Subscribe(c, "orders", paid, succeed), "created || paid")
-		if name == "listener" {
-			wantError(t, c.Subscribe("orders", paid, r.Each(succeed)), "created || paid")
-		}
-		if err := errors.Join(c.Unsubscribe("orders"), r.Subscribe(c, "orders", paid, succeed)); err != nil {
-			t.Errorf("%s: got %v, want a new subscription after Unsubscribe", name, err)
-		}
+	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	if err := c.Subscribe("orders", created, r.Each(succeed)); err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, r.Subscribe(c, "orders", paid, succeed), "created || paid")
+	if err := errors.Join(c.Unsubscribe("orders"), r.Subscribe(c, "orders", paid, succeed)); err != nil {
+		t.Errorf("got %v, want a new subscription after Unsubscribe", err)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 		done := make(chan consumer.ConsumeResult, 1)
 		go func() { result, _ := consume(t, cb, orders("1", "2", "3")...); done <- result }()
 		synctest.Wait()
-		if err := shutdownAfter(r, 5*time.Second, &stopper{}); !errors.Is(err, listener.ErrDraining) {
+		if err := shutdownAfter(r, 5*time.Second, &stopper{}); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		if got := <-done; got != retry {
@@ -63,7 +63,7 @@ func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 		synctest.Wait()
 		shutdownAfter(r, 5*time.Second, &stopper{})
 		synctest.Wait()
-		if cause.Load() != listener.ErrDraining {
+		if cause.Load() != dedup.ErrDraining {
 			t.Errorf("cause: got %v, want ErrDraining", cause.Load())
 		}
 		r.wantRan(t)
@@ -85,7 +85,7 @@ func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := shutdownAfter(r, time.Second, c); !errors.Is(err, listener.ErrDraining) {
+		if err := shutdownAfter(r, time.Second, c); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		answered.Wait()
@@ -121,8 +121,8 @@ func TestAContextOfOnesOwnEndsWithTheDrainToo(t *testing.T) {
 		first bool // and does, before the drain
 		cause error
 	}{
-		"one that cannot end": {false, false, listener.ErrDraining},
-		"one that does not":   {true, false, listener.ErrDraining},
+		"one that cannot end": {false, false, dedup.ErrDraining},
+		"one that does not":   {true, false, dedup.ErrDraining},
 		"one that ends first": {true, true, errBoom},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestAContextOfOnesOwnEndsWithTheDrainToo(t *testing.T) {
 					cancel(errBoom)
 				}
 				synctest.Wait()
-				if err := shutdownAfter(r, time.Second, &stopper{}); errors.Is(err, listener.ErrDraining) == c.first {
+				if err := shutdownAfter(r, time.Second, &stopper{}); errors.Is(err, dedup.ErrDraining) == c.first {
 					t.Errorf("shutdown: got %v", err)
 				}
 				answered.Wait()
@@ -183,7 +183,7 @@ func TestTheConsumerStopsAShortWhileAfterTheLastCallback(t *testing.T) {
 		if took := time.Since(began); took != 100*time.Millisecond {
 			t.Errorf("took %v, want a tenth of a second for the client to note its offsets", took)
 		}
-		if !errors.Is(err, errBoom) || errors.Is(err, listener.ErrDraining) ||
+		if !errors.Is(err, errBoom) || errors.Is(err, dedup.ErrDraining) ||
 			!strings.Contains(err.Error(), "shutdown of the consumer") {
 			t.Errorf("got %v, want the consumer's error, named so", err)
 		}

@@ -32,8 +32,8 @@ const codecProperty = "DEDUP_CODEC"
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
 
-// decode turns m into the message that its producer has sent. It can be applied twice.
-func (l *DedupConcurrentListener) decode(m *primitive.MessageExt) error {
+// restore gives m the body and the properties that its producer has sent. It can be applied twice.
+func (l *DedupConcurrentListener) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	if rmq.IsSentBack(m) {
 		rmq.RestoreProperties(m)

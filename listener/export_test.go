@@ -3,6 +3,7 @@ package listener
 import (
 	"context"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -14,8 +15,16 @@ func (l *DedupConcurrentListener) SendWith(send func(context.Context, *primitive
 // BrokerSelector is the selector that the client gets.
 var BrokerSelector = brokerSelector
 
-// ClientConsumerWarnings are the warnings for a consumer that is not from NewPushConsumer.
+// ClientConsumerWarnings are the warnings for a consumer that is made without ConsumerOptions.
 func (o Options) ClientConsumerWarnings() []string { return o.warnings(false) }
 
 // ClientLogger is the logger that LogTo installs.
 var ClientLogger = clientLogger
+
+// Warnings are the conflicts that the constructor logs.
+func (o Options) Warnings() []string { return o.warnings(true) }
+
+// Start starts a consumer as Run does, but without the check of the store and the background tasks.
+func (l *DedupConcurrentListener) Start(c rocketmq.PushConsumer) error {
+	return l.client.Load().start(context.Background(), c, l.subscribedTopics(c))
+}

@@ -3,70 +3,40 @@ package listener
 import (
 	"context"
 	"sync"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// ErrDraining is the cause of a cancelled context when Shutdown ran out of time and the
-// callback was still running.
-var ErrDraining = dedup.ErrDraining
-
-// gate counts the callbacks inside and can be closed: whoever comes then waits
-// outside until it is opened for good.
+// gate counts the callbacks that are running, and admits no new ones once a drain has closed it.
 type gate struct {
-	life   context.Context // ends when running callbacks are to stop
-	cancel context.CancelCauseFunc
+	idle    chan struct{} // closed when the gate is closed and the last callback has left
+	stopped chan struct{} // closed when the push consumer has been shut down
 
-	idle chan struct{} // closed when the gate is closed and nobody is inside
-	over chan struct{} // closed when those who wait may go
-
-	mu     sync.Mutex // guards what follows
-	inside int
-	closed bool
+	mu      sync.Mutex // guards the fields below
+	running int
+	closed  bool
 }
 
-func newGate() *gate {
-	life, cancel := context.WithCancelCause(context.Background())
-	return &gate{
-		life: life, cancel: cancel,
-		idle: make(chan struct{}), over: make(chan struct{}),
-	}
-}
+func newGate() *gate { return &gate{idle: make(chan struct{}), stopped: make(chan struct{})} }
 
-// enter reports whether the caller may run. It waits while the gate is closed,
-// because an answer before the consumer has stopped would cost a retry.
+// enter reports whether a callback may run. If so, it must call leave afterwards.
 func (g *gate) enter() bool {
 	g.mu.Lock()
-	closed := g.closed
-	if !closed {
-		g.inside++
+	defer g.mu.Unlock()
+	if !g.closed {
+		g.running++
 	}
-	g.mu.Unlock()
-	if closed {
-		<-g.over
-	}
-	return !closed
+	return !g.closed
 }
 
 func (g *gate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.inside--; g.closed && g.inside == 0 {
+	g.running--
+	if g.closed && g.running == 0 {
 		close(g.idle)
 	}
 }
 
-// stopped reports whether Shutdown has stopped the consumer.
-func (g *gate) stopped() bool {
-	select {
-	case <-g.over:
-		return true
-	default:
-		return false
-	}
-}
-
-// close shuts the gate and reports whether this call did it.
+// close closes the gate, and returns false if it was closed already.
 func (g *gate) close() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -74,39 +44,50 @@ func (g *gate) close() bool {
 		return false
 	}
 	g.closed = true
-	if g.inside == 0 {
+	if g.running == 0 {
 		close(g.idle)
 	}
 	return true
 }
 
-func (g *gate) running() int {
+func (g *gate) runningCount() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.inside
+	return g.running
 }
 
-// lifetime is a context that ends with a gate's life and has the values of
-// another one.
-type lifetime struct {
+func (g *gate) isStopped() bool {
+	select {
+	case <-g.stopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// cancelledWith returns a context that has the values of ctx and is also cancelled when other is.
+func cancelledWith(ctx, other context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Done() == nil { // The client's own contexts are never cancelled, which allows a cheaper way.
+		return valuesContext{other, ctx}, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
+// valuesContext takes its cancellation from the embedded context, and adds the values of a second one.
+type valuesContext struct {
 	context.Context
 	values context.Context
 }
 
-// Value asks the life first, which knows how to end its children cheaply.
-func (c lifetime) Value(key any) any {
+// Value asks the embedded context first, because package context finds the parent that cancels a child this way.
+func (c valuesContext) Value(key any) any {
 	if v := c.Context.Value(key); v != nil {
 		return v
 	}
 	return c.values.Value(key)
-}
-
-// attach returns ctx, ended also by the end of the gate's life.
-func (g *gate) attach(ctx context.Context) (context.Context, context.CancelFunc) {
-	if ctx.Done() == nil { // the client's own contexts never end
-		return lifetime{g.life, ctx}, func() {}
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(g.life, func() { cancel(context.Cause(g.life)) })
-	return ctx, func() { stop(); cancel(nil) }
 }

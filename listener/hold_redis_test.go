@@ -91,7 +91,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	began := time.Now()
 	const limit = 3 * time.Second
 	err := shutdownAfter(r, limit, stopFunc(func() { close(finish) }))
-	if took := time.Since(began); took > 10*limit || !errors.Is(err, listener.ErrDraining) {
+	if took := time.Since(began); took > 10*limit || !errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("took %v, %v; want the limit, because one callback would not stop", took, err)
 	}
 	server.Resume()

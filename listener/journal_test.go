@@ -99,7 +99,7 @@ func TestADrainRecordsWhatItCanAndReportsTheRest(t *testing.T) {
 				if c.left == "" && err != nil || c.left != "" && (err == nil || !strings.Contains(err.Error(), c.left)) {
 					t.Errorf("got %v, want %q", err, c.left)
 				}
-				if took := time.Since(began); took > c.atMost || errors.Is(err, listener.ErrDraining) {
+				if took := time.Since(began); took > c.atMost || errors.Is(err, dedup.ErrDraining) {
 					t.Errorf("took %v, %v; want the limit at most, and no callback left", took, err)
 				}
 				answered.Wait()

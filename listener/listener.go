@@ -1,14 +1,11 @@
 package listener
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"regexp"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -16,9 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -34,91 +29,63 @@ type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.Consum
 // the key and the number of the attempt.
 type Handler func(context.Context, *primitive.MessageExt) error
 
-// DedupConcurrentListener makes the callbacks of one consumer group run once
-// per key. It is safe for concurrent use and starts no goroutine that outlives
-// a callback. One listener serves all topics of one push consumer.
+// TxHandler handles one message in a transaction. Write through tx and return nil: your changes and the
+// message's record are then committed together. After an error both are rolled back. Never commit or roll back
+// yourself, and run no statement that commits, such as CREATE TABLE: it would commit the record with half of the work.
+type TxHandler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error
+
+// ErrKey is wrapped when a message does not run because it has no business key, or because its key function
+// failed or panicked.
+var ErrKey = core.ErrKey
+
+// These are the shared consumer's types for RocketMQ messages.
+type (
+	item    = core.Item[*primitive.MessageExt]
+	handler = core.Handler[*primitive.MessageExt]
+)
+
+// DedupConcurrentListener makes the handlers of one consumer group run once per business key. One listener serves
+// all topics of one push consumer. It is safe for concurrent use.
 type DedupConcurrentListener struct {
 	group   string
 	options Options
-	records store.Store
-	guard   *dedup.Guard
-	log     *slog.Logger
+	store   store.Store
+	core    *core.Consumer[*primitive.MessageExt]
 	gate    *gate
-	rules   map[string]rule // by topic
-	other   rule            // for topics without their own
+	ready   chan struct{} // closed when Run has started the consumer
 
-	routes routes
-	once   notices
-	spare  struct {
-		items      pool.Slices[item]
-		deliveries pool.Slices[dedup.Delivery]
-	}
-
-	health *health.Reporter
-	send   atomic.Pointer[sendFunc] // nil unless NewPushConsumer was called
-	warned sync.Once                // calls warnOfClientConsumer
+	client atomic.Pointer[client]   // nil unless the consumer was made with ConsumerOptions
+	send   atomic.Pointer[sendFunc] // nil unless the consumer was made with ConsumerOptions
+	warned sync.Once                // calls warnOfPlainConsumer
 }
 
-// rule is how messages of one topic become deliveries.
-type rule struct {
-	key        key.Func
-	withoutTag bool
-	missing    key.Missing
-	policy     dedup.Policy
-	sameKeyAs  []string
-}
-
-// NewDedupConcurrentListener returns a listener for the push consumer of group. Pass the
-// same name to both: messages for another group are deferred; see [ErrGroup].
+// NewDedupConcurrentListener returns a listener for a consumer group. Make the push consumer with
+// [DedupConcurrentListener.ConsumerOptions], subscribe, and call [DedupConcurrentListener.Run].
 //
-// The error lists every bad option, and settings that together would lose or repeat
-// messages; see [Options.Conflicts]. Settings that only fit badly are logged; see
-// [Options.Warnings]. The store is not contacted.
+// The error lists every bad option, and settings that together would lose or repeat messages; see
+// [Options.Conflicts]. Settings that only fit badly are logged. The store is not contacted.
 func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupConcurrentListener, error) {
-	given := o
-	o = o.withDefaults(group)
-	if err := o.validate(group, s); err != nil {
+	o = o.withDefaults()
+	shared := o.shared(group)
+	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
 		return nil, err
 	}
-	o.Application = o.application(s)
-	log := cmp.Or(o.Guard.Logger, slog.Default())
-	reporter := health.NewReporter(o.Application, group, s, log)
-	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), reporter)
-	l := &DedupConcurrentListener{
-		group: group, options: o, records: s, log: log, health: reporter,
-		gate: newGate(), rules: map[string]rule{},
-		other: rule{key: o.Key, missing: o.MissingKey, policy: o.complete(o.Policy)},
-	}
+	l := &DedupConcurrentListener{group: group, options: o, store: s, gate: newGate(), ready: make(chan struct{})}
 	var err error
-	l.guard, err = dedup.New(reporter.ProtectKeys(s, l.keySetting), o.Guard)
+	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
+		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
+	}, s, shared)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range o.Topics {
-		policy := o.complete(t.Policy.Over(o.Policy))
-		r := rule{t.Key, t.KeyWithoutTag, cmp.Or(t.MissingKey, o.MissingKey), policy, t.SameKeyAs}
-		if r.key == nil {
-			r.key = o.Key
-		}
-		l.rules[t.Name] = r
-	}
-	if !sharesWithJava(s) && given.Application != "" && given.Application != group {
-		l.log.Warn("dedup: Options.Application is not the consumer group: groups with the same Application and store skip "+
-			"each other's messages; leave it empty unless they are to share the work",
-			"application", given.Application, "consumerGroup", group)
-	}
-	for _, w := range given.Warnings() {
-		l.log.Warn("dedup: "+w, "consumerGroup", group)
+	for _, w := range o.warnings(true) {
+		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
 	}
 	return l, nil
 }
 
-// keySetting describes how the topic's business keys are made, so that a changed setting can be noticed. The property KEYS gives the same keys as key.Keys.
-func (l *DedupConcurrentListener) keySetting(topic string) health.KeySetting {
-	r, _ := l.ruleOf(topic)
-	name := keysProperty.ReplaceAllString(health.KeyName(r.key, DefaultKey(), r.withoutTag), "${1}keys$2")
-	return health.KeySetting{Name: name, SameAs: r.sameKeyAs, Policy: r.policy}
-}
+// keyAlias renames the key setting "property:KEYS" to "keys", because both read the same field of a message.
+func keyAlias(name string) string { return keysProperty.ReplaceAllString(name, "${1}keys$2") }
 
 var keysProperty = regexp.MustCompile(`(^|\{)property:KEYS($|\}| without tag$)`)
 
@@ -140,65 +107,54 @@ type Subscriber interface {
 func (l *DedupConcurrentListener) Subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h Handler,
 ) error {
-	if h == nil {
-		return errors.New("listener: subscribe: the handler is nil")
-	}
-	return l.subscribe(c, topic, selector, &route{runOne: h})
+	return l.subscribe(c, topic, selector, &handler{One: h})
 }
 
 // SubscribeTx is Subscribe with Tx(h) instead of Each(h).
 func (l *DedupConcurrentListener) SubscribeTx(
 	c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler,
 ) error {
-	switch {
-	case h == nil:
-		return errors.New("listener: subscribe: the handler is nil")
-	case !l.guard.Transacts():
-		return fmt.Errorf("listener: subscribe to %s: %w", topic, dedup.ErrTxUnsupported)
-	}
-	if r, _ := l.ruleOf(topic); r.policy.Mode == dedup.Shadow {
-		return fmt.Errorf("listener: subscribe to %s: shadow mode has no transactions: "+
-			"use Subscribe, or dedup.Enforce", topic)
-	}
-	return l.subscribe(c, topic, selector, &route{runTx: h})
+	return l.subscribe(c, topic, selector, &handler{Tx: h})
 }
 
 func (l *DedupConcurrentListener) subscribe(
-	c Subscriber, topic string, selector consumer.MessageSelector, r *route,
+	c Subscriber, topic string, selector consumer.MessageSelector, h *handler,
 ) error {
-	selector, err := l.admit(c, topic, selector)
+	selector, err := brokerSelector(selector)
 	if err == nil {
-		err = c.Subscribe(topic, selector, l.callback(r))
+		err = l.core.CheckHandler(topic, h)
+	}
+	if err == nil {
+		err = l.checkSubscription(c, topic, selector)
+	}
+	if err == nil {
+		err = c.Subscribe(topic, selector, l.callback(h))
 	}
 	if err != nil {
 		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
 	}
-	l.routes.add(r)
-	l.routes.set(topic, r)
+	l.core.SetHandler(topic, h)
 	return nil
 }
 
-// admit makes the checks of NewPushConsumer that are possible for a consumer of the client's own, and returns
-// the selector to subscribe with.
-func (l *DedupConcurrentListener) admit(
-	c Subscriber, topic string, selector consumer.MessageSelector,
-) (consumer.MessageSelector, error) {
-	selector, err := brokerSelector(selector)
-	client, ok := c.(interface{ GetModel() string })
-	if err != nil || !ok {
-		return selector, err
+// checkSubscription refuses a second subscription to a topic, and a consumer with unsupported settings.
+func (l *DedupConcurrentListener) checkSubscription(c Subscriber, topic string, s consumer.MessageSelector) error {
+	model, ok := c.(interface{ GetModel() string })
+	if !ok { // c is a test double or the user's wrapper, whose settings cannot be read.
+		return nil
 	}
-	if client.GetModel() == consumer.BroadCasting.String() {
-		return selector, errBroadcasting
+	if model.GetModel() == consumer.BroadCasting.String() {
+		return errBroadcasting
 	}
-	if hasSubscription(c, rmq.InNamespace(l.options.Namespace, topic)) {
-		return selector, errSubscribed
+	if _, subscribed := subscriptions(c)[rmq.InNamespace(l.options.Namespace, topic)]; subscribed {
+		return errSubscribed
 	}
-	if l.send.Load() == nil {
-		l.log.Warn("dedup: the client's own consumer can skip messages in silence when a topic grows or is trimmed: "+
-			"make it with the listener's NewPushConsumer", "consumerGroup", l.group, "topic", topic)
+	if managed := l.client.Load(); managed != nil {
+		return managed.checkNewTopic(topic, s)
 	}
-	return selector, nil
+	l.core.Log.Warn("dedup: without the listener's ConsumerOptions the client can skip messages in silence when a "+
+		"topic grows or is trimmed: pass them to rocketmq.NewPushConsumer", "consumerGroup", l.group, "topic", topic)
+	return nil
 }
 
 // Wrap returns a callback to subscribe with instead of cb. It leaves duplicates out of
@@ -213,9 +169,10 @@ func (l *DedupConcurrentListener) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse("Wrap was given a nil callback")
 	}
-	return l.added(&route{runAll: cb, runOne: func(ctx context.Context, m *primitive.MessageExt) error {
-		return answer(cb(ctx, m))
-	}})
+	return l.callback(&handler{
+		One:   func(ctx context.Context, m *primitive.MessageExt) error { return asError(cb(ctx, m)) },
+		Batch: func(ctx context.Context, msgs ...*primitive.MessageExt) error { return asError(cb(ctx, msgs...)) },
+	})
 }
 
 // Each returns a callback that calls h for every message of a batch that is no duplicate.
@@ -225,14 +182,8 @@ func (l *DedupConcurrentListener) Each(h Handler) Callback {
 	if h == nil {
 		return l.refuse("Each was given a nil handler")
 	}
-	return l.added(&route{runOne: h})
+	return l.callback(&handler{One: h})
 }
-
-// TxHandler handles one message in a transaction. Write through tx and return nil: your
-// changes and the message's record are then committed together. After an error both are
-// rolled back. Never commit or roll back yourself, and run no statement that commits, such
-// as CREATE TABLE: it would commit the record with half of the work.
-type TxHandler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error
 
 // Tx returns a callback that calls h for every message that is no duplicate, each in its
 // own transaction. Your changes and the message's record are committed together: either
@@ -248,55 +199,42 @@ func (l *DedupConcurrentListener) Tx(h TxHandler) Callback {
 	switch {
 	case h == nil:
 		return l.refuse("Tx was given a nil handler")
-	case !l.guard.Transacts():
+	case !l.core.Guard.Transacts():
 		return l.refuse("Tx needs a store with transactions, such as mysqlstore")
 	}
-	return l.added(&route{runTx: h})
+	return l.callback(&handler{Tx: h})
+}
+
+// Delivery returns the key that m gets and the policy of its topic. Fallback is true if m has no business key.
+// An error says why m would not run. Like a real delivery, it decompresses m in place.
+func (l *DedupConcurrentListener) Delivery(m *primitive.MessageExt) (dedup.Delivery, error) {
+	return l.core.Delivery(m)
 }
 
 // Stats returns the gauges of the engine.
-func (l *DedupConcurrentListener) Stats() dedup.Stats { return l.guard.Stats() }
+func (l *DedupConcurrentListener) Stats() dedup.Stats { return l.core.Guard.Stats() }
 
-// Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
-func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.guard.Gauges() }
+// Gauges returns the numbers of the engine, the store and the sweeper for metrics; see [dedup.Guard.Gauges].
+func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.core.Guard.Gauges() }
 
-// refuse is the callback of a programming error: nothing is acknowledged.
-func (l *DedupConcurrentListener) refuse(what string) Callback {
-	l.log.Error("dedup: "+what+": every message will be sent back", "consumerGroup", l.group)
+// Healthy returns the [dedup.Loss] that was detected within the last minute, or nil. Use it in the readiness
+// check of your process. It returns nil while the store is down.
+func (l *DedupConcurrentListener) Healthy() error { return l.core.Guard.Healthy() }
+
+// refuse logs a programming error and returns a callback that acknowledges nothing.
+func (l *DedupConcurrentListener) refuse(mistake string) Callback {
+	l.core.Log.Error("dedup: "+mistake+": every message will be sent back", "consumerGroup", l.group)
 	return func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		return consumer.ConsumeRetryLater, nil
 	}
 }
 
-func (l *DedupConcurrentListener) added(r *route) Callback {
-	l.routes.add(r)
-	return l.callback(r)
-}
+var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuccess")
 
-// callback is the one entrance of the client.
-func (l *DedupConcurrentListener) callback(r *route) Callback {
-	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		pool.Stack()
-		if len(msgs) == 0 || !l.gate.enter() {
-			return consumer.ConsumeRetryLater, nil
-		}
-		if l.send.Load() == nil {
-			l.warned.Do(l.warnOfClientConsumer)
-		}
-		l.routes.learn(l.topicOf(msgs[0]), r)
-		result, drained := l.inside(ctx, msgs)
-		if drained {
-			<-l.gate.over
-		}
-		return result, nil
+// asError turns the two results of a client callback into one error. Only ConsumeSuccess without an error is nil.
+func asError(r consumer.ConsumeResult, err error) error {
+	if err == nil && r != consumer.ConsumeSuccess {
+		return errRetryLater
 	}
-}
-
-func (l *DedupConcurrentListener) inside(
-	ctx context.Context, msgs []*primitive.MessageExt,
-) (result consumer.ConsumeResult, drained bool) {
-	defer l.gate.leave()
-	ctx, done := l.gate.attach(ctx)
-	defer done()
-	return l.consume(ctx, msgs)
+	return err
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
@@ -32,6 +31,9 @@ type monitor struct {
 	brokers rmq.GroupClient
 	queues  *assignment
 	topics  sync.Map // of *topicState, by name
+
+	// subscribed reports whether the consumer still has a subscription to a topic. It may be nil.
+	subscribed func(topic string) bool
 }
 
 // topicState is what the monitor remembers of a topic. Only its goroutine uses the fields.
@@ -40,6 +42,11 @@ type topicState struct {
 	markers  map[string]int64           // by broker name, as the latest poll saw them
 	checked  map[rmq.QueueSet]time.Time // when check last found nothing
 	reported map[string]int64           // by queue name: up to which offset deleted messages were reported
+}
+
+func newMonitor(brokers rmq.GroupClient) *monitor {
+	brokers.Pool, brokers.Timeout = new(remoting.Pool), monitorTimeout
+	return &monitor{brokers: brokers, queues: newAssignment()}
 }
 
 // watch adds a topic that was prepared.
@@ -55,7 +62,6 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 // start runs the monitor until stop is called. stop stores the offsets that are being moved once more, because
 // the client's shutdown has overwritten them.
 func (m *monitor) start() (stop func()) {
-	m.brokers.Pool, m.brokers.Timeout = new(remoting.Pool), monitorTimeout
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -80,6 +86,10 @@ func (m *monitor) start() (stop func()) {
 func (m *monitor) poll(ctx context.Context) {
 	var findings []health.Finding
 	for topic, state := range m.topics.Range {
+		if m.subscribed != nil && !m.subscribed(topic.(string)) {
+			m.topics.Delete(topic)
+			continue
+		}
 		for _, p := range m.pollTopic(ctx, topic.(string), state.(*topicState)) {
 			// The next retry or heartbeat creates a retry topic that is missing.
 			if !rmq.IsTopicMissing(p) || !strings.HasPrefix(topic.(string), rmq.RetryPrefix) {
@@ -202,14 +212,11 @@ func (m *monitor) remember(ctx context.Context, q primitive.MessageQueue, storeT
 	m.brokers.SaveHistory(ctx, q.Topic, rmq.History{StoreTimes: map[string]int64{rmq.QueueName(q): storeTime}})
 }
 
-// observing returns a callback that remembers the very first message of a queue, and then calls next. Otherwise
-// a topic that is deleted before the next poll would not be recognised.
-func (m *monitor) observing(next Callback) Callback {
-	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		if len(msgs) > 0 && msgs[0].QueueOffset == 0 && msgs[0].Queue != nil && msgs[0].Queue.Topic != "" {
-			m.remember(ctx, *msgs[0].Queue, msgs[0].StoreTimestamp)
-		}
-		return next(ctx, msgs...)
+// observe saves the store time of the very first message of a queue. Without it, a topic that is deleted and
+// created again before the next poll would not be recognised as new.
+func (m *monitor) observe(ctx context.Context, msg *primitive.MessageExt) {
+	if msg.QueueOffset == 0 && msg.Queue != nil && msg.Queue.Topic != "" {
+		m.remember(ctx, *msg.Queue, msg.StoreTimestamp)
 	}
 }
 

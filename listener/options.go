@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,20 +9,18 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Defaults of [Options]. The first three are those of the client.
-const (
-	DefaultMaxReconsumeTimes = 16
-	DefaultConsumeTimeout    = 15 * time.Minute
-	DefaultBatchSize         = 1
-	DefaultParallel          = 16
-	DefaultLastWait          = 100 * time.Second // half of ConsumeTimeout if that is less
-	DefaultLinger            = 200 * time.Microsecond
-)
+// DefaultMaxReconsumeTimes is how often RocketMQ retries a message unless it is told otherwise.
+const DefaultMaxReconsumeTimes = 16
+
+// defaultLastWait is the default of Options.LastWait, unless half of ConsumeTimeout is less.
+const defaultLastWait = 100 * time.Second
 
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
 func DefaultDelayLevels() []time.Duration {
@@ -65,86 +64,67 @@ type Options struct {
 	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault
 	Policy     dedup.Policy // for all other topics
 
-	// NewPushConsumer passes the first three to the client. If you make the consumer yourself, repeat its
-	// settings here.
-	MaxReconsumeTimes int32           // WithMaxReconsumeTimes; 0 and -1: 16
-	ConsumeTimeout    time.Duration   // WithConsumeTimeout
-	BatchSize         int             // WithConsumeMessageBatchMaxSize
-	DelayLevels       []time.Duration // messageDelayLevel of the broker
+	// ConsumerOptions passes these three to the client.
+	MaxReconsumeTimes int32         // how often a message is retried; 0 and -1: 16
+	ConsumeTimeout    time.Duration // when the client sends back a message that is still running; 0: 15 minutes
+	BatchSize         int           // how many messages the client passes to one callback; 0: 1
 
-	Parallel int           // how many messages of one batch Each runs at once
-	LastWait time.Duration // how long a message on its last retry waits for its key; below ConsumeTimeout
+	DelayLevels  []time.Duration // messageDelayLevel of the broker; nil: DefaultDelayLevels
+	Parallel     int             // how many messages of one batch run at once; 0: 16
+	LastWait     time.Duration   // how long a message on its last retry waits for its key; 0: 100 seconds
+	DrainTimeout time.Duration   // how long Run waits for handlers when it ends; 0: 30 seconds
+
+	NoWatch bool          // Run detects no lost records and saves no counts for dedupctl
+	NoSweep bool          // Run deletes no expired records from a database
+	Sweep   sweep.Options // how Run deletes them
 
 	// Decompress is optional. It returns the plain body of a message that a Java producer has compressed with
 	// the codec "lz4" (frame format) or "zstd"; the client itself knows only zlib. Without it, or after an
 	// error, such a message does not run: it is retried and becomes a dead letter. It is called concurrently.
 	Decompress func(codec string, body []byte) ([]byte, error)
 
-	// Guard has the observer, the logger and the timeouts. Its Linger is DefaultLinger if it is 0; -1 is none.
+	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
 	Guard dedup.Options
 }
 
-// application is the first part of every key. Consumers in different namespaces have
-// nothing to do with each other, whatever their names are; beside the Java original the
-// name is the original's, which knows no namespace.
-func (o Options) application(s store.Store) string {
-	if sharesWithJava(s) {
-		return o.Application
+// shared returns the options that do not depend on the broker.
+func (o Options) shared(group string) core.Options {
+	shared := core.Options{
+		Group: group, Application: o.Application, Namespace: o.Namespace,
+		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
-	return rmq.InNamespace(o.Namespace, o.Application)
+	for _, t := range o.Topics {
+		shared.Topics = append(shared.Topics, core.Topic(t))
+	}
+	return shared
 }
 
-func sharesWithJava(s store.Store) bool {
-	java, ok := store.As[interface{ SharesWithJava() bool }](s)
-	return ok && java.SharesWithJava()
-}
-
-func (o Options) withDefaults(group string) Options {
-	if o.Application == "" {
-		o.Application = group
-	}
-	if o.Key == nil {
-		o.Key = DefaultKey()
-	}
-	if o.MissingKey == 0 {
-		o.MissingKey = key.MissingDefault
-	}
+// withDefaults fills in the defaults of the options that are specific to RocketMQ.
+func (o Options) withDefaults() Options {
 	if o.MaxReconsumeTimes == 0 || o.MaxReconsumeTimes == -1 {
 		o.MaxReconsumeTimes = DefaultMaxReconsumeTimes
 	}
-	if o.ConsumeTimeout == 0 {
-		o.ConsumeTimeout = DefaultConsumeTimeout
-	}
-	if o.BatchSize == 0 {
-		o.BatchSize = DefaultBatchSize
-	}
+	o.ConsumeTimeout = cmp.Or(o.ConsumeTimeout, settings.RocketMQConsumeTimeout)
+	o.BatchSize = cmp.Or(o.BatchSize, settings.RocketMQBatchSize)
+	o.Parallel = cmp.Or(o.Parallel, settings.RocketMQParallel)
+	o.LastWait = cmp.Or(o.LastWait, min(defaultLastWait, o.ConsumeTimeout/2)) // The other half is for the handler.
 	if o.DelayLevels == nil {
 		o.DelayLevels = DefaultDelayLevels()
-	}
-	if o.Parallel == 0 {
-		o.Parallel = DefaultParallel
-	}
-	if o.LastWait == 0 { // the rest is for the callback
-		o.LastWait = min(DefaultLastWait, o.ConsumeTimeout/2)
-	}
-	if o.Guard.Linger == 0 {
-		o.Guard.Linger = DefaultLinger
 	}
 	return o
 }
 
-// validate reports every bad field at once. It expects the defaults filled in.
-func (o Options) validate(group string, s store.Store) error {
+// validate reports every mistake in the options that are specific to RocketMQ. It expects their defaults filled in.
+func (o Options) validate(group string) error {
 	var errs []error
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf("listener: "+format, args...))
 		}
 	}
-	check(group != "", "the consumer group is empty: pass the group of the push consumer")
 	check(o.Namespace == "" || !strings.HasPrefix(group, o.Namespace+"%"),
 		"the consumer group %q begins with Options.Namespace: pass it without", group)
-	check(s != nil, "the store is nil")
 	check(o.MaxReconsumeTimes > 0, "Options.MaxReconsumeTimes is %d, want 1 or more, or 0 for the default",
 		o.MaxReconsumeTimes)
 	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout is %v, want more than 0", o.ConsumeTimeout)
@@ -159,64 +139,22 @@ func (o Options) validate(group string, s store.Store) error {
 		check(d > 0 && d <= store.MaxDuration, "Options.DelayLevels[%d] is %v, want more than 0, up to %v",
 			i, d, store.MaxDuration)
 	}
-	if _, err := o.Key.Expression(); err != nil {
-		errs = append(errs, fmt.Errorf("listener: Options.Key: %w", err))
-	}
-	check(o.MissingKey <= key.MissingDeadLetter, "Options.MissingKey is %v, want %s", o.MissingKey, wantMissingKey)
-	if err := o.Policy.Validate(); err != nil {
-		errs = append(errs, fmt.Errorf("listener: Options.Policy: %w", err))
-	}
-	errs = append(errs, o.validateTopics(sharesWithJava(s))...)
 	o.eachConflict(true, func(where string, c Conflict) {
 		check(!c.Fatal, "%s.%v", where, c)
 	})
 	return errors.Join(errs...)
 }
 
-// complete is p as the engine gets it: a message is held no longer than leaves
-// its callback its time before the client sends it back.
-func (o Options) complete(p dedup.Policy) dedup.Policy {
+// fitPolicy fills in the defaults of p. It shortens StoreWait so that a message which has waited for the store
+// still has its MaxConsumeTime before the client's ConsumeTimeout sends it back.
+func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	p = p.WithDefaults()
-	room := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
+	spare := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
 	switch {
-	case room >= limits.MinDuration:
-		p.StoreWait = min(p.StoreWait, room)
+	case spare >= limits.MinDuration:
+		p.StoreWait = min(p.StoreWait, spare)
 	case p.OnStoreDown == dedup.WaitForStore:
 		p.OnStoreDown = dedup.RetryLater
 	}
 	return p
-}
-
-const wantMissingKey = "key.MissingDefault, key.MissingRetry or key.MissingDeadLetter"
-
-func (o Options) validateTopics(besideJava bool) (errs []error) {
-	base := o.Policy
-	if base.Validate() != nil {
-		base = dedup.Policy{} // reported already
-	}
-	seen := map[string]bool{}
-	for i, t := range o.Topics {
-		if t.Name == "" {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d].Name is empty", i))
-		}
-		if seen[t.Name] {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d]: topic %q is there twice", i, t.Name))
-		}
-		seen[t.Name] = true
-		if _, err := t.Key.Expression(); err != nil {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d] (%s): Key: %w", i, t.Name, err))
-		}
-		if t.MissingKey > key.MissingDeadLetter {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d] (%s): MissingKey is %v, want %s",
-				i, t.Name, t.MissingKey, wantMissingKey))
-		}
-		if t.KeyWithoutTag && besideJava {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d] (%s): KeyWithoutTag: leave it out: the Java consumers "+
-				"that share the records have the tag in their keys, and would run finished messages again", i, t.Name))
-		}
-		if err := t.Policy.Over(base).Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("listener: Options.Topics[%d] (%s): %w", i, t.Name, err))
-		}
-	}
-	return errs
 }

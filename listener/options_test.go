@@ -206,7 +206,12 @@ func TestAForgottenKeyIsToldAtStart(t *testing.T) {
 		"every topic chosen":  {listener.Options{Topics: []listener.Topic{keyed}}, ""},
 		"chosen for all":      {listener.Options{Key: key.MessageID()}, ""},
 	} {
-		got := strings.Join(c.options.Warnings(), "\n")
+		var log strings.Builder
+		c.options.Guard.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		if _, err := listener.NewDedupConcurrentListener("g", busy{}, c.options); err != nil {
+			t.Fatal(err)
+		}
+		got := log.String()
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -26,38 +26,38 @@ func placeKey(m *key.Message) (string, error) {
 	return "", errors.New("listener: default key: this is no message of RocketMQ")
 }
 
-// sending is a number that all deliveries of one sent message share, and no others, as
-// they share the default key: a
-// parked key keeps out no message that somebody sends again. Nor does it one that he
-// has the broker deliver directly, as dashboards do to send a dead letter again; only
-// such a message comes without the topic of its queue.
-func sending(m *primitive.MessageExt) uint64 {
-	if direct(m) {
+// messageNumber returns a number that all deliveries of one message share. A dead letter blocks only deliveries
+// with its own number. A message that an operator has the broker deliver directly, as dashboards do to resend a dead
+// letter, gets a random number so that it runs.
+func messageNumber(m *primitive.MessageExt) uint64 {
+	if isDirect(m) {
 		return rand.Uint64()
 	}
 	return storedNumber(m)
 }
 
-// direct reports whether the broker has delivered m on a person's request. Such a message gets no retry.
-func direct(m *primitive.MessageExt) bool { return m.Queue != nil && m.Queue.Topic == "" }
+// isDirect reports whether the broker has delivered m at an operator's request. Only such a message lacks the topic
+// of its queue, and it gets no retry.
+func isDirect(m *primitive.MessageExt) bool { return m.Queue != nil && m.Queue.Topic == "" }
 
-// storedNumber is the number by which a replay finds m at the broker.
+// storedNumber hashes the default key of m, so that a replay can find the message on the broker by this number.
+// For a first delivery it hashes the parts of that key one by one, which allocates nothing.
 func storedNumber(m *primitive.MessageExt) uint64 {
 	if rmq.IsSentBack(m) {
-		origin, _ := rmq.OriginOf(m) // without a place it is "", and MaxAttempts counts for the key
-		return hashed(offset, origin)
+		origin, _ := rmq.OriginOf(m) // Without a place it is "", and MaxAttempts then counts per key.
+		return fnv1a(fnvBasis, origin)
 	}
 	var born [16]byte
-	hash := hashed(hashed(offset, m.OffsetMsgId), ":")
-	hash = hashed(hashed(hash, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)), ":")
-	return hashed(hash, strconv.AppendInt(born[:0], m.BornTimestamp, 36))
+	hash := fnv1a(fnv1a(fnvBasis, m.OffsetMsgId), ":")
+	hash = fnv1a(fnv1a(hash, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)), ":")
+	return fnv1a(hash, strconv.AppendInt(born[:0], m.BornTimestamp, 36))
 }
 
-// offset is where the hash FNV-1a begins.
-const offset uint64 = 14695981039346656037
+// fnvBasis is the start value of the 64-bit FNV-1a hash.
+const fnvBasis uint64 = 14695981039346656037
 
-// hashed goes on with the hash FNV-1a.
-func hashed[T string | []byte](hash uint64, text T) uint64 {
+// fnv1a adds text to a 64-bit FNV-1a hash.
+func fnv1a[T string | []byte](hash uint64, text T) uint64 {
 	for i := range len(text) {
 		hash = (hash ^ uint64(text[i])) * 1099511628211
 	}

@@ -21,6 +21,23 @@ var (
 		"would skip each other's: use clustering, with one consumer group for each instance")
 )
 
+// Tags returns the selector for messages with one of the given tags. Use it with the push consumer's own Subscribe
+// if a tag is not ASCII: the client alone would get no message with such a tag. The listener's Subscribe needs none.
+func Tags(tags ...string) consumer.MessageSelector {
+	s, _ := brokerSelector(consumer.MessageSelector{Expression: strings.Join(tags, " || ")}) // Run reports a bad tag.
+	return s
+}
+
+// checkSelector returns an error if the client would not get the messages that a subscription asks for.
+func checkSelector(s consumer.MessageSelector) error {
+	working, err := brokerSelector(s)
+	if err == nil && working != s {
+		return fmt.Errorf("the client would miss messages with the tags %q: subscribe with the selector of "+
+			"listener.Tags, or with the listener's Subscribe", s.Expression)
+	}
+	return err
+}
+
 // brokerSelector returns a selector with which the broker delivers what s means. It can be applied twice.
 //
 // The broker filters by the hashes of tags. It hashes their UTF-16 units, while the client sends the hashes of

@@ -16,37 +16,34 @@ import (
 // blockedTime is longer than the client takes to fail a send and to call the callback again.
 const blockedTime = 15 * time.Second
 
-// repeatingSends returns a callback that does not call next again for messages that the broker has refused to
-// take back. The client delivers such messages again every five seconds, without any limit.
-func (l *DedupConcurrentListener) repeatingSends(next Callback) Callback {
-	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		c, ok := primitive.GetConcurrentlyCtx(ctx)
-		if !ok || c == nil || len(msgs) == 0 {
-			return next(ctx, msgs...)
-		}
-		if level, again := refusedLevel(msgs[0]); again {
-			c.DelayLevelWhenNextConsume = level
-			for _, m := range msgs {
-				m.ReconsumeTimes-- // the client has counted the refusal as a retry
-			}
-			if l.sendAllBack(ctx, msgs, level) {
-				return consumer.ConsumeSuccess, nil
-			}
-			time.AfterFunc(blockedTime, l.health.Block(c.MQ.String()))
-			return consumer.ConsumeRetryLater, nil
-		}
-		result, err := next(ctx, msgs...)
-		if result == consumer.ConsumeSuccess || l.gate.stopped() { // a stopped client sends nothing back
-			return result, err
-		}
-		if slices.ContainsFunc(msgs, hasForeignRetryTopic) && l.sendAllBack(ctx, msgs, c.DelayLevelWhenNextConsume) {
-			return consumer.ConsumeSuccess, err
-		}
-		for _, m := range msgs {
-			m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", c.DelayLevelWhenNextConsume))
-		}
-		return result, err
+// sendBackAgain handles messages that the broker has refused to take back for a retry. The client delivers them
+// again every five seconds without any limit, so only the send is repeated and the handler does not run.
+func (l *DedupConcurrentListener) sendBackAgain(
+	ctx context.Context, c *primitive.ConsumeConcurrentlyContext, msgs []*primitive.MessageExt, level int,
+) consumer.ConsumeResult {
+	c.DelayLevelWhenNextConsume = level
+	for _, m := range msgs {
+		m.ReconsumeTimes-- // The client has counted the refusal as a retry.
 	}
+	if l.sendAllBack(ctx, msgs, level) {
+		return consumer.ConsumeSuccess
+	}
+	time.AfterFunc(blockedTime, l.core.Health.Block(c.MQ.String()))
+	return consumer.ConsumeRetryLater
+}
+
+// prepareSendBack marks messages that the client is about to send back, so that a refusal can be recognised.
+// If the client would route their retries wrongly, the listener sends them back itself.
+func (l *DedupConcurrentListener) prepareSendBack(
+	ctx context.Context, msgs []*primitive.MessageExt, level int,
+) consumer.ConsumeResult {
+	if slices.ContainsFunc(msgs, hasForeignRetryTopic) && l.sendAllBack(ctx, msgs, level) {
+		return consumer.ConsumeSuccess
+	}
+	for _, m := range msgs {
+		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level))
+	}
+	return consumer.ConsumeRetryLater
 }
 
 // hasForeignRetryTopic reports whether m was a retry of another topic before, as dead letters and forwarded messages
@@ -86,7 +83,7 @@ func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.Mes
 		level = levels(l.options.DelayLevels).usual(m.ReconsumeTimes)
 	}
 	retry := l.copyOf(m, rmq.RetryPrefix).WithDelayTimeLevel(level)
-	if copies(m) > 0 {
+	if timesRepublished(m) > 0 {
 		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
 	}
 	return l.publish(ctx, m, retry, m.ReconsumeTimes+1)
@@ -102,7 +99,7 @@ func (l *DedupConcurrentListener) publish(
 	}
 	err := (*send)(context.WithoutCancel(ctx), c, reconsumeTimes)
 	if err != nil {
-		l.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
+		l.core.Log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
 			"topic", c.Topic, "msgId", m.MsgId, "error", err)
 	}
 	return err == nil

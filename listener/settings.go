@@ -33,14 +33,38 @@ type clientSettings struct {
 	err    error // a field is missing in this version of the client
 }
 
-// read returns an option that copies into s what the options before it have set. The client exports these
-// fields but not their struct, so it takes reflection.
-func (s *clientSettings) read() consumer.Option {
-	copyFields := func(arguments []reflect.Value) []reflect.Value {
-		s.err = s.copyFrom(arguments[0].Elem())
+// afterAllOptions returns an option that calls override with the client's final settings, and applies the options
+// that it returns. So the listener also sees options that the user has appended to those of ConsumerOptions.
+//
+// The client has no hook for this. But it asks its resolver for the name servers after it has applied all options
+// and before it uses them, so the resolver is wrapped. The client's options struct is not exported, hence reflection.
+func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.Option {
+	option := func(arguments []reflect.Value) []reflect.Value {
+		var given clientSettings
+		given.err = given.copyFrom(arguments[0].Elem())
+		apply := func(o consumer.Option) { reflect.ValueOf(o).Call(arguments) }
+		resolver := given.Resolver
+		apply(consumer.WithNsResolver(hookedResolver{resolver, sync.OnceFunc(func() {
+			given.err = given.copyFrom(arguments[0].Elem())
+			given.Resolver = resolver
+			for _, o := range override(&given) {
+				apply(o)
+			}
+		})}))
 		return nil
 	}
-	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), copyFields).Interface().(consumer.Option)
+	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), option).Interface().(consumer.Option)
+}
+
+// hookedResolver calls a function before it resolves the name servers.
+type hookedResolver struct {
+	primitive.NsResolver
+	before func()
+}
+
+func (r hookedResolver) Resolve() []string {
+	r.before()
+	return r.NsResolver.Resolve()
 }
 
 func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
@@ -59,15 +83,15 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 	return nil
 }
 
-// validate lists every setting that l cannot work with.
+// validate returns an error for each client setting that the listener cannot work with.
 func (s *clientSettings) validate(l *DedupConcurrentListener) error {
 	if s.err != nil {
-		return fmt.Errorf("listener: consumer: %w", s.err)
+		return s.err
 	}
 	var errs []error
 	refuse := func(when bool, format string, args ...any) {
 		if when {
-			errs = append(errs, fmt.Errorf("listener: consumer: "+format, args...))
+			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
 	same := func(option string, got, want any, field string) {
@@ -90,23 +114,25 @@ func (s *clientSettings) validate(l *DedupConcurrentListener) error {
 	return errors.Join(errs...)
 }
 
-// hasSubscription reports whether the client's own consumer c has subscribed to topic, in whichever way. The
-// method that tells it returns a type that cannot be imported.
-func hasSubscription(c Subscriber, topic string) bool {
+// subscriptions returns the selectors of a push consumer by topic, with the namespace. It takes reflection, because
+// the client's method returns a type that cannot be imported. It returns nothing for other types.
+func subscriptions(c any) map[string]consumer.MessageSelector {
 	list := reflect.ValueOf(c).MethodByName("SubscriptionDataList")
 	if !list.IsValid() {
-		return false
+		return nil
 	}
+	selectors := map[string]consumer.MessageSelector{}
 	for _, subscription := range list.Call(nil)[0].Seq2() {
-		if subscription.Elem().FieldByName("Topic").String() == topic {
-			return true
+		field := func(name string) string { return subscription.Elem().FieldByName(name).String() }
+		selectors[field("Topic")] = consumer.MessageSelector{
+			Type: consumer.ExpressionType(field("ExpType")), Expression: field("SubString"),
 		}
 	}
-	return false
+	return selectors
 }
 
-// admin returns a client for the servers that the client uses.
-func (s *clientSettings) admin() rmq.Client {
+// client returns a remoting client with the push consumer's name servers, credentials and TLS setting.
+func (s *clientSettings) client() rmq.Client {
 	caller := remoting.Caller{Credentials: s.Credentials}
 	if s.useTLS {
 		caller.TLS = &tls.Config{InsecureSkipVerify: true} // as the client does
@@ -117,7 +143,7 @@ func (s *clientSettings) admin() rmq.Client {
 // resolveInterval is how often the client asks its resolver, which may make an HTTP request.
 const resolveInterval = 2 * time.Minute
 
-// cached returns a function that asks r no more often than the client does.
+// cached returns a function that returns the name servers, and asks the resolver at most every resolveInterval.
 func cached(r primitive.NsResolver) func() []string {
 	var mu sync.Mutex // guards the next two
 	var addresses []string

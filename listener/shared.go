@@ -5,8 +5,8 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 // Settings is for the packages txmsg and rmqadmin. Applications do not need it, and its result may change.
 func (l *DedupConcurrentListener) Settings() rmq.Settings {
 	s := rmq.Settings{
-		Group: l.group, Namespace: l.options.Namespace, Application: l.options.Application,
-		Store: l.records, Log: l.log, Health: l.health,
+		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Application(),
+		Store: l.store, Log: l.core.Log, Health: l.core.Health,
 	}
 	for _, t := range l.options.Topics {
 		s.Topics = append(s.Topics, t.Name)

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -92,11 +93,11 @@ func TestShutdownOutOfTimeCancelsWhatStillRuns(t *testing.T) {
 		defer cancel()
 		c := &stopper{err: errBoom}
 		err := r.Shutdown(ctx, c)
-		if !errors.Is(err, listener.ErrDraining) || !errors.Is(err, errBoom) ||
+		if !errors.Is(err, dedup.ErrDraining) || !errors.Is(err, errBoom) ||
 			!strings.Contains(err.Error(), "1 callbacks") {
 			t.Errorf("got %v, want one callback left and the consumer's error", err)
 		}
-		if got := <-cause; got != listener.ErrDraining {
+		if got := <-cause; got != dedup.ErrDraining {
 			t.Errorf("cause: got %v, want ErrDraining", got)
 		}
 	})

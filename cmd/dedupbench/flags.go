@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // settings holds the flags of the subcommand "consume". The embedded workload is the same for all candidates.
@@ -54,7 +53,7 @@ func parse(args []string, log io.Writer) (settings, error) {
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
 	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
 	f.DurationVar(&s.Linger, "claim-delay", 0,
-		"`time` that a claim of ours may wait for others (default "+listener.DefaultLinger.String()+"; negative: none)")
+		"`time` that a claim of ours may wait for others (default 200µs; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")

@@ -6,18 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // recordTime is how long the end of a killed command may take to be recorded
@@ -115,96 +111,62 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 	if c.UsesKafka() {
 		return t.serveKafka(ctx, c, records, cmd)
 	}
-	if err := open.NameServers(ctx, c); err != nil {
-		return err
-	}
 	counts := newTally()
-	l, p, err := pushConsumer(c, records, t.guard(counts), func(ctx context.Context, m *primitive.MessageExt) error {
-		counts.begin()
-		return cmd.handle(ctx, message{m.MsgId, int(m.ReconsumeTimes), m.Body})
-	})
+	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: t.guard(counts)})
 	if err != nil {
 		return err
 	}
-	defer t.watch(ctx, c, l)()
-	if err := p.Start(); err != nil {
-		return err
-	}
-	t.consuming(c)
-	counts.began = time.Now()
-	<-ctx.Done()
-	return t.drain(c, l, p, counts, cmd.grace)
+	return t.runListener(ctx, c, l, counts, cmd.grace, func() error {
+		return open.Run(ctx, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
+			counts.begin()
+			return cmd.handle(ctx, message{m.MsgId, int(m.ReconsumeTimes), m.Body})
+		})
+	})
 }
 
-// watched is either listener.
-type watched interface {
-	open.Watcher
+// anyListener is what the listeners of RocketMQ and Kafka have in common.
+type anyListener interface {
 	dedup.Gauger
+	Ready() <-chan struct{}
+	Stats() dedup.Stats
 }
 
-// watch looks for lost records and reports, also during a drain, until the result is called.
-func (t *tool) watch(ctx context.Context, c config.Config, l watched) (end func()) {
+// runListener calls run, and logs when the listener starts, drains and stops. If the drain runs out of time, it
+// waits until the killed commands have released their claims, so that other consumers can take over at once.
+func (t *tool) runListener(
+	ctx context.Context, c config.Config, l anyListener, counts *tally, grace time.Duration, run func() error,
+) error {
 	if t.metrics != nil {
 		if err := t.metrics.Gauges(l); err != nil {
 			t.log.Error("dedupctl: " + err.Error())
 		}
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		if err := open.Watch(ctx, c, l); err != nil {
-			t.log.Error("dedupctl: " + err.Error())
-		}
-	})
-	return func() {
-		cancel()
-		watching.Wait()
+	counts.began = time.Now()
+	ended := make(chan error, 1)
+	go func() { ended <- run() }()
+	select {
+	case <-l.Ready():
+	case err := <-ended:
+		return err
 	}
-}
-
-// pushConsumer returns the listener of c and its subscribed consumer, which is not started yet.
-func pushConsumer(
-	c config.Config, records store.Store, guard dedup.Options, h listener.Handler,
-) (*listener.DedupConcurrentListener, rocketmq.PushConsumer, error) {
-	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: guard})
-	if err != nil {
-		return nil, nil, err
-	}
-	p, err := open.PushConsumer(c, l)
-	if err != nil {
-		return nil, nil, err
-	}
-	return l, p, open.Subscribe(c, l, p, h)
-}
-
-func (t *tool) consuming(c config.Config) {
 	var topics []string
 	for _, topic := range c.Topics {
 		topics = append(topics, topic.Name)
 	}
 	t.log.Info("dedupctl: consuming", "group", c.Group(), "topics", strings.Join(topics, ","))
-}
-
-// drain lets the running commands end. Those that do not are being killed when
-// Shutdown returns, and their claims released: it waits for that too, so that
-// others may run them at once. It logs the summary.
-func (t *tool) drain(
-	c config.Config, l *listener.DedupConcurrentListener, p listener.Stopper, counts *tally, grace time.Duration,
-) error {
-	t.log.Info("dedupctl: draining", "limit", c.DrainTimeout)
-	ctx, cancel := context.WithTimeout(context.Background(), c.DrainTimeout)
-	defer cancel()
-	return t.stopped(c, l.Shutdown(ctx, p), l.Stats, counts, grace)
-}
-
-// stopped waits for the commands that a stop has cut off with err.
-func (t *tool) stopped(c config.Config, err error, stats func() dedup.Stats, counts *tally, grace time.Duration) error {
+	var err error
+	select {
+	case <-ctx.Done():
+		t.log.Info("dedupctl: draining", "limit", c.DrainTimeout)
+		err = <-ended
+	case err = <-ended:
+	}
 	if errors.Is(err, dedup.ErrDraining) {
 		ending, cancel := context.WithTimeout(context.Background(), grace+recordTime)
 		defer cancel()
 		counts.wait(ending)
 	}
-	summary := append(counts.summary(), "duplicates", stats().Duplicates)
+	summary := append(counts.summary(), "duplicates", l.Stats().Duplicates)
 	logger(t.stderr, c.Log.Format, slog.LevelInfo).Info("dedupctl: stopped", summary...) // at any log.level
 	return err
 }

@@ -30,17 +30,7 @@ func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.St
 	if err != nil {
 		return err
 	}
-	defer t.watch(ctx, c, l)()
-	counts.began = time.Now()
-	ended := make(chan error, 1)
-	go func() { ended <- l.Run(ctx, kafka...) }()
-	select {
-	case <-l.Ready():
-		t.consuming(c)
-		err = <-ended
-	case err = <-ended:
-	}
-	return t.stopped(c, err, l.Stats, counts, cmd.grace)
+	return t.runListener(ctx, c, l, counts, cmd.grace, func() error { return l.Run(ctx, kafka...) })
 }
 
 // kafkaConsumer returns the subscribed listener of c and the options for its Run. It contacts no server.

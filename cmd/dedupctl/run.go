@@ -16,7 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -174,7 +174,7 @@ func (t *tool) report(err error, secrets *strings.Replacer) int {
 	default:
 		fmt.Fprintln(t.stderr, text)
 	}
-	if errors.Is(err, listener.ErrDraining) {
+	if errors.Is(err, dedup.ErrDraining) {
 		return exitDraining
 	}
 	return exitFailed

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -53,7 +54,7 @@ func checkConsumer(c config.Config) error {
 	} else {
 		// The client looks up host names at once, and keeps the name servers of each instance name for the process.
 		c.RocketMQ.NameServers, c.RocketMQ.InstanceName = []string{"127.0.0.1:9876"}, ""
-		_, _, err = pushConsumer(c, records, guard, func(context.Context, *primitive.MessageExt) error { return nil })
+		err = checkPushConsumer(c, records, guard)
 	}
 	if err := errors.Join(err, open.CheckStore(c)); err != nil {
 		return usageError(inKeys.Replace(err.Error()))
@@ -97,4 +98,17 @@ func logger(w io.Writer, format string, level slog.Level) *slog.Logger {
 		return slog.New(slog.NewJSONHandler(w, o))
 	}
 	return slog.New(slog.NewTextHandler(w, o))
+}
+
+// checkPushConsumer makes the RocketMQ listener and client of c and subscribes them, without contacting a server.
+func checkPushConsumer(c config.Config, records store.Store, guard dedup.Options) error {
+	l, err := open.Listener(c, records, open.Options{Guard: guard})
+	if err != nil {
+		return err
+	}
+	p, err := open.PushConsumer(c, l)
+	if err != nil {
+		return err
+	}
+	return open.Subscribe(c, l, p, func(context.Context, *primitive.MessageExt) error { return nil })
 }

@@ -57,9 +57,16 @@ func consumed(t *testing.T, c config.Config, ended int) map[string]int {
 	})
 	l, err := open.Listener(c, records, open.Options{Guard: dedup.Options{Observer: observer}})
 	must(t, err)
-	p, err := open.PushConsumer(c, l)
-	must(t, err)
-	must(t, open.Subscribe(c, l, p, func(ctx context.Context, m *primitive.MessageExt) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	go func() {
+		defer stop()
+		select {
+		case <-done:
+		case <-running.Done():
+		}
+	}()
+	must(t, open.Run(running, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
 		mu.Lock()
 		defer mu.Unlock()
 		claim, _ := dedup.FromContext(ctx)
@@ -69,13 +76,9 @@ func consumed(t *testing.T, c config.Config, ended int) map[string]int {
 		}
 		return nil
 	}))
-	must(t, p.Start())
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if ctx.Err() != nil {
 		t.Error("not all messages ended in time")
 	}
-	must(t, l.Shutdown(ctx, p))
 	must(t, closeRecords())
 	mu.Lock()
 	defer mu.Unlock()
@@ -201,9 +204,14 @@ func start(t *testing.T, c config.Config) error {
 	defer func() { must(t, closeRecords()) }()
 	l, err := open.Listener(c, records, open.Options{})
 	must(t, err)
-	p, err := open.PushConsumer(c, l)
-	must(t, err)
-	must(t, open.Subscribe(c, l, p, func(context.Context, *primitive.MessageExt) error { return nil }))
-	defer func() { must(t, p.Shutdown()) }()
-	return p.Start()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() {
+		select {
+		case <-l.Ready():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return open.Run(ctx, c, l, func(context.Context, *primitive.MessageExt) error { return nil })
 }

@@ -14,27 +14,42 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
-// PushConsumer returns the consumer that c describes, for the listener of the same configuration;
-// see [listener.DedupConcurrentListener.NewPushConsumer]. Call [Subscribe], then start it. If c has
-// no instance name, it gets a unique one.
+// Run consumes every topic of c with h until ctx ends, and then drains; see [listener.DedupConcurrentListener.Run].
+// Make l with [Listener] from the same configuration. If the start fails, the error begins with the setting to check.
+func Run(ctx context.Context, c config.Config, l *listener.DedupConcurrentListener, h listener.Handler) error {
+	p, err := PushConsumer(c, l)
+	if err != nil {
+		return err
+	}
+	if err := Subscribe(c, l, p, h); err != nil {
+		return err
+	}
+	if err := NameServers(ctx, c); err != nil && ctx.Err() == nil {
+		return err
+	}
+	err = l.Run(ctx, p)
+	select {
+	case <-l.Ready():
+		return err
+	default:
+		return explained(err, rocketCauses)
+	}
+}
+
+// PushConsumer returns the push consumer that c describes, for the listener of the same configuration. Use it
+// instead of [Run] if topics have different handlers or transactions: subscribe, then call the listener's Run.
 //
-// With rocketmq.tls, all RocketMQ clients of the process use TLS: the client has only one
-// switch.
+// With rocketmq.tls, all RocketMQ clients of the process use TLS: the client has only one switch.
 func PushConsumer(c config.Config, l *listener.DedupConcurrentListener) (rocketmq.PushConsumer, error) {
 	if err := forRocketMQ(c); err != nil {
 		return nil, err
 	}
-	p, err := l.NewPushConsumer(consumerOptions(c)...)
+	p, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, consumerOptions(c)...)...)
 	if err != nil {
 		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
 	}
-	return explainedConsumer{p}, nil
+	return p, nil
 }
-
-// explainedConsumer puts the setting to check in front of the errors of Start.
-type explainedConsumer struct{ rocketmq.PushConsumer }
-
-func (p explainedConsumer) Start() error { return explained(p.PushConsumer.Start(), rocketCauses) }
 
 // forRocketMQ refuses a configuration that is wrong or for another broker.
 func forRocketMQ(c config.Config) error {
@@ -47,6 +62,7 @@ func forRocketMQ(c config.Config) error {
 	return nil
 }
 
+// consumerOptions returns the client options of c that the listener does not know.
 func consumerOptions(c config.Config) []consumer.Option {
 	m := c.RocketMQ
 	from := consumer.ConsumeFromLastOffset
@@ -54,18 +70,14 @@ func consumerOptions(c config.Config) []consumer.Option {
 		from = consumer.ConsumeFromFirstOffset
 	}
 	options := []consumer.Option{
-		consumer.WithGroupName(m.Group),
 		consumer.WithNsResolver(newNameServers(m.NameServers)),
-		consumer.WithNamespace(m.Namespace),
-		consumer.WithInstance(instanceOf(m)),
 		consumer.WithCredentials(credentials(m)),
-		consumer.WithConsumerModel(consumer.Clustering),
 		consumer.WithConsumeFromWhere(from),
-		consumer.WithConsumeMessageBatchMaxSize(m.ConsumeMessageBatchMaxSize),
 		consumer.WithPullBatchSize(int32(m.PullBatchSize)),
 		consumer.WithConsumeGoroutineNums(m.ConsumeGoroutines),
-		consumer.WithConsumeTimeout(m.ConsumeTimeout),
-		consumer.WithMaxReconsumeTimes(int32(m.MaxReconsumeTimes)),
+	}
+	if m.InstanceName != "" {
+		options = append(options, consumer.WithInstance(m.InstanceName))
 	}
 	if m.TLS { // "false" would turn it off for others
 		options = append(options, consumer.WithTls(true))
@@ -110,11 +122,4 @@ func topicOptions(m config.RocketMQ) rmqadmin.Options {
 		o.TLS = &tls.Config{InsecureSkipVerify: true} // as the client does
 	}
 	return o
-}
-
-func instanceOf(m config.RocketMQ) string {
-	if m.InstanceName != "" {
-		return m.InstanceName
-	}
-	return unique("dedup-consumer-")
 }

@@ -7,14 +7,8 @@
 //	c, err := config.Load("consumer.yaml")
 //	records, closeRecords, err := open.Store(ctx, c)
 //	l, err := open.Listener(c, records, open.Options{})
-//	p, err := open.PushConsumer(c, l)
-//	err = open.Subscribe(c, l, p, handle)
-//	err = p.Start()
-//	<-ctx.Done()
-//	err = l.Shutdown(drain, p)
+//	err = open.Run(ctx, c, l, handle)
 //	err = closeRecords()
-//
-// Listener and consumer get the same settings, so that they cannot differ.
 //
 // If your tool only looks at records, use [config.LoadStore] and [Records].
 //

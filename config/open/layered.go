@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -117,4 +118,15 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 // Cache describes the consumers' in-memory cache to package admin.
 func (b behindMemory) Cache() report.Cache {
 	return report.Cache{Retention: b.retention, Memory: "consumers"}
+}
+
+// inBackground calls run in a goroutine, and returns a function that cancels it and waits for it.
+func inBackground(run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = run(ctx) }) // It fails only if it is running already.
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }

@@ -85,7 +85,7 @@ func live(c config.Config) error {
 	}
 	watching, unwatch := context.WithCancel(ctx)
 	watched := make(chan error, 1)
-	go func() { watched <- open.Watch(watching, c, l) }()
+	go func() { watched <- l.Watch(watching) }()
 	callbacks := subscriptions{}
 	err = open.Subscribe(c, l, callbacks, func(_ context.Context, m *primitive.MessageExt) error {
 		if m.GetKeys() == "fails" {

@@ -27,16 +27,10 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 	if err != nil {
 		return nil, nil, err
 	}
-	var records store.Store
-	var stopSweep func()
-	if err = startMySQL(ctx, db, s, options, c.Store.MySQL); err == nil {
-		records, stopSweep, err = keepSwept(s, c.Store.Sweep)
-	}
-	if err != nil {
+	if err := startMySQL(ctx, db, s, options, c.Store.MySQL); err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}
-	return records, func() error {
-		stopSweep()
+	return s, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		_ = s.Wait(ctx) // at worst, an unreleased claim blocks its key for one lease

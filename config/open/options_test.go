@@ -44,9 +44,13 @@ func unusual() config.Config {
 	return c
 }
 
-// given is what the client's options are after all of ours: a struct whose type
-// it keeps to itself.
-func given(options []consumer.Option) reflect.Value {
+// clientOptions returns the client's private options struct for a configuration.
+func clientOptions(t *testing.T, c config.Config) reflect.Value {
+	records, err := memstore.New(memstore.Options{})
+	must(t, err)
+	l, err := open.Listener(c, records, open.Options{})
+	must(t, err)
+	options := l.ConsumerOptions(nil, open.ConsumerOptions(c)...)
 	into := reflect.New(reflect.TypeFor[consumer.Option]().In(0).Elem())
 	for _, o := range options {
 		reflect.ValueOf(o).Call([]reflect.Value{into})
@@ -54,10 +58,10 @@ func given(options []consumer.Option) reflect.Value {
 	return into.Elem()
 }
 
-func TestTheConsumerIsGivenWhatTheListenerRepeats(t *testing.T) {
+func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]config.Config{"defaults": configured(), "all set": unusual()} {
-		client := given(open.ConsumerOptions(c))
+		client := clientOptions(t, c)
 		l, err := open.ListenerOptions(c, open.Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -96,7 +100,7 @@ func TestTheConsumerIsGivenWhatTheListenerRepeats(t *testing.T) {
 func TestEveryConsumerHasAnInstanceNameOfItsOwn(t *testing.T) {
 	t.Parallel()
 	c := configured()
-	name := func() string { return given(open.ConsumerOptions(c)).FieldByName("InstanceName").String() }
+	name := func() string { return clientOptions(t, c).FieldByName("InstanceName").String() }
 	if a, b := name(), name(); a == b || a == "DEFAULT" {
 		t.Errorf("got %q and %q, want two names", a, b)
 	}

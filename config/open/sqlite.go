@@ -25,18 +25,10 @@ func sqliteStore(ctx context.Context, c config.Config) (store.Store, func() erro
 	if err != nil {
 		return nil, nil, err
 	}
-	var records store.Store
-	var stopSweep func()
-	if err = explained(s.Check(ctx), sqliteCauses); err == nil {
-		records, stopSweep, err = keepSwept(s, c.Store.Sweep)
-	}
-	if err != nil {
+	if err := explained(s.Check(ctx), sqliteCauses); err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	return records, func() error {
-		stopSweep()
-		return s.Close()
-	}, nil
+	return s, s.Close, nil
 }
 
 func openSQLite(ctx context.Context, c config.SQLite) (*sqlitestore.Store, error) {

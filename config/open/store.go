@@ -29,8 +29,7 @@ const startTimeout = 10 * time.Second
 // With store.type layered it starts even if the cache cannot be used, and logs an
 // error that names the setting to check.
 //
-// With store.mysql.migrate it creates or updates the table, for as long as ctx allows. With
-// store.sweep it deletes expired records in the background until the store is closed.
+// With store.mysql.migrate it creates or updates the table, for as long as ctx allows.
 // Use [store.As] to find its abilities, or the driver's own type.
 func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func() error, err error) {
 	if err := c.Validate(); err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -43,7 +43,7 @@ func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listene
 	if !c.UsesKafka() {
 		return nil, nil, errors.New("open: the configuration has no section kafka; for RocketMQ use package config/open")
 	}
-	options, err := options(c, o)
+	settings, err := listenerOptions(c, o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -51,27 +51,27 @@ func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listene
 	if err != nil {
 		return nil, nil, err
 	}
-	l, err := kafkalistener.New(c.Kafka.Group, s, options)
+	l, err := kafkalistener.New(c.Kafka.Group, s, settings)
 	return l, client, err
 }
 
-func options(c config.Config, o Options) (kafkalistener.Options, error) {
+func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) {
+	shared, err := options.Shared(c, kafkalistener.DefaultKey(), o.Verifiers, o.Guard)
 	k := c.Kafka
 	out := kafkalistener.Options{
-		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: open.Guard(c, o.Guard),
+		Application: shared.Application, Policy: shared.Policy, Guard: shared.Guard,
+		DrainTimeout: shared.DrainTimeout, NoWatch: shared.NoWatch, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Parallel: k.Parallel, Window: k.Window, Retries: k.Retries,
-		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic, DrainTimeout: c.DrainTimeout,
+		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic,
 	}
 	for order := kafkalistener.OrderKey; order <= kafkalistener.OrderNone; order++ {
 		if order.String() == k.Order {
 			out.Order = order
 		}
 	}
-	out.Policy.MaxAttempts = 0 // a topic's own 0 lifts the limit
-	rules, err := open.Rules(c, kafkalistener.DefaultKey(), o.Verifiers)
-	for _, r := range rules {
+	for _, t := range shared.Topics {
 		out.Topics = append(out.Topics, kafkalistener.Topic{
-			Name: r.Topic.Name, Key: r.Key, MissingKey: r.Missing, Policy: r.Policy, SameKeyAs: r.Topic.SameKeyAs,
+			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
 		})
 	}
 	return out, err

@@ -16,7 +16,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -80,15 +79,6 @@ func TestAConfiguredConsumerSignsInAndSkipsDuplicates(t *testing.T) {
 		if err := <-ended; err != nil || len(got) != 2 || len(runs) != 0 || l.Stats().Duplicates != 1 {
 			t.Errorf("%s: got the runs %v and %d more, %+v, %v; want two and a duplicate", mechanism, got, len(runs), l.Stats(), err)
 		}
-	}
-}
-
-func TestTheDefaultsAreThoseOfTheListener(t *testing.T) {
-	t.Parallel()
-	k := config.Default().Kafka
-	if fmt.Sprint(k.Retries) != fmt.Sprint(kafkalistener.DefaultRetries()) || k.Parallel != kafkalistener.DefaultParallel ||
-		k.Window != kafkalistener.DefaultWindow || k.Order != kafkalistener.OrderKey.String() {
-		t.Errorf("got %+v", k)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -87,7 +88,7 @@ func TestARunEndsWithItsContext(t *testing.T) {
 	})
 	s := demo.Settings{Messages: 1000, Resend: 50, Consumers: 2}
 	err = demo.Run(ctx, s, records, io.Discard, progress)
-	if !errors.Is(err, context.Canceled) || errors.Is(err, listener.ErrDraining) {
+	if !errors.Is(err, context.Canceled) || errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("got %v, want context.Canceled and consumers that were stopped in order", err)
 	}
 }

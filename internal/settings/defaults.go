@@ -9,6 +9,11 @@ import "time"
 const (
 	MaxPendingWrites = 10_000
 	DrainTimeout     = 30 * time.Second
+	Linger           = 200 * time.Microsecond
+
+	RocketMQBatchSize      = 1
+	RocketMQParallel       = 16
+	RocketMQConsumeTimeout = 15 * time.Minute
 )
 
 // Defaults and bounds of dedup.Policy and dedup.Options.

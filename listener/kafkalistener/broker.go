@@ -52,7 +52,7 @@ func (b *Broker) reportMatch(r *kgo.Record, found func(admin.Message) bool) (mor
 	if r.Topic == o.DeadLetterTopic { // restore the original position, from which the default key is made
 		r = original(r)
 	}
-	d, err := b.listener.keyed(r, 0)
+	d, err := b.listener.consumer.Delivery(&item{record: r})
 	return err != nil || found(admin.Message{
 		Key: d.Key, Number: d.Message, ID: fmt.Sprintf("%d@%d", r.Partition, r.Offset), Sent: r.Timestamp,
 		Send: func(ctx context.Context) error { return b.send(ctx, r) },

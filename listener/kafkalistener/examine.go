@@ -29,7 +29,10 @@ const (
 // rights, the members of the group and its offsets. It changes nothing.
 func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 	l := b.listener
-	sources := slices.AppendSeq(slices.Collect(maps.Keys(l.rules)), maps.Keys(l.handlers))
+	sources := l.consumer.Topics()
+	for _, t := range l.options.Topics {
+		sources = append(sources, t.Name)
+	}
 	slices.Sort(sources)
 	sources = slices.Compact(sources)
 	names := append(slices.Clip(sources), l.options.RetryTopic, l.options.DeadLetterTopic)

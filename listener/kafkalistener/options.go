@@ -1,6 +1,7 @@
 package kafkalistener
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,20 +9,14 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Defaults of [Options].
-const (
-	DefaultParallel     = settings.KafkaParallel
-	DefaultWindow       = settings.KafkaWindow
-	DefaultDrainTimeout = settings.DrainTimeout
-	DefaultLinger       = 200 * time.Microsecond
-	DefaultBusyWait     = time.Second // of policies, with OrderNone
-)
-
-// DefaultRetries are the pauses before the retries of a failed record: 19 minutes in all.
-func DefaultRetries() []time.Duration { return settings.KafkaRetries() }
+// defaultBusyWait is the BusyWait of policies with OrderNone. Most handlers are quick, so a duplicate waits for
+// a moment before it moves to the retry topic.
+const defaultBusyWait = time.Second
 
 // Order says which records wait for each other. Zero means OrderKey.
 type Order uint8
@@ -74,49 +69,60 @@ type Options struct {
 	Policy     dedup.Policy // for all other topics
 
 	Order    Order // which records wait for each other
-	Parallel int   // how many handlers run at once; 0: DefaultParallel
+	Parallel int   // how many handlers run at once; 0: 32
 
 	// Window is how many records of a partition may be read beyond its first unfinished one. If
-	// that one takes long, the partition waits for it then. 0: DefaultWindow.
+	// that one takes long, the partition waits for it then. 0: 10,000.
 	Window int
 
 	// Retries are the pauses before a failed record runs again. After the last retry it goes to
-	// the dead-letter topic. nil: DefaultRetries; an empty slice: no retries.
+	// the dead-letter topic. nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none.
 	Retries []time.Duration
 
 	RetryTopic      string // for OrderNone and replays; "": the group with "-retry" behind it
 	DeadLetterTopic string // "": the group with "-dead" behind it
 
-	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: DefaultDrainTimeout
+	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: 30 seconds
 
-	// Guard has the observer, the logger and the timeouts. Its Linger is DefaultLinger if it is 0; -1 is none.
+	NoWatch bool          // Run detects no lost records and saves no counts for dedupctl
+	NoSweep bool          // Run deletes no expired records from a database
+	Sweep   sweep.Options // how Run deletes them
+
+	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
 	Guard dedup.Options
 }
 
-func (o Options) withDefaults(group string) Options {
-	or(&o.Application, group)
-	or(&o.MissingKey, key.MissingDefault)
-	or(&o.Order, OrderKey)
-	or(&o.Parallel, DefaultParallel)
-	or(&o.Window, DefaultWindow)
-	or(&o.RetryTopic, group+"-retry")
-	or(&o.DeadLetterTopic, group+"-dead")
-	or(&o.DrainTimeout, DefaultDrainTimeout)
-	or(&o.Guard.Linger, DefaultLinger)
-	if o.Key == nil {
-		o.Key = DefaultKey()
+// shared returns the options that do not depend on the broker.
+func (o Options) shared(group string) consumer.Options {
+	shared := consumer.Options{
+		Group: group, Application: o.Application, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
+	for _, t := range o.Topics {
+		shared.Topics = append(shared.Topics, consumer.Topic{
+			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
+		})
+	}
+	return shared
+}
+
+// withDefaults fills in the defaults of the options that are specific to Kafka.
+func (o Options) withDefaults(group string) Options {
+	o.Order = cmp.Or(o.Order, OrderKey)
+	o.Parallel = cmp.Or(o.Parallel, settings.KafkaParallel)
+	o.Window = cmp.Or(o.Window, settings.KafkaWindow)
+	o.RetryTopic = cmp.Or(o.RetryTopic, group+"-retry")
+	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, group+"-dead")
 	if o.Retries == nil {
-		o.Retries = DefaultRetries()
+		o.Retries = settings.KafkaRetries()
 	}
 	return o
 }
 
-// complete gives a policy without AttemptRetention one that fits Retries. Before a duplicate moves to the retry
-// topic, it waits for a moment: most handlers are quick.
-func (o Options) complete(p dedup.Policy) dedup.Policy {
+// fitPolicy fills in the defaults of p. The default AttemptRetention covers the longest pause of Retries.
+func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
-		or(&p.BusyWait, DefaultBusyWait)
+		p.BusyWait = cmp.Or(p.BusyWait, defaultBusyWait)
 	}
 	if p.AttemptRetention == 0 && len(o.Retries) > 0 {
 		p.AttemptRetention = max(settings.AttemptRetention, slices.Max(o.Retries)+p.WithDefaults().Lease)
@@ -133,14 +139,7 @@ func (o Options) ownTopics() []string {
 	return []string{o.DeadLetterTopic}
 }
 
-func or[T comparable](field *T, standard T) {
-	var zero T
-	if *field == zero {
-		*field = standard
-	}
-}
-
-// topicPattern is what Kafka allows.
+// topicPattern matches the topic names that Kafka allows.
 var topicPattern = settings.KafkaTopic
 
 const (
@@ -148,7 +147,7 @@ const (
 	maxWindow   = settings.MaxKafkaWindow
 )
 
-// validate lists every mistake. Of the policies, each must fit Retries.
+// validate reports every mistake in the options that are specific to Kafka, and policies that do not fit Retries.
 func (o Options) validate() error {
 	var errs []error
 	refuse := func(format string, args ...any) {
@@ -158,13 +157,10 @@ func (o Options) validate() error {
 		refuse("Options.Order is %v, want OrderKey, OrderPartition or OrderNone", o.Order)
 	}
 	if o.Parallel < 1 || o.Parallel > maxParallel {
-		refuse("Options.Parallel is %d, want 1 to %d, or 0 for %d", o.Parallel, maxParallel, DefaultParallel)
+		refuse("Options.Parallel is %d, want 1 to %d, or 0 for %d", o.Parallel, maxParallel, settings.KafkaParallel)
 	}
 	if o.Window < 1 || o.Window > maxWindow {
-		refuse("Options.Window is %d, want 1 to %d, or 0 for %d", o.Window, maxWindow, DefaultWindow)
-	}
-	if o.DrainTimeout < 0 {
-		refuse("Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
+		refuse("Options.Window is %d, want 1 to %d, or 0 for %d", o.Window, maxWindow, settings.KafkaWindow)
 	}
 	for i, d := range o.Retries {
 		if d < 0 {
@@ -181,26 +177,11 @@ func (o Options) validate() error {
 	if o.RetryTopic == o.DeadLetterTopic {
 		refuse("Options.RetryTopic and DeadLetterTopic are both %q, want two topics", o.RetryTopic)
 	}
+	for where, p := range o.shared("").Policies {
+		p = o.fitPolicy(p)
+		for _, err := range settings.CheckKafkaRetries(o.Retries, p.Lease, p.Retention, p.AttemptRetention) {
+			refuse("%s.%w", where, err)
+		}
+	}
 	return errors.Join(errs...)
-}
-
-// check reports what is wrong with the settings of a topic.
-func (o Options) check(name string, r rule) error {
-	var errs []error
-	if err := r.policy.Validate(); err != nil {
-		errs = append(errs, err)
-	}
-	if r.missing > key.MissingDeadLetter {
-		errs = append(errs, fmt.Errorf("MissingKey is %v, want MissingDefault, MissingRetry or MissingDeadLetter", r.missing))
-	}
-	if _, err := r.key.Expression(); err != nil {
-		errs = append(errs, err)
-	}
-	for _, err := range settings.CheckKafkaRetries(o.Retries, r.policy.Lease, r.policy.Retention, r.policy.AttemptRetention) {
-		errs = append(errs, fmt.Errorf("Policy.%w", err))
-	}
-	if len(errs) == 0 {
-		return nil
-	}
-	return fmt.Errorf("kafkalistener: %s: %w", name, errors.Join(errs...))
 }

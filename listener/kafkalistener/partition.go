@@ -27,9 +27,6 @@ type item struct {
 	retries int           // the number of retries so far
 	pause   time.Duration // the delay before the first run
 
-	// Only the worker that runs the item uses these two fields and retries.
-	interrupted bool // the latest run failed because the store was down or the consumer was stopping
-
 	partition *partition
 	size      int
 	key       string

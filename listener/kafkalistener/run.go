@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// commitTime is how long Kafka may take for the last offsets.
+// commitTime limits a commit of offsets, and the last writes to the store at shutdown.
 const commitTime = 10 * time.Second
 
-// run is one call of Run.
+// run is the state of a running Listener.
 type run struct {
 	*Listener
 	scheduler *scheduler
@@ -28,8 +27,9 @@ type run struct {
 // Run consumes the subscribed topics until ctx ends. Pass the options of the client that say
 // how to reach Kafka, such as kgo.SeedBrokers and kgo.DialTLS; Run sets those of the consumer
 // group, and reads committed records only. If the dead-letter topic or the retry topic is
-// missing, Run creates it. It returns an error if Kafka refuses the user or does not answer at
-// the start, or if the key setting of a topic has changed; see [Listener.Ready] for other problems.
+// missing, Run creates it. It returns an error if the store cannot be used, if Kafka refuses the user or does not
+// answer at the start, or if the key setting of a topic has changed; see [Listener.Ready] for other problems.
+// While it runs, it detects lost records, saves the counts for dedupctl, and deletes expired records.
 //
 // A group's first start on a topic begins at its oldest record, or at its end with
 // kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()). kgo.ConsumeResetOffset means the same. Later
@@ -40,29 +40,30 @@ type run struct {
 // error tells how many are left; their records come again. The error also tells how many
 // successes the store has not recorded. Otherwise Run returns nil. A listener can run only once.
 func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
-	if len(l.handlers) == 0 {
+	topics := l.consumer.Topics()
+	if len(topics) == 0 {
 		return errors.New("kafkalistener: run: call Subscribe first")
 	}
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New("kafkalistener: run was called before")
 	}
-	if err := l.status.CheckKeys(ctx, slices.Sorted(maps.Keys(l.handlers))...); err != nil {
-		return fmt.Errorf("kafkalistener: run: %w", err)
-	}
 	r := &run{Listener: l, scheduler: newScheduler(l.options)}
-	handling, cancel := context.WithCancelCause(context.Background())
-	defer cancel(nil)
-	go r.dispatch(handling)
-	drain := sync.OnceValue(func() error { return errors.Join(r.drain(cancel), r.flush()) })
+	return l.consumer.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
+}
+
+// consume joins the group and processes records until ctx ends. Then it drains and commits the last offsets.
+func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
+	go r.dispatch(r.consumer.HandlerContext())
+	drain := sync.OnceValue(r.drain)
 	m := &member{
-		group: l.group, topics: slices.Sorted(maps.Keys(l.handlers)), log: l.log, status: l.status,
-		retryTopic: l.options.RetryTopic, ownTopics: l.options.ownTopics(),
-		history: &history{group: l.group, store: l.status.Reporter},
+		group: r.group, topics: topics, log: r.consumer.Log, status: r.status,
+		retryTopic: r.options.RetryTopic, ownTopics: r.options.ownTopics(),
+		history: &history{group: r.group, store: r.status.Reporter},
 		connect: kgo.NewClient, rewind: r.scheduler.rewind,
 		consume: func(session context.Context, s *session) error {
 			r.poll(session, s)
 			if ctx.Err() != nil {
-				_ = drain() // it needs the client; Run returns the error
+				_ = drain() // The drain needs the client. Its error is returned below.
 				r.commit(s.client)
 			}
 			return nil
@@ -78,7 +79,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	return errors.Join(err, drain())
 }
 
-// poll hands what is fetched to the board until ctx ends.
+// poll passes fetched records to the scheduler until ctx ends.
 func (r *run) poll(ctx context.Context, s *session) {
 	for r.scheduler.waitForRoom(ctx); ctx.Err() == nil; r.scheduler.waitForRoom(ctx) {
 		fetches := s.client.PollRecords(ctx, pollRecords)
@@ -92,7 +93,7 @@ func (r *run) poll(ctx context.Context, s *session) {
 	}
 }
 
-// pollRecords is how many records are handed over at once.
+// pollRecords is the largest number of records that one poll takes from the client.
 const pollRecords = 1000
 
 func (r *run) items(records []*kgo.Record) []item {
@@ -112,76 +113,50 @@ func (r *run) items(records []*kgo.Record) []item {
 // maxBatch is how many records share their calls to the store.
 const maxBatch = 32
 
-// dispatch runs records until the board is closed.
+// dispatch starts a goroutine for each batch of records that may run, until the scheduler is closed.
 func (r *run) dispatch(ctx context.Context) {
 	limit := maxBatch
-	for _, h := range r.handlers {
-		if h.tx != nil {
-			limit = 1
-		}
+	if r.usesTx { // Transactions cannot share their calls to the store.
+		limit = 1
 	}
+	settle := func(it *consumer.Item[*item]) { r.settle(ctx, it) }
 	for items := r.scheduler.take(limit); items != nil; items = r.scheduler.take(limit) {
 		go func() {
-			if len(items) == 1 {
-				r.settle(items[0], r.deliver(ctx, items[0]))
-			} else {
-				r.deliverEach(ctx, items)
-			}
+			batch := r.consumer.NewBatch(items)
+			defer r.consumer.Release(batch)
+			r.consumer.ProcessEach(ctx, batch.Items, settle)
 		}()
 	}
 }
 
-// settle acts on the result of a delivery: it finishes the item, schedules another attempt, or sends the record
-// to the retry topic or the dead-letter topic. It does not block.
-func (r *run) settle(it *item, result dedup.Result) {
+// settle acts on the result of a delivery: it finishes the record, schedules another attempt, or sends the record
+// to the retry topic or the dead-letter topic. It does not wait for Kafka.
+func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
+	it, result := delivered.Source, &delivered.Result
+	interrupted := result.Outcome == dedup.Failed && ctx.Err() != nil || r.consumer.FailedInOutage(ctx, delivered)
 	r.scheduler.releaseWorker()
-	switch fate, pause := r.options.judge(&result, it); fate {
-	case finished:
+	next, pause := r.options.nextAction(result, it, interrupted)
+	switch next {
+	case acknowledge:
 		r.scheduler.finish(it)
-	case again:
+	case retryInPlace:
 		r.scheduler.retryAfter(it, pause)
-	case moved:
+	case retryInTopic:
 		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
-	case dead:
-		go r.moveDead(it, result)
+	case deadLetter:
+		go r.forwardDead(it, delivered.Delivery, *result)
 	}
 }
 
-// moveDead shows operators that an item is a dead letter, and sends it to the dead-letter topic.
-func (r *run) moveDead(it *item, result dedup.Result) {
-	if d, err := r.keyed(it.record, it.retries); err == nil {
-		r.guard.MarkDead(context.Background(), d, result)
+// forwardDead notes in the store that a record is a dead letter, and sends it to the dead-letter topic.
+func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
+	if d.Err == nil {
+		r.consumer.Guard.MarkDead(context.Background(), d, result)
 	}
 	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
 
-// deliverEach delivers items together. One with the key of another has to wait for that.
-func (r *run) deliverEach(ctx context.Context, items []*item) {
-	ds, own := make([]dedup.Delivery, 0, len(items)), make([]*item, 0, len(items))
-	seen := make(map[store.Key]bool, len(items))
-	for _, it := range items {
-		d, err := r.address(it)
-		switch {
-		case err != nil:
-			r.settle(it, r.deliver(ctx, it))
-			continue
-		case seen[d.Key]:
-			r.scheduler.releaseWorker()
-			r.scheduler.retryAfter(it, 0)
-			continue
-		}
-		seen[d.Key] = true
-		ds, own = append(ds, d), append(own, it)
-	}
-	r.guard.DeliverBatch(ctx, ds, dedup.BatchOptions{
-		Handler:  func(ctx context.Context, i int) error { return r.handle(ctx, own[i]) },
-		OnResult: func(i int, result dedup.Result) { r.settle(own[i], result) },
-		Parallel: len(ds),
-	})
-}
-
-// revoked lets the running records of partitions finish that another consumer gets, and
-// commits how far they are.
+// revoked is called when partitions go to another consumer. It lets their running records finish and commits.
 func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	limit := 30 * time.Second
 	if t, ok := client.OptValue(kgo.RebalanceTimeout).(time.Duration); ok {
@@ -207,31 +182,17 @@ func (r *run) commit(client *kgo.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), commitTime)
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
-		r.log.Warn("dedup: offsets could not be committed: finished records come again and are skipped",
+		r.consumer.Log.Warn("dedup: offsets could not be committed: finished records come again and are skipped",
 			"consumerGroup", r.group, "error", err)
 	}
 }
 
-// drain ends what runs.
-func (r *run) drain(cancel context.CancelCauseFunc) error {
-	idle := r.scheduler.close()
-	r.guard.StopWaiting()
-	ctx, stop := context.WithTimeout(context.Background(), r.options.DrainTimeout)
-	defer stop()
-	for _, all := range idle {
-		select {
-		case <-all:
-		case <-ctx.Done():
-			defer cancel(dedup.ErrDraining)
-			return fmt.Errorf("kafkalistener: drain ran out of time: %d handlers are still running: %w",
-				r.scheduler.runningCount(), dedup.ErrDraining)
-		}
-	}
-	return nil
-}
-
-func (r *run) flush() error {
-	ctx, cancel := context.WithTimeout(context.Background(), commitTime)
+// drain waits for the running handlers, and then for the store to record their successes.
+func (r *run) drain() error {
+	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.DrainTimeout())
 	defer cancel()
-	return r.guard.Flush(ctx)
+	err := r.consumer.Drain(ctx, r.scheduler.runningCount, r.scheduler.close()...)
+	ctx, cancel = context.WithTimeout(context.Background(), commitTime)
+	defer cancel()
+	return errors.Join(err, r.consumer.Guard.Flush(ctx))
 }

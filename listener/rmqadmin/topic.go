@@ -26,8 +26,8 @@ type Options struct {
 }
 
 // EnsureRetryTopic creates the retry topic of group on every broker that lacks it. It needs an
-// administrator. [listener.DedupConcurrentListener.NewPushConsumer] does without it; with the client's own
-// consumer, call it before the start, or the first retry of a new group takes 40 seconds.
+// administrator. [listener.DedupConcurrentListener.Run] does without it; if you start the
+// consumer yourself, call it first, or the first retry of a new group takes 40 seconds.
 //
 // Any number of processes may call it, at any time; an existing topic is not changed. It
 // returns when the name servers know the topic, and gives up after 30 seconds if ctx has no

@@ -14,6 +14,8 @@ import (
 	_ "github.com/go-sql-driver/mysql" // registers the driver
 	"github.com/redis/go-redis/v9"
 
+	"github.com/apache/rocketmq-client-go/v2"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -52,7 +54,7 @@ func main() {
 		MissingKey: key.MissingDeadLetter,
 	})
 	check(err)
-	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, charge))
 	check(c.Start())

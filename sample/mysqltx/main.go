@@ -13,6 +13,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/apache/rocketmq-client-go/v2"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -44,7 +46,7 @@ func main() {
 		MissingKey: key.MissingDeadLetter, // a message without one is not saved
 	})
 	check(err)
-	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
 	check(c.Start())

@@ -59,7 +59,7 @@ func main() {
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
 
-	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, saveOrder)))
 	check(c.Start())

@@ -77,7 +77,7 @@ func main() {
 		Policy:     dedup.Policy{Verifier: s.verify},
 	})
 	check(err)
-	c, err := l.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, s.saveOrder))
 

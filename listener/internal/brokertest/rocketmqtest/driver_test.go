@@ -349,7 +349,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}
-	c, err := l.NewPushConsumer(options...)
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, options...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -359,15 +359,27 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if err := l.Subscribe(c, d.name, d.selector, handle); err != nil {
 		return nil, err
 	}
-	return member{l, c}, c.Start()
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- l.Run(ctx, c) }()
+	select {
+	case <-l.Ready():
+		return member{l, sync.OnceValue(func() error {
+			cancel()
+			return <-ended
+		})}, nil
+	case err := <-ended:
+		cancel()
+		return nil, err
+	}
 }
 
 type member struct {
 	*listener.DedupConcurrentListener
-	client rocketmq.PushConsumer
+	stop func() error
 }
 
-func (m member) Stop() error { return m.Shutdown(context.Background(), m.client) }
+func (m member) Stop() error { return m.stop() }
 
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)

@@ -24,10 +24,10 @@ func (c Conflict) String() string { return fmt.Sprintf("%s is %v: %s", c.Field, 
 // [NewDedupConcurrentListener] returns the fatal ones as an error and logs the others.
 func (o Options) Conflicts(p dedup.Policy) []Conflict { return o.conflicts(p, true) }
 
-// conflicts implements Conflicts. sends says whether the listener can publish retries itself. It cannot with a
-// consumer from rocketmq.NewPushConsumer, and more settings conflict then.
-func (o Options) conflicts(p dedup.Policy, sends bool) (found []Conflict) {
-	o, p = o.withDefaults(""), p.WithDefaults()
+// conflicts implements Conflicts. canSend says whether the listener can publish retries itself. It cannot if the
+// consumer was made without ConsumerOptions, and more settings conflict then.
+func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
+	o, p = o.withDefaults(), p.WithDefaults()
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
 		return nil // wrong by themselves
 	}
@@ -41,7 +41,7 @@ func (o Options) conflicts(p dedup.Policy, sends bool) (found []Conflict) {
 	patience, budget := table.patience(o.MaxReconsumeTimes, o.LastWait), table.budget(o.MaxReconsumeTimes)
 	conflict(p.Lease >= patience, true, "Lease", p.Lease, "after a crash of its consumer a message is retried for %v "+
 		"at most, then it goes to the dead-letter queue without a run: shorten Lease or raise MaxReconsumeTimes", patience)
-	if !sends {
+	if !canSend {
 		conflict(p.Lease < patience && p.Lease >= o.LastWait, false, "Lease", p.Lease, "if a consumer crashes at the last "+
 			"retry, its message waits only %v and goes to the dead-letter queue without another run: shorten Lease", o.LastWait)
 		conflict(p.Lease < patience && p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime, "all retries take "+
@@ -65,33 +65,27 @@ func (o Options) conflicts(p dedup.Policy, sends bool) (found []Conflict) {
 	conflict(p.BusyWait > 0 && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout && p.MaxConsumeTime < o.ConsumeTimeout, false,
 		"BusyWait", p.BusyWait, "with MaxConsumeTime, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
 			"message that is still running: shorten BusyWait or raise ConsumeTimeout", p.MaxConsumeTime, o.ConsumeTimeout)
-	holds := p.OnStoreDown != dedup.WaitForStore || o.complete(p).OnStoreDown == dedup.WaitForStore
+	holds := p.OnStoreDown != dedup.WaitForStore || o.fitPolicy(p).OnStoreDown == dedup.WaitForStore
 	conflict(!holds && p.MaxConsumeTime < o.ConsumeTimeout, false, "StoreWait", p.StoreWait, "messages do not wait "+
 		"while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsumeTime, Lease and BusyWait: raise it, "+
 		"shorten MaxConsumeTime, or set RetryLater if you want this", o.ConsumeTimeout)
 	return found
 }
 
-// Warnings returns a sentence for each setting that works but fits badly, with the
-// change that helps. [NewDedupConcurrentListener] logs them.
-func (o Options) Warnings() []string { return o.warnings(true) }
-
-// warnOfClientConsumer logs the warnings that apply only to a consumer that is not from NewPushConsumer.
-func (l *DedupConcurrentListener) warnOfClientConsumer() {
+// warnOfPlainConsumer logs the warnings that apply only to a consumer that was made without ConsumerOptions.
+func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	logged := l.options.warnings(true)
 	for _, w := range l.options.warnings(false) {
 		if !slices.Contains(logged, w) {
-			l.log.Warn("dedup: "+w+", or make the consumer with the listener's NewPushConsumer", "consumerGroup", l.group)
+			l.core.Log.Warn("dedup: "+w+", or make the consumer with the listener's ConsumerOptions",
+				"consumerGroup", l.group)
 		}
 	}
 }
 
-func (o Options) warnings(sends bool) (warnings []string) {
-	if unkeyed := o.unkeyed(); unkeyed != "" {
-		warnings = append(warnings, unkeyed+": Key is not set: an order that the producer sends again runs again; "+
-			"only redeliveries are recognised: set Key, or set it to DefaultKey() if you want this")
-	}
-	o.eachConflict(sends, func(where string, c Conflict) {
+// warnings returns a sentence for each conflict that is not fatal.
+func (o Options) warnings(canSend bool) (warnings []string) {
+	o.eachConflict(canSend, func(where string, c Conflict) {
 		if !c.Fatal {
 			warnings = append(warnings, where+": "+c.String())
 		}
@@ -99,33 +93,13 @@ func (o Options) warnings(sends bool) (warnings []string) {
 	return warnings
 }
 
-// eachConflict calls f for the conflicts of every policy. That for all other topics is
-// told in front of those that have it from there.
-func (o Options) eachConflict(sends bool, f func(where string, c Conflict)) {
-	for _, c := range o.conflicts(o.Policy, sends) {
-		f("Options.Policy", c)
-	}
-	for i, t := range o.Topics {
-		for _, c := range o.conflicts(t.Policy.Over(o.Policy), sends) {
-			f(fmt.Sprintf("Options.Topics[%d] (%s): Policy", i, t.Name), c)
+// eachConflict calls f for every conflict of the default policy, and then of each topic's policy.
+func (o Options) eachConflict(canSend bool, f func(where string, c Conflict)) {
+	for where, policy := range o.shared("").Policies {
+		for _, c := range o.conflicts(policy, canSend) {
+			f(where, c)
 		}
 	}
-}
-
-// unkeyed names a topic for which nobody chose a key.
-func (o Options) unkeyed() string {
-	if o.Key != nil {
-		return ""
-	}
-	for _, t := range o.Topics {
-		if t.Key == nil {
-			return "topic " + t.Name
-		}
-	}
-	if len(o.Topics) == 0 {
-		return "all topics"
-	}
-	return ""
 }
 
 // latest is how long a copy may stay away that is sent back, because it failed or its

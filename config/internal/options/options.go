@@ -1,0 +1,48 @@
+// Package options translates a configuration into the options that the listeners of all brokers share.
+package options
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+// Shared returns the broker-neutral options of c. Topics without a key setting get defaultKey, and verifiers are by
+// topic. The fields of guard that are set take precedence over the configuration.
+func Shared(
+	c config.Config, defaultKey key.Func, verifiers map[string]dedup.Verifier, guard dedup.Options,
+) (consumer.Options, error) {
+	guard.Linger = cmp.Or(guard.Linger, c.Linger, -1) // A file turns lingering off with 0, and Go code with -1.
+	guard.MaxPendingWrites = cmp.Or(guard.MaxPendingWrites, c.MaxPendingWrites)
+	o := consumer.Options{
+		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,
+		DrainTimeout: c.DrainTimeout, NoWatch: !c.Store.Watch, NoSweep: !c.Store.Sweep.Enabled,
+		Sweep: sweep.Options{Every: c.Store.Sweep.Every, Batch: c.Store.Sweep.Batch, Share: c.Store.Sweep.Share},
+	}
+	// Each topic gets a complete policy, in which 0 turns these two off. The default policy must not fill them in.
+	o.Policy.MaxAttempts, o.Policy.BusyWait = 0, 0
+	var errs []error
+	for _, t := range c.Topics {
+		f, errKey := key.Parse(c.KeyOf(t), defaultKey)
+		missing, errMissing := key.ParseMissing(t.MissingKey)
+		errs = append(errs, errKey, errMissing)
+		policy := c.PolicyOf(t)
+		policy.Verifier = verifiers[t.Name]
+		o.Topics = append(o.Topics, consumer.Topic{
+			Name: t.Name, Key: f, MissingKey: missing, Policy: policy, KeyWithoutTag: t.KeyWithoutTag, SameKeyAs: t.SameKeyAs,
+		})
+	}
+	for topic := range verifiers {
+		if !slices.ContainsFunc(c.Topics, func(t config.Topic) bool { return t.Name == topic }) {
+			errs = append(errs, fmt.Errorf("open: Options.Verifiers: topic %q is not in the configuration", topic))
+		}
+	}
+	return o, errors.Join(errs...)
+}

@@ -1,0 +1,124 @@
+// Package consumer is the part of a listener that is the same for every broker. It keeps the key function, the
+// policy and the handler of each topic, gives every message its business key, passes messages to the engine, and
+// runs the background tasks. A listener only decodes messages, acknowledges them and schedules their retries.
+//
+// Start with [New]. [Consumer.Process] handles messages, and [Consumer.Run] is the life cycle.
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+// Broker is what differs between brokers. M is the broker's message type.
+type Broker[M any] struct {
+	Name       string   // of the listener's package; error texts begin with it
+	DefaultKey key.Func // identifies a message by its place on the broker
+
+	// Decode describes a message in broker-neutral terms. The second argument is zero when it is called.
+	Decode func(M, *Message)
+
+	// FitPolicy fills in the defaults of a policy and fits it to the broker's retries and timeouts.
+	FitPolicy func(dedup.Policy) dedup.Policy
+
+	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.
+	KeyAlias func(name string) string
+}
+
+// Consumer runs the handlers of one consumer group once per business key. It is safe for concurrent use.
+type Consumer[M any] struct {
+	Guard  *dedup.Guard
+	Health *health.Reporter
+	Log    *slog.Logger
+
+	broker     Broker[M]
+	options    Options
+	store      store.Store
+	sweeper    *sweep.Loop // nil if the store needs none or NoSweep is set
+	rules      map[string]*rule
+	fallback   *rule // for topics that are not in rules
+	handlers   handlers[M]
+	batches    sync.Pool // of *Batch[M]
+	deliveries pool.Slices[dedup.Delivery]
+	logged     onceSet
+	running    atomic.Bool
+
+	handlerContext context.Context
+	cancelHandlers context.CancelCauseFunc
+}
+
+// rule has the settings of one topic, with all defaults filled in.
+type rule = Topic
+
+// New returns a consumer, and logs settings that are probably mistakes. The options must have passed
+// [Options.Validate]. The store is not contacted.
+func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
+	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*rule{}}
+	for _, warning := range o.warnings(s) {
+		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
+	}
+	o = o.withDefaults(s, b.DefaultKey)
+	c.options, c.fallback = o, c.newRule(o, Topic{})
+	for _, t := range o.Topics {
+		c.rules[t.Name] = c.newRule(o, t)
+	}
+	c.handlerContext, c.cancelHandlers = context.WithCancelCause(context.Background())
+	c.Health = health.NewReporter(o.Application, o.Group, s, c.Log)
+	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), c.Health)
+	var err error
+	if table, ok := store.As[store.Sweeper](s); ok && !o.NoSweep {
+		o.Sweep.Logger = cmp.Or(o.Sweep.Logger, c.Log)
+		if c.sweeper, err = sweep.New(table, o.Sweep); err != nil {
+			return nil, err
+		}
+		o.Guard.Gaugers = append(o.Guard.Gaugers, c.sweeper)
+	}
+	if c.Guard, err = dedup.New(c.Health.ProtectKeys(s, c.keySetting), o.Guard); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Application returns the first part of every key, with the namespace if that belongs to it.
+func (c *Consumer[M]) Application() string { return c.options.Application }
+
+// DrainTimeout returns Options.DrainTimeout, or its default.
+func (c *Consumer[M]) DrainTimeout() time.Duration { return c.options.DrainTimeout }
+
+func (c *Consumer[M]) newRule(o Options, t Topic) *rule {
+	if t.Key == nil {
+		t.Key = o.Key
+	}
+	t.MissingKey = cmp.Or(t.MissingKey, o.MissingKey)
+	t.Policy = c.broker.FitPolicy(t.Policy.Over(o.Policy))
+	return &t
+}
+
+func (c *Consumer[M]) ruleOf(topic string) *rule {
+	if r := c.rules[topic]; r != nil {
+		return r
+	}
+	return c.fallback
+}
+
+// keySetting describes how a topic's business keys are made, so that a changed setting can be noticed.
+func (c *Consumer[M]) keySetting(topic string) health.KeySetting {
+	r := c.ruleOf(topic)
+	name := health.KeyName(r.Key, c.broker.DefaultKey, r.KeyWithoutTag)
+	if c.broker.KeyAlias != nil {
+		name = c.broker.KeyAlias(name)
+	}
+	return health.KeySetting{Name: name, SameAs: r.SameKeyAs, Policy: r.Policy}
+}

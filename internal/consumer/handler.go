@@ -1,0 +1,88 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+)
+
+// Handler is the user's function for a topic. Set Tx, or One, or both One and Batch.
+type Handler[M any] struct {
+	One   func(context.Context, M) error
+	Batch func(context.Context, ...M) error // gets the new messages of a batch in one call
+	Tx    func(context.Context, *sql.Tx, M) error
+}
+
+// handlers maps topics to their handlers.
+type handlers[M any] struct {
+	mu       sync.RWMutex // guards the fields below
+	byTopic  map[string]*Handler[M]
+	fallback *Handler[M] // the handler from AddHandler, as long as there is only one
+	added    int
+}
+
+// CheckHandler returns an error if the handler is nil, or needs transactions that the store or the topic's policy
+// cannot give.
+func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
+	switch {
+	case h.One == nil && h.Tx == nil:
+		return errors.New("the handler is nil")
+	case h.Tx != nil && !c.Guard.Transacts():
+		return dedup.ErrTxUnsupported
+	case h.Tx != nil && c.ruleOf(topic).Policy.Mode == dedup.Shadow:
+		return errors.New("shadow mode has no transactions: use Subscribe, or dedup.Enforce")
+	}
+	return nil
+}
+
+// SetHandler makes h the handler of a topic. It is cheap enough to be called for every message.
+func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {
+	s := &c.handlers
+	s.mu.RLock()
+	current := s.byTopic[topic]
+	s.mu.RUnlock()
+	if current == h {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byTopic == nil {
+		s.byTopic = map[string]*Handler[M]{}
+	}
+	s.byTopic[topic] = h
+}
+
+// AddHandler registers a handler whose topics may not be known yet. As long as it is the only one, it gets the
+// messages of all topics.
+func (c *Consumer[M]) AddHandler(h *Handler[M]) {
+	s := &c.handlers
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.added++
+	s.fallback = h
+	if s.added > 1 {
+		s.fallback = nil
+	}
+}
+
+// Topics returns the sorted names of the topics that were passed to SetHandler.
+func (c *Consumer[M]) Topics() []string {
+	c.handlers.mu.RLock()
+	defer c.handlers.mu.RUnlock()
+	return slices.Sorted(maps.Keys(c.handlers.byTopic))
+}
+
+// find returns the handler of a topic, or nil if none is known.
+func (s *handlers[M]) find(topic string) *Handler[M] {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if h := s.byTopic[topic]; h != nil {
+		return h
+	}
+	return s.fallback
+}

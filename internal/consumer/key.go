@@ -1,0 +1,116 @@
+package consumer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Reasons for which a message does not run.
+var (
+	// ErrKey is wrapped when a message has no business key, or its key function failed or panicked.
+	ErrKey = errors.New("dedup: no business key")
+	// ErrNoHandler is wrapped when no handler is known for the topic of a message.
+	ErrNoHandler = errors.New("dedup: no handler for this topic: subscribe all processes of the group to the same topics")
+)
+
+// Message is a broker's message in broker-neutral terms.
+type Message struct {
+	Fields      key.Message      // what key functions see
+	Topic       string           // the topic that it was first sent to, without a namespace
+	Number      uint64           // the same for all deliveries of this message, and for no other message
+	Properties  dedup.Properties // for tracing
+	Redelivered bool
+	Last        bool  // the broker has no retry left for it
+	Err         error // why it cannot run, such as a body that cannot be decompressed
+}
+
+// Delivery returns the key and the policy that a message gets. The error says why it would not run.
+func (c *Consumer[M]) Delivery(source M) (dedup.Delivery, error) {
+	var m Message
+	var d dedup.Delivery
+	c.broker.Decode(source, &m)
+	err := c.fillDelivery(&d, &m, c.ruleOf(m.Topic))
+	return d, err
+}
+
+// fillDelivery computes the key of a message, and returns an error if the message must not run.
+func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *rule) error {
+	d.Key = store.Key{Application: c.options.Application, Topic: m.Topic}
+	if !r.KeyWithoutTag {
+		d.Key.Tag = m.Fields.Tag
+	}
+	d.Policy, d.Redelivered, d.Message, d.Properties = r.Policy, m.Redelivered, m.Number, m.Properties
+	if m.Err != nil && m.Last {
+		return dedup.Permanent(m.Err)
+	}
+	if m.Err != nil {
+		return m.Err
+	}
+	id, err := callKey(r.Key, &m.Fields)
+	if err != nil || id == "" {
+		return c.missingKey(d, m, r, err)
+	}
+	d.Key.ID = id
+	return nil
+}
+
+// missingKey applies the topic's MissingKey setting to a message whose key function found nothing or failed with
+// err. It returns nil if the message runs under the broker's default key.
+func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *rule, err error) error {
+	if err == nil && r.MissingKey == key.MissingDefault || r.Policy.Mode == dedup.Shadow {
+		d.Fallback = true
+		if d.Key.ID, err = c.broker.DefaultKey(&m.Fields); err == nil {
+			return nil
+		}
+	}
+	if err == nil {
+		err = errors.New("it finds nothing")
+	}
+	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, c.messageID(m), keyExpression(r), err)
+	if r.MissingKey == key.MissingDeadLetter || m.Last {
+		return dedup.Permanent(neverRanError{err})
+	}
+	return err
+}
+
+// messageID names a message for operators: by its ID, or by its place if the broker has no IDs.
+func (c *Consumer[M]) messageID(m *Message) string {
+	if m.Fields.ID != "" {
+		return m.Fields.ID
+	}
+	place, _ := c.broker.DefaultKey(&m.Fields) // A message without a place stays unnamed.
+	return place
+}
+
+func keyExpression(r *rule) string {
+	expression, _ := r.Key.Expression() // Validate has checked it.
+	return cmp.Or(expression, "its key function")
+}
+
+// callKey calls the user's key function and turns a panic into an error.
+func callKey(f key.Func, m *key.Message) (id string, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %w", &dedup.PanicError{Value: v})
+		}
+	}()
+	return f(m)
+}
+
+// neverRanError says that a message without a business key becomes a dead letter although its handler never ran.
+type neverRanError struct{ err error }
+
+func (e neverRanError) Error() string {
+	return e.err.Error() + ": the message goes to the dead-letter queue without a run: correct the topic's Key or the " +
+		"producer, then send the message again"
+}
+
+func (e neverRanError) Unwrap() error { return e.err }
+
+// Is matches store.ErrInvalid, which makes the engine log at the level Error, because a person has to act.
+func (e neverRanError) Is(target error) bool { return target == store.ErrInvalid }

@@ -1,0 +1,145 @@
+package consumer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+// Topic has the settings of one topic. listener.Topic documents the fields.
+type Topic struct {
+	Name          string
+	Key           key.Func
+	MissingKey    key.Missing
+	Policy        dedup.Policy
+	KeyWithoutTag bool
+	SameKeyAs     []string
+}
+
+// Options are the settings that all listeners have. listener.Options documents the fields.
+type Options struct {
+	Group       string
+	Application string
+	Namespace   string
+
+	Topics     []Topic
+	Key        key.Func
+	MissingKey key.Missing
+	Policy     dedup.Policy
+
+	DrainTimeout time.Duration
+	NoWatch      bool
+	NoSweep      bool
+	Sweep        sweep.Options
+
+	Guard dedup.Options
+}
+
+// Validate reports every mistake at once. Each error begins with the name of the listener's package.
+func (o Options) Validate(listener string, s store.Store) error {
+	var errs []error
+	refuse := func(when bool, format string, args ...any) {
+		if when {
+			errs = append(errs, fmt.Errorf(listener+": "+format, args...))
+		}
+	}
+	refuse(o.Group == "", "the consumer group is empty: pass the name of the group")
+	refuse(s == nil, "the store is nil")
+	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
+	validateTopic := func(where string, t Topic) {
+		_, err := t.Key.Expression()
+		refuse(err != nil, "%sKey: %w", where, err)
+		refuse(t.MissingKey > key.MissingDeadLetter,
+			"%sMissingKey is %v, want key.MissingDefault, key.MissingRetry or key.MissingDeadLetter", where, t.MissingKey)
+		refuse(t.KeyWithoutTag && sharesWithJava(s), "%sKeyWithoutTag: leave it out: the Java consumers that share "+
+			"the records have the tag in their keys, and would run finished messages again", where)
+		err = t.Policy.Validate()
+		refuse(err != nil, "%sPolicy: %w", where, err)
+	}
+	validateTopic("Options.", Topic{Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy})
+	if o.Policy.Validate() != nil {
+		o.Policy = dedup.Policy{} // Its mistakes are not reported again for every topic.
+	}
+	seen := map[string]bool{}
+	for i, t := range o.Topics {
+		refuse(t.Name == "", "Options.Topics[%d].Name is empty", i)
+		refuse(seen[t.Name], "Options.Topics[%d]: topic %q is there twice", i, t.Name)
+		seen[t.Name] = true
+		t.Policy = t.Policy.Over(o.Policy)
+		validateTopic(fmt.Sprintf("Options.Topics[%d] (%s): ", i, t.Name), t)
+	}
+	return errors.Join(errs...)
+}
+
+// Policies yields the default policy and that of each topic, with the name of its field for error texts.
+func (o Options) Policies(yield func(field string, p dedup.Policy) bool) {
+	if !yield("Options.Policy", o.Policy) {
+		return
+	}
+	for i, t := range o.Topics {
+		if !yield(fmt.Sprintf("Options.Topics[%d] (%s): Policy", i, t.Name), t.Policy.Over(o.Policy)) {
+			return
+		}
+	}
+}
+
+// warnings returns a sentence for each setting that works but is probably a mistake.
+func (o Options) warnings(s store.Store) (warnings []string) {
+	if o.Application != "" && o.Application != o.Group && !sharesWithJava(s) {
+		warnings = append(warnings, "Options.Application is not the consumer group: groups with the same Application "+
+			"and store skip each other's messages; leave it empty unless they are to share the work")
+	}
+	if topic := o.topicWithoutKey(); topic != "" {
+		warnings = append(warnings, topic+": Key is not set: an order that the producer sends again runs again; "+
+			"only redeliveries are recognised: set Key, or set it to DefaultKey() if you want this")
+	}
+	return warnings
+}
+
+// topicWithoutKey names the first topic for which no key function is set, or returns "".
+func (o Options) topicWithoutKey() string {
+	if o.Key != nil {
+		return ""
+	}
+	for _, t := range o.Topics {
+		if t.Key == nil {
+			return "topic " + t.Name
+		}
+	}
+	if len(o.Topics) == 0 {
+		return "all topics"
+	}
+	return ""
+}
+
+func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
+	o.Application = cmp.Or(o.Application, o.Group)
+	if o.Namespace != "" && !sharesWithJava(s) { // The Java library's keys have no namespace.
+		o.Application = o.Namespace + "%" + o.Application
+	}
+	if o.Key == nil {
+		o.Key = defaultKey
+	}
+	o.MissingKey = cmp.Or(o.MissingKey, key.MissingDefault)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, settings.DrainTimeout)
+	o.Guard.Linger = cmp.Or(o.Guard.Linger, settings.Linger)
+	// A database waits for a locked row before it answers that the key is busy. With a shorter timeout the guard
+	// would take that wait for an outage.
+	if db, ok := store.As[interface{ LockTimeout() time.Duration }](s); ok {
+		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, db.LockTimeout()+time.Second)
+		o.Guard.ClaimTimeout = cmp.Or(o.Guard.ClaimTimeout, 2*o.Guard.CallTimeout)
+	}
+	return o
+}
+
+func sharesWithJava(s store.Store) bool {
+	java, ok := store.As[interface{ SharesWithJava() bool }](s)
+	return ok && java.SharesWithJava()
+}

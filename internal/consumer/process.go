@@ -1,0 +1,185 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Item is one message with its key and, after [Consumer.Process], its result.
+type Item[M any] struct {
+	Source   M
+	Delivery dedup.Delivery
+	Result   dedup.Result
+	Moved    bool // The listener sets it after it has published the message to a retry or dead-letter topic.
+
+	message Message // It is part of the item so that decoding allocates nothing.
+	handler *Handler[M]
+}
+
+// Finished reports whether the message may be acknowledged.
+func (it *Item[M]) Finished() bool { return it.Result.Outcome.Finished() || it.Moved }
+
+// Batch holds the items of messages that arrived together.
+type Batch[M any] struct {
+	Items []*Item[M]
+
+	storage []Item[M]
+}
+
+// NewBatch decodes messages and finds their keys and handlers. The keys are computed only here, before a handler
+// can change a message. Pass the batch to Release when its items are no longer needed.
+func (c *Consumer[M]) NewBatch(messages []M) *Batch[M] {
+	b, _ := c.batches.Get().(*Batch[M])
+	if b == nil {
+		b = new(Batch[M])
+	}
+	b.storage, b.Items = slices.Grow(b.storage[:0], len(messages))[:len(messages)], b.Items[:0]
+	for i, source := range messages {
+		it := &b.storage[i]
+		it.Source, b.Items = source, append(b.Items, it)
+		m, d := &it.message, &it.Delivery
+		c.broker.Decode(source, m)
+		r := c.ruleOf(m.Topic)
+		d.Err = c.fillDelivery(d, m, r)
+		it.handler = c.handlers.find(m.Topic)
+		if it.handler == nil {
+			if m.Err == nil {
+				d.Err = fmt.Errorf("%w: %s", ErrNoHandler, m.Topic)
+			}
+			continue
+		}
+		if it.handler.Tx != nil {
+			d.Tx = func(ctx context.Context, tx *sql.Tx) error { return it.handler.Tx(ctx, tx, it.Source) }
+		}
+		if r == c.fallback && len(c.rules) > 0 {
+			c.warnOnce(m, "Options.Topics does not name this topic: it takes Options.Key and Options.Policy")
+		}
+		if d.Fallback {
+			c.warnOnce(m, "a message has no business key ("+keyExpression(r)+"): it runs, and runs again if the producer "+
+				"sends it again: correct the key, or set key.MissingDeadLetter")
+		}
+	}
+	return b
+}
+
+// Release keeps the memory of a batch for the next one.
+func (c *Consumer[M]) Release(b *Batch[M]) {
+	clear(b.storage)
+	c.batches.Put(b)
+}
+
+// Process runs the handlers of items, skips duplicates, and sets each item's Result. Up to parallel handlers run at
+// once. A duplicate of an earlier item waits for the result of that item.
+func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel int) {
+	if len(items) == 1 {
+		it := items[0]
+		it.Result = c.Guard.Deliver(ctx, it.Delivery, func(ctx context.Context) error { return it.handler.One(ctx, it.Source) })
+		return
+	}
+	c.processGroups(ctx, items, parallel)
+}
+
+// processGroups gives each batch handler its own messages, and processes all other messages beside them.
+func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], parallel int) {
+	first := items[0].batchHandler()
+	if !slices.ContainsFunc(items, func(it *Item[M]) bool { return it.batchHandler() != first }) {
+		c.deliver(ctx, items, dedup.BatchOptions{Parallel: parallel})
+		return
+	}
+	groups := map[*Handler[M]][]*Item[M]{}
+	for _, it := range items {
+		groups[it.batchHandler()] = append(groups[it.batchHandler()], it)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, group := range groups {
+		running.Go(func() { c.deliver(ctx, group, dedup.BatchOptions{Parallel: parallel}) })
+	}
+}
+
+// ProcessEach is Process for a listener that acknowledges messages one by one. All handlers run at once, and
+// report is called for each item as soon as it has its Result, so that no message waits for the slowest one.
+// A duplicate of an earlier item is reported at once with a zero Result; process it again later.
+func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], report func(*Item[M])) {
+	if len(items) == 1 {
+		c.Process(ctx, items, 1)
+		report(items[0])
+		return
+	}
+	distinct, seen := make([]*Item[M], 0, len(items)), make(map[store.Key]bool, len(items))
+	for _, it := range items {
+		if it.Delivery.Err == nil && seen[it.Delivery.Key] {
+			report(it)
+			continue
+		}
+		seen[it.Delivery.Key], distinct = true, append(distinct, it)
+	}
+	c.deliver(ctx, distinct, dedup.BatchOptions{
+		Parallel: len(distinct),
+		OnResult: func(i int, r dedup.Result) {
+			distinct[i].Result = r
+			report(distinct[i])
+		},
+	})
+}
+
+// FailedInOutage reports whether a handler has failed through no fault of its message: it lost its lease, or
+// the database of its transaction is down. It may ask the store.
+func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
+	if it.Result.Outcome != dedup.Failed || it.Result.Dead() || ctx.Err() != nil {
+		return false
+	}
+	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || it.Delivery.Tx != nil && c.Health.StoreIsDown(ctx)
+}
+
+// batchHandler returns the item's handler if that takes whole batches, and otherwise nil.
+func (it *Item[M]) batchHandler() *Handler[M] {
+	if it.handler == nil || it.handler.Batch == nil {
+		return nil
+	}
+	return it.handler
+}
+
+// deliver passes items to the engine as one batch. They must all have the same batch handler, or none.
+func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.BatchOptions) {
+	deliveries := c.deliveries.Take(len(items))
+	defer c.deliveries.Give(deliveries)
+	for i, it := range items {
+		(*deliveries)[i] = it.Delivery
+	}
+	if h := items[0].batchHandler(); h != nil {
+		o.BatchHandler = func(ctx context.Context, indices []int) error { return callBatch(ctx, h, items, indices) }
+	} else {
+		o.Handler = func(ctx context.Context, i int) error { return items[i].handler.One(ctx, items[i].Source) }
+	}
+	for i, result := range c.Guard.DeliverBatch(ctx, *deliveries, o) {
+		items[i].Result = result
+	}
+}
+
+// callBatch calls a batch handler with the items at the given indices. If there are several, it hides marks such as
+// [dedup.Permanent] in the error, because a mark cannot say which message it means.
+func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indices []int) error {
+	messages := make([]M, len(indices))
+	for n, i := range indices {
+		messages[n] = items[i].Source
+	}
+	err := h.Batch(ctx, messages...)
+	if len(messages) > 1 && (dedup.IsAlreadyDone(err) || dedup.IsNotStarted(err) || dedup.IsPermanent(err)) {
+		return unmarkedError{err}
+	}
+	return err
+}
+
+// unmarkedError has no Unwrap method, so errors.As finds no mark in it. errors.Is still works.
+type unmarkedError struct{ err error }
+
+func (u unmarkedError) Error() string        { return u.err.Error() }
+func (u unmarkedError) Is(target error) bool { return errors.Is(u.err, target) }

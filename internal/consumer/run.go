@@ -1,0 +1,77 @@
+package consumer
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// checkTimeout limits the check of the store at the start.
+const checkTimeout = 10 * time.Second
+
+// Run checks the store and the key settings of the topics, and then calls consume. That function must receive
+// messages until ctx ends, and drain. The loss detector and the sweeper run until it has returned.
+// Run returns nil if ctx ends during the checks.
+func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() error) error {
+	if !c.running.CompareAndSwap(false, true) {
+		return fmt.Errorf("%s: run: it is running already", c.broker.Name)
+	}
+	defer c.running.Store(false)
+	err := c.check(ctx, topics)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%s: run: %w", c.broker.Name, err)
+	}
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer stop()
+	if !c.options.NoWatch {
+		tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
+	}
+	if c.sweeper != nil {
+		tasks.Go(func() { _ = c.sweeper.Run(background) }) // It fails only if it is running already.
+	}
+	return consume()
+}
+
+func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
+	if s, ok := store.As[interface{ Check(context.Context) error }](c.store); ok {
+		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
+		if err := s.Check(ctx); err != nil {
+			return fmt.Errorf("check the store: %w", err)
+		}
+	}
+	return c.Health.CheckKeys(ctx, topics...)
+}
+
+// Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
+func (c *Consumer[M]) Watch(ctx context.Context) error {
+	return c.Guard.Watch(ctx, c.options.Application)
+}
+
+// HandlerContext returns the parent context for handlers. It ends when Drain runs out of time.
+func (c *Consumer[M]) HandlerContext() context.Context { return c.handlerContext }
+
+// Drain ends all waiting for the store, and waits until every idle channel is closed. If ctx ends first, it cancels
+// the handlers' contexts with [dedup.ErrDraining]; running tells how many handlers that affects.
+func (c *Consumer[M]) Drain(ctx context.Context, running func() int, idle ...<-chan struct{}) error {
+	c.Guard.StopWaiting()
+	for _, done := range idle {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			defer c.cancelHandlers(dedup.ErrDraining)
+			return fmt.Errorf("%s: drain ran out of time: %d handlers are still running: %w: %w",
+				c.broker.Name, running(), dedup.ErrDraining, ctx.Err())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package listener
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// deadLetter is the delay level that sends a message straight to the
+// dead-letter queue.
+const deadLetter = -1
+
+// answer returns the client's one answer for a whole batch. One unfinished message brings all of them back, and the
+// finished ones are skipped then. The batch goes to the dead-letter queue only if all its messages are dead.
+func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) consumer.ConsumeResult {
+	if len(items) > 1 {
+		l.split(ctx, items)
+	}
+	if allFinished(items) {
+		return consumer.ConsumeSuccess
+	}
+	open := slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() && !it.Result.Unrecorded })
+	if orderly, ok := primitive.GetOrderlyCtx(ctx); ok && orderly != nil {
+		return l.suspend(orderly)
+	}
+	for _, it := range items {
+		rmq.SetOrigin(it.Source)
+	}
+	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil {
+		if level := l.level(items, open); level != 0 {
+			c.DelayLevelWhenNextConsume = level
+		}
+	}
+	return consumer.ConsumeRetryLater
+}
+
+// level returns the delay level for sending a batch back; open are its unfinished and unrecorded messages. The delay
+// lasts until all their keys may be free, and is no shorter than the broker's own. It is 0 if they have all failed,
+// which leaves the choice to the broker or the handler.
+func (l *DedupConcurrentListener) level(items, open []*item) int {
+	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
+		return deadLetter
+	}
+	deferred := func(it *item) bool { return it.Result.Outcome != dedup.Failed }
+	if !slices.ContainsFunc(open, deferred) {
+		return 0
+	}
+	table, longest := levels(l.options.DelayLevels), 0
+	for _, it := range open {
+		longest = table.longer(longest, table.forBusy(it.Result.RetryAfter, it.Source.ReconsumeTimes))
+	}
+	return longest
+}
+
+// suspend makes an orderly consumer deliver its messages again. Such a consumer is not supported, but it would lose
+// messages that are answered with ConsumeRetryLater.
+func (l *DedupConcurrentListener) suspend(ctx *primitive.ConsumeOrderlyContext) consumer.ConsumeResult {
+	l.core.Log.Error("dedup: this listener is for concurrent consumers: remove WithConsumerOrder(true)",
+		"consumerGroup", l.group)
+	ctx.SuspendCurrentQueueTimeMillis = int(time.Second / time.Millisecond)
+	return consumer.SuspendCurrentQueueAMoment
+}

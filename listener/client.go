@@ -1,0 +1,218 @@
+package listener
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ConsumerOptions returns the options for rocketmq.NewPushConsumer. Group, namespace, batch size, retries and
+// timeout are those of l, and the instance name is unique. Add your own options, such as credentials, in more;
+// nameServers may be nil if more has a resolver.
+//
+// Unlike a consumer without these options, this one skips no message in silence:
+//
+//   - ConsumeFromLastOffset, the default, applies only to the first start of the group on a topic. A queue
+//     that appears later is read from its oldest message.
+//   - Every five seconds the offsets are compared with the queues. One that is out of range is reported and
+//     moved, and a topic that was created again is read from its oldest message.
+//   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
+//     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
+//     retry gets all its retries again, up to 3 times.
+//
+// This also holds if you call the consumer's Start instead of [DedupConcurrentListener.Run]; stop it with
+// [DedupConcurrentListener.Shutdown] then. Subscribe and Run refuse options that differ from those of l,
+// broadcasting, orderly consumption and ConsumeFromTimestamp.
+//
+// Unless ROCKETMQ_GO_LOG_LEVEL is set, the client's log is limited to errors, for the whole process. For more, call
+// rlog.SetLogLevel afterwards, or use [LogTo].
+func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
+	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") == "" {
+		rlog.SetLogLevel("error")
+	}
+	o := &l.options
+	options := []consumer.Option{
+		consumer.WithGroupName(l.group),
+		consumer.WithNamespace(o.Namespace),
+		consumer.WithConsumeMessageBatchMaxSize(o.BatchSize),
+		consumer.WithMaxReconsumeTimes(o.MaxReconsumeTimes),
+		consumer.WithConsumeTimeout(o.ConsumeTimeout),
+		// The client's default is the process id, which is the same in all containers of a host network.
+		consumer.WithInstance("dedup-consumer-" + store.NewOwner().String()[:16]),
+		consumer.WithNameServer(nameServers),
+	}
+	return slices.Concat(options, more, []consumer.Option{afterAllOptions(l.attach)})
+}
+
+// attach connects the listener to a push consumer that is being made with the given settings. It returns the
+// options that the listener overrides.
+func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Option {
+	brokers := rmq.NewGroupClient(given.client(), l.Settings())
+	c := &client{
+		listener: l, settings: given, err: given.validate(l), brokers: brokers,
+		monitor: newMonitor(brokers),
+	}
+	l.client.Store(c)
+	l.sendWith(brokers.Send)
+	// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.
+	return []consumer.Option{consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithStrategy(c.assign)}
+}
+
+// client prepares and monitors the offsets of a push consumer that was made with ConsumerOptions.
+type client struct {
+	listener *DedupConcurrentListener
+	settings *clientSettings
+	err      error // lists the settings that the listener cannot work with
+	brokers  rmq.GroupClient
+	monitor  *monitor
+
+	mu          sync.Mutex // guards the fields below, and is held while a topic is prepared
+	stopMonitor func()     // nil until the consumer has started
+	stopped     bool
+}
+
+// start prepares the group on the brokers, and then starts the push consumer and the monitor.
+func (c *client) start(ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopMonitor != nil || c.stopped {
+		return errors.New("the consumer was started already: call either Run or the consumer's Start")
+	}
+	var names []string
+	for topic, selector := range topics {
+		if err := checkSelector(selector); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+		name := rmq.InNamespace(c.settings.Namespace, topic)
+		if err := c.prepare(ctx, name, selector); err != nil {
+			return err
+		}
+		names = append(names, name)
+	}
+	if err := c.prepareRetries(ctx, names); err != nil {
+		return err
+	}
+	if err := push.Start(); err != nil {
+		return fmt.Errorf("%w; the client cannot start twice, so make a new consumer", err)
+	}
+	c.monitor.subscribed = func(topic string) bool {
+		all := subscriptions(push)
+		_, subscribed := all[topic]
+		return subscribed || all == nil
+	}
+	c.stopMonitor = c.monitor.start()
+	return nil
+}
+
+// checkNewTopic returns an error if the consumer's settings are wrong. If the consumer is running already, it also
+// makes the checks that Run makes for each topic.
+func (c *client) checkNewTopic(topic string, selector consumer.MessageSelector) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil || c.stopMonitor == nil {
+		return c.err
+	}
+	if err := c.listener.core.Health.CheckKeys(context.Background(), topic); err != nil {
+		return err
+	}
+	return c.prepare(context.Background(), rmq.InNamespace(c.settings.Namespace, topic), selector)
+}
+
+// assign is the client's rebalance strategy. It takes no queue of a topic whose offsets could not be prepared,
+// because the client would read that queue from its oldest message.
+func (c *client) assign(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+	if len(all) == 0 {
+		return nil
+	}
+	if err := c.ensurePrepared(all[0].Topic); err != nil {
+		c.listener.core.Log.Error("dedup: the consumer gets no messages of this topic; the next rebalance tries again",
+			"consumerGroup", c.listener.group, "topic", all[0].Topic, "error", err)
+		return nil
+	}
+	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
+}
+
+// ensurePrepared prepares a topic that Run has not seen: the user has started the consumer, or subscribed later.
+func (c *client) ensurePrepared(topic string) error {
+	if _, prepared := c.monitor.topics.Load(topic); prepared {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil || c.stopped {
+		return c.err
+	}
+	if c.stopMonitor == nil {
+		c.stopMonitor = c.monitor.start()
+	}
+	return c.prepare(context.Background(), topic, consumer.MessageSelector{Type: consumer.TAG})
+}
+
+// prepare stores the offsets of a first start, checks that the brokers support the selector, and has the topic
+// monitored. The name of the topic includes the namespace.
+func (c *client) prepare(ctx context.Context, topic string, selector consumer.MessageSelector) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	prepared, err := c.brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
+	for _, r := range prepared.Resets {
+		c.listener.core.Health.Reset(ctx, r)
+	}
+	if err == nil {
+		err = c.brokers.CheckFilter(ctx, topic, selector)
+	}
+	if err == nil {
+		c.monitor.watch(topic, prepared)
+	}
+	return err
+}
+
+// prepareTimeout limits the requests to the brokers for one topic.
+const prepareTimeout = 30 * time.Second
+
+// prepareRetries creates the group's retry topic on the brokers of the given topics, and prepares it. It does not
+// fail if the topic cannot be created yet, because the first retry creates it.
+func (c *client) prepareRetries(ctx context.Context, topics []string) error {
+	creating, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	topic := rmq.RetryPrefix + c.brokers.Group
+	if err := c.brokers.CreateRetryTopic(creating, topics); err != nil {
+		c.listener.core.Log.Warn("dedup: the retry topic could not be created, so the first retry can take a minute",
+			"topic", topic, "error", err)
+	}
+	err := c.prepare(ctx, topic, consumer.MessageSelector{Type: consumer.TAG})
+	if rmq.IsTopicMissing(err) {
+		c.monitor.watch(topic, rmq.Prepared{})
+		return nil
+	}
+	return err
+}
+
+// hasStarted reports whether a push consumer has been started, which subscribes it to its retry topic. It returns
+// true if the subscriptions cannot be read.
+func (c *client) hasStarted(push any) bool {
+	all := subscriptions(push)
+	_, started := all[rmq.RetryPrefix+c.brokers.Group]
+	return started || all == nil || c.err != nil
+}
+
+// stop stops the monitor. Call it after the push consumer's shutdown, which overwrites offsets that are being moved.
+func (c *client) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = true
+	if c.stopMonitor != nil {
+		c.stopMonitor()
+	}
+}

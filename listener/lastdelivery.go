@@ -1,0 +1,110 @@
+package listener
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// rescueLastDeliveries keeps a message out of the dead-letter queue if its last delivery was deferred or hit by an
+// outage. The message is published again if the listener can send. Otherwise it waits here, up to LastWait.
+func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, items []*item) {
+	var waiting []*item
+	for _, it := range items {
+		if l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it)) && !l.republish(ctx, it) {
+			it.Delivery.MaxWait = l.options.LastWait
+			waiting = append(waiting, it)
+		}
+	}
+	if len(waiting) > 0 {
+		l.core.Process(ctx, waiting, l.options.Parallel)
+	}
+}
+
+// isLast reports whether sending the message back may make it a dead letter. That includes the delivery before the
+// last: if the client's send-back fails, it publishes the message with one more retry counted.
+func (l *DedupConcurrentListener) isLast(it *item) bool {
+	return it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes-1
+}
+
+// markDead notes in the store which messages are about to become dead letters, so that dedupctl can list them.
+func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
+	if allFinished(items) || l.draining(items) {
+		return
+	}
+	c, _ := primitive.GetConcurrentlyCtx(ctx)
+	requested := c != nil && c.DelayLevelWhenNextConsume < 0 // The handler has asked for the dead-letter queue.
+	var marking sync.WaitGroup
+	defer marking.Wait()
+	for _, it := range items {
+		final := requested || it.Result.Dead() || it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
+		if final && !it.Finished() {
+			d := it.Delivery
+			d.Message = storedNumber(it.Source)
+			marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
+		}
+	}
+}
+
+// worthWaiting reports whether a message was deferred for a reason that can pass, such as a busy key.
+func worthWaiting(it *item) bool {
+	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil {
+		return false
+	}
+	err := it.Result.Err
+	for _, lasting := range []error{dedup.ErrDeadLettered, dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining} {
+		if errors.Is(err, lasting) {
+			return false
+		}
+	}
+	return true
+}
+
+// maxRepublished is how often the listener publishes a message again. Without a limit, two duplicates of an order that
+// always fails would keep each other out of the dead-letter queue for ever.
+const maxRepublished = 3
+
+// timesRepublished returns how often the listener has published m again. The broker keeps this property in retries.
+func timesRepublished(m *primitive.MessageExt) int {
+	if !rmq.IsSentBack(m) {
+		return 0
+	}
+	n, _ := strconv.Atoi(m.GetProperty(rmq.RepublishedProperty)) // A missing property counts as 0.
+	return n
+}
+
+// republish sends the message to the group's retry topic with its retry count reset, and reports whether that worked.
+func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool {
+	before := timesRepublished(it.Source)
+	if before >= maxRepublished {
+		return false
+	}
+	m := l.copyOf(it.Source, rmq.RetryPrefix)
+	m.WithProperty(rmq.RepublishedProperty, strconv.Itoa(before+1))
+	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forBusy(it.Result.RetryAfter, 0))
+	it.Moved = l.publish(ctx, it.Source, m, 0)
+	return it.Moved
+}
+
+// split sends the unfinished messages of a batch back one by one, so that the batch can be acknowledged. The
+// client can only retry a whole batch. That is wrong if a finished message has no retries left and would become
+// a dead letter, or if all unfinished messages have failed permanently. In other cases split does nothing.
+func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
+	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
+	atRisk := func(it *item) bool { return it.Finished() && l.isLast(it) }
+	if l.draining(items) || slices.ContainsFunc(items, alive) && !slices.ContainsFunc(items, atRisk) {
+		return
+	}
+	for i, it := range items {
+		if !it.Finished() {
+			it.Moved = l.sendBack(ctx, it.Source, l.level(items[i:i+1], items[i:i+1]))
+		}
+	}
+}

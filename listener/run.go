@@ -1,0 +1,132 @@
+package listener
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// Run consumes until ctx ends. Make c with [DedupConcurrentListener.ConsumerOptions] and subscribe first.
+//
+// Run checks the store and the key settings, creates the group's retry topic, stores the offsets of a first start,
+// and starts c. While it runs, it detects lost records, saves the counts for dedupctl, and deletes expired records;
+// see Options.NoWatch and Options.NoSweep. At the end it calls [DedupConcurrentListener.Shutdown] with
+// Options.DrainTimeout, and returns that error.
+//
+// Run returns an error at once if the store cannot be used, if a topic, the group or a right is missing, or if
+// the key setting of a topic has changed; see [Topic].SameKeyAs. You can then call it again. It waits up to
+// 30 seconds for the brokers of each topic.
+func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsumer) error {
+	managed := l.client.Load()
+	switch {
+	case c == nil || managed == nil:
+		return errors.New("listener: run: make the consumer with rocketmq.NewPushConsumer(l.ConsumerOptions(…)...), " +
+			"and pass name servers or a resolver to ConsumerOptions, not after them")
+	case managed.err != nil:
+		return fmt.Errorf("listener: run: %w", managed.err)
+	case l.gate.isStopped():
+		return errors.New("listener: run: the listener was shut down: make a new one")
+	}
+	topics := l.subscribedTopics(c)
+	if len(topics) == 0 {
+		return errors.New("listener: run: subscribe to a topic first")
+	}
+	return l.core.Run(ctx, slices.Sorted(maps.Keys(topics)), func() error {
+		if err := managed.start(ctx, c, topics); err != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return fmt.Errorf("listener: run: %w", err)
+		}
+		close(l.ready)
+		select {
+		case <-l.gate.stopped: // The user has called Shutdown.
+			return nil
+		case <-ctx.Done():
+		}
+		drain, cancel := context.WithTimeout(context.Background(), l.core.DrainTimeout())
+		defer cancel()
+		return l.Shutdown(drain, c)
+	})
+}
+
+// Ready returns a channel that is closed when Run has started the consumer.
+func (l *DedupConcurrentListener) Ready() <-chan struct{} { return l.ready }
+
+// subscribedTopics returns the selectors of the consumer's subscriptions by topic, without the namespace.
+func (l *DedupConcurrentListener) subscribedTopics(c Subscriber) map[string]consumer.MessageSelector {
+	topics := map[string]consumer.MessageSelector{}
+	all := subscriptions(c)
+	if all == nil { // c is the user's wrapper, so only the topics from the listener's Subscribe are known.
+		for _, topic := range l.core.Topics() {
+			topics[topic] = Tags()
+		}
+	}
+	for topic, selector := range all {
+		if !strings.HasPrefix(topic, rmq.RetryPrefix+rmq.InNamespace(l.options.Namespace, l.group)) {
+			topics[strings.TrimPrefix(topic, rmq.InNamespace(l.options.Namespace, ""))] = selector
+		}
+	}
+	return topics
+}
+
+// Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
+// Run does this itself. Call Watch only if you start the consumer yourself.
+func (l *DedupConcurrentListener) Watch(ctx context.Context) error { return l.core.Watch(ctx) }
+
+// Stopper is the part of a push consumer that Shutdown needs; rocketmq.PushConsumer is one. If it has a method
+// Suspend, as rocketmq.PushConsumer has, Shutdown calls that first, so that no more messages are pulled.
+type Stopper interface{ Shutdown() error }
+
+// Shutdown is for consumers that you start yourself; Run calls it otherwise. It starts no more handlers, lets the
+// running ones finish and be recorded, and then stops c. The rest of the group takes over its other messages at once.
+// Messages that wait for the store, also for their record, are given back at once and lose no retry.
+//
+// If ctx ends first, the contexts of the running handlers are cancelled with cause [dedup.ErrDraining] and c is
+// stopped. The error tells how many were still running; their messages come again after their lease and lose no
+// retry. It also tells how many successes the store has not recorded; the log names their keys.
+//
+// The listener cannot be used again. Further calls return an error.
+func (l *DedupConcurrentListener) Shutdown(ctx context.Context, c Stopper) error {
+	if c == nil {
+		return errors.New("listener: shutdown: the consumer is nil")
+	}
+	if !l.gate.close() {
+		return errors.New("listener: shutdown was called before")
+	}
+	if s, ok := c.(interface{ Suspend() }); ok {
+		s.Suspend() // The client panics if a pull returns while its Shutdown closes the queues.
+	}
+	errDrain := l.core.Drain(ctx, l.gate.runningCount, l.gate.idle)
+	errStop := l.stop(c)
+	return errors.Join(errDrain, errStop, l.core.Guard.Flush(ctx))
+}
+
+// offsetPause is how long the client gets to note the offsets of the last callbacks, because it gives no sign of
+// having done so. With this pause, no message was delivered twice in measurements.
+const offsetPause = 100 * time.Millisecond
+
+// stop shuts the push consumer down, and then releases the callbacks that hold back their answers.
+func (l *DedupConcurrentListener) stop(c Stopper) error {
+	defer close(l.gate.stopped)
+	if managed := l.client.Load(); managed != nil {
+		defer managed.stop()
+		if !managed.hasStarted(c) {
+			return nil // The client panics in a Shutdown without a Start.
+		}
+	}
+	time.Sleep(offsetPause)
+	if err := c.Shutdown(); err != nil {
+		return fmt.Errorf("listener: shutdown of the consumer: %w", err)
+	}
+	return nil
+}
