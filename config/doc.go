@@ -31,138 +31,168 @@
 //
 // # Keys
 //
-//	key                                      default         meaning
-//	application                              the group       first part of every key; groups with the same one skip each other's messages,
-//	                                                         so leave it out unless they are to share the work
-//	drain_timeout                            30s             how long a stop waits for running messages and their records
-//	linger                              200us           under load a message may wait so long for others, to ask the store once for all
-//	max_pending_writes                            10000           finished messages that may wait for the store before no more are taken
+//	key                 default    meaning
+//	application         the group  first part of every key; set it only if several groups are to share the work, because
+//	                               they then skip each other's messages
+//	drain_timeout       30s        how long a stop waits for running handlers and their records
+//	linger              200us      how long a claim may wait under load, to be batched with others
+//	max_pending_writes  10000      size of the write-back queue; when it is full, no handler starts
+//
 //	rocketmq.name_servers                    required        list of host:port
 //	rocketmq.group                           required        consumer group
-//	rocketmq.namespace                       none            prefix of group, topics and keys; two namespaces share no keys
-//	rocketmq.instance_name                   unique          name of this client; two clients on one machine need different ones
+//	rocketmq.namespace                       none            prefix of group, topics and keys; two namespaces share no
+//	                                                         keys
+//	rocketmq.instance_name                   unique          name of this client; two clients on one machine need
+//	                                                         different ones
 //	rocketmq.access_key                      none            account, if the broker uses access control
-//	rocketmq.secret_key                      none            its secret; better in the environment or in a file
+//	rocketmq.secret_key                      none            its secret; prefer the environment or a file
 //	rocketmq.secret_key_file                 none            file that holds the secret
-//	rocketmq.tls                             false           encrypt the connection; the client does not verify the server
+//	rocketmq.tls                             false           encrypt the connection; the client does not verify the
+//	                                                         server
 //	rocketmq.message_model                   clustering      broadcasting is refused
-//	rocketmq.consume_from                    last            first or last message of the topic: where a new group begins
+//	rocketmq.consume_from                    last            first or last message of the topic: where a new group
+//	                                                         begins
 //	rocketmq.consume_message_batch_max_size  32              messages per batch, 1 to 1024
-//	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is never larger
+//	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is
+//	                                                         never larger
 //	rocketmq.consume_goroutines              20              batches that run at once per topic, 1 to 100000
 //	rocketmq.parallel                        4               messages of one batch that run at once, 1 to 1024
 //	rocketmq.consume_timeout                 15m             after this time the client sends a running message back
-//	rocketmq.max_reconsume_times             16              retries before a message goes to the dead-letter queue; -1 means 16
-//	rocketmq.delay_levels                    1s 5s 10s … 2h  pauses between retries; must be messageDelayLevel of the broker
-//	kafka.brokers                            required        list of host:port of some brokers; with this section leave out the section rocketmq
-//	kafka.group                              required        consumer group
-//	kafka.tls.enabled                        false           encrypt the connection and verify the server
-//	kafka.tls.insecure                       false           encrypt, but do not verify the server
-//	kafka.tls.ca_file                        the system's    PEM file with the authorities to trust
-//	kafka.tls.cert_file                      none            PEM file with the certificate of this client; needs key_file
-//	kafka.tls.key_file                       none            PEM file with its private key
-//	kafka.tls.server_name                    from brokers    name in the certificates of the brokers
-//	kafka.sasl.mechanism                     none            how to sign in: plain, scram-sha-256 or scram-sha-512
-//	kafka.sasl.username                      none            user
-//	kafka.sasl.password                      none            its password; better in the environment or in a file
-//	kafka.sasl.password_file                 none            file that holds the password
-//	kafka.consume_from                       last            first or last record of the topic: where a new group begins
-//	kafka.order                              key             records that wait for each other: key, those with the same Kafka key; partition, all of a partition; none
-//	kafka.parallel                           32              records that run at once, 1 to 10000
-//	kafka.window                             10000           how far a partition may be read beyond its first unfinished record, 1 to 1000000
-//	kafka.retries                            1s 5s 10s … 10m  pauses before a failed record runs again; after the last one it goes to the dead-letter topic
-//	kafka.retry_topic                        GROUP-retry     topic for retries with order: none
-//	kafka.dead_letter_topic                  GROUP-dead      topic for records that failed for good
-//	kafka.session_timeout                    45s             how long a dead consumer keeps its partitions, 1s or more
-//	store.type                               redis           redis, mysql, sqlite, layered or memory
-//	store.watch                              true            look every second whether the store has lost records (not with sqlite), and save the counts for dedupctl
-//	store.layered.index                      mysql           mysql or sqlite: the database that decides which keys may run
-//	store.layered.recent                     redis           answers duplicates first: redis, or memory if all of them come to the same process
-//	store.layered.retention                       15m             how long recent remembers a finished key, 1s or more
-//	store.layered.filter_keys                0               size of the filter for transactions: how many finished keys the database has at a time; 0: no filter
-//	store.redis.addrs                        required        list of host:port: the server, the nodes of a cluster, or the sentinels
-//	store.redis.username                     none            Redis user
-//	store.redis.password                     none            its password; better in the environment or in a file
-//	store.redis.password_file                none            file that holds the password
-//	store.redis.db                           0               number of the database
-//	store.redis.cluster                      false           true if addrs are nodes of a cluster
-//	store.redis.sentinel.master_name         none            name of the master, if addrs are sentinels
-//	store.redis.sentinel.username            none            user of the sentinels
-//	store.redis.sentinel.password            none            password of the sentinels
-//	store.redis.sentinel.password_file       none            file that holds it
-//	store.redis.tls.enabled                  false           encrypt the connection and verify the server
-//	store.redis.tls.insecure                 false           encrypt, but do not verify the server
-//	store.redis.tls.ca_file                  the system's    PEM file with the authorities to trust
-//	store.redis.tls.cert_file                none            PEM file with the certificate of this client; needs key_file
-//	store.redis.tls.key_file                 none            PEM file with its private key
-//	store.redis.tls.server_name              from addrs      name in the certificate of the server
-//	store.redis.pool_size                    the client's    connections per server
-//	store.redis.dial_timeout                 5s              time to connect
-//	store.redis.read_timeout                 1s              time to wait for an answer; must be below a 12th of every lease
-//	store.redis.write_timeout                1s              time to send a request
-//	store.redis.prefix                       dedup:          beginning of every record name; leave it out with java_compatible
-//	store.redis.allow_eviction               false           accept a server that drops records when its memory is full
-//	store.redis.no_pipelining                false           send every request by itself instead of several together
-//	store.redis.java_compatible              false           share records with consumers that use the Java library
-//	store.mysql.dsn                          none            user:password@tcp(host:port)/database?parameter=value; better in the environment or in a file
-//	store.mysql.dsn_file                     none            file that holds the dsn
-//	store.mysql.address                      required        host:port of the server; leave it and the next four out if you set a dsn
-//	store.mysql.database                     required        database that holds the table
-//	store.mysql.username                     required        user of the database
-//	store.mysql.password                     none            its password; better in the environment or in a file
-//	store.mysql.password_file                none            file that holds the password
-//	store.mysql.tls.enabled                  false           encrypt the connection and verify the server
-//	store.mysql.tls.insecure                 false           encrypt, but do not verify the server
-//	store.mysql.tls.ca_file                  the system's    PEM file with the authorities to trust
-//	store.mysql.tls.cert_file                none            PEM file with the certificate of this client; needs key_file
-//	store.mysql.tls.key_file                 none            PEM file with its private key
-//	store.mysql.tls.server_name              from address    name in the certificate of the server
-//	store.mysql.max_open                     16              connections, 4 to 10000
-//	store.mysql.max_idle                     all             connections that stay open when idle, up to max_open
-//	store.mysql.max_lifetime                 30m             age at which a connection is replaced
-//	store.mysql.dial_timeout                 5s              time to connect; timeout in the dsn has priority
-//	store.mysql.read_timeout                 10s             time to wait for an answer, 2s or more; readTimeout in the dsn has priority
-//	store.mysql.write_timeout                5s              time to send a request; writeTimeout in the dsn has priority
-//	store.mysql.table                        dedup_record    table of the records; t_rocketmq_dedup with java_compatible
-//	store.mysql.migrate                      false           create or update the table at start
-//	store.mysql.retries                      3               retries of a request that failed for a passing reason, 0 to 100
-//	store.mysql.java_compatible              false           share records with consumers that use the Java library
-//	store.mysql.skew                         10s             how far the clocks of the Java consumers may be from the server, up to 1h
-//	store.sqlite.file                        required        database file; created if it is missing
-//	store.sqlite.table                       dedup_record    table of the records
-//	store.sqlite.synchronous                 full            full survives a power cut; normal is faster and survives a crash of the process
-//	store.sqlite.busy_timeout                5s              time to wait while another process writes, up to 1h
-//	store.sweep.enabled                      true            delete expired records; with mysql and sqlite
-//	store.sweep.every                        1m              pause when nothing more has expired, up to 24h
-//	store.sweep.batch                        500             records deleted at once, 1 to 10000
-//	store.sweep.share                        0.1             largest share of the time spent on deleting, 0.001 to 1
-//	defaults.lease                           30s             how long a key stays blocked when its consumer dies
-//	defaults.max_consume_time                     10m             the longest that a message may run
-//	defaults.retention                            24h             how long a finished key is remembered; must be longer than all retries together
-//	defaults.attempt_retention                         3h              how long the attempts of unfinished keys are remembered
-//	defaults.max_attempts                    0               runs before a message goes to the dead-letter queue; 0: no limit of its own
-//	defaults.mode                            enforce         enforce skips duplicates; shadow runs them, only counts, and skips a store that is down
-//	defaults.on_store_down                          wait            when the store is down: wait waits, retry tries again later, run runs without protection
-//	defaults.store_wait                      1m40s           how long a finished message waits for its record, and with wait a new one for the store;
-//	                                                         less if rocketmq.consume_timeout is short
-//	defaults.busy_wait                       off             how long a duplicate waits for its key before it is sent back; with kafka.order: none, off means 1s
-//	topics[].name                            required        topic
-//	topics[].tags                            *               all messages, or tags such as paid || refunded
-//	topics[].key                             default         what makes two messages the same, such as json:order.no; required with java_compatible
-//	topics[].key_without_tag                 false           true: a key runs once, whatever its tag is; false: once for each tag
-//	topics[].same_key_as                     none            earlier key settings whose records still count, such as json:orderNo; a start with a changed key names them
-//	topics[].missing_key                     default         what happens to a message without its key: default runs it, retry sends it back, dead_letter sends it to the dead-letter queue
-//	topics[].lease                           as in defaults  see defaults.lease
-//	topics[].max_consume_time                     as in defaults  see defaults.max_consume_time
-//	topics[].retention                            as in defaults  see defaults.retention
-//	topics[].attempt_retention                         as in defaults  see defaults.attempt_retention
-//	topics[].max_attempts                    as in defaults  see defaults.max_attempts
-//	topics[].mode                            as in defaults  see defaults.mode
-//	topics[].on_store_down                          as in defaults  see defaults.on_store_down
-//	topics[].store_wait                      as in defaults  see defaults.store_wait
-//	topics[].busy_wait                       as in defaults  see defaults.busy_wait
-//	log.level                                info            debug, info, warn or error
-//	log.format                               text            text or json
+//	rocketmq.max_reconsume_times             16              retries before a message goes to the dead-letter queue; -1
+//	                                                         means 16
+//	rocketmq.delay_levels                    1s 5s 10s … 2h  pauses between retries; must be messageDelayLevel of the
+//	                                                         broker
+//
+//	kafka.brokers             required         list of host:port; leave out the section rocketmq then
+//	kafka.group               required         consumer group
+//	kafka.consume_from        last             first or last record of the topic: where a new group begins
+//	kafka.order               key              which records keep their order: key, those with the same Kafka key;
+//	                                           partition, all of a partition; none
+//	kafka.parallel            32               records that run at once, 1 to 10000
+//	kafka.window              10000            how far a partition may be read beyond its first unfinished record, 1 to
+//	                                           1000000
+//	kafka.retries             1s 5s 10s … 10m  pauses before a failed record runs again; after the last one it goes to
+//	                                           the dead-letter topic
+//	kafka.retry_topic         GROUP-retry      topic for retries with order: none
+//	kafka.dead_letter_topic   GROUP-dead       topic for records that get no more retries
+//	kafka.session_timeout     45s              how long a dead consumer keeps its partitions, 1s or more
+//	kafka.tls.enabled         false            encrypt the connection and verify the server
+//	kafka.tls.insecure        false            encrypt, but do not verify the server
+//	kafka.tls.ca_file         the system's     PEM file with the authorities to trust
+//	kafka.tls.cert_file       none             PEM file with the certificate of this client; needs key_file
+//	kafka.tls.key_file        none             PEM file with its private key
+//	kafka.tls.server_name     from brokers     name in the certificates of the brokers
+//	kafka.sasl.mechanism      none             how to sign in: plain, scram-sha-256 or scram-sha-512
+//	kafka.sasl.username       none             user
+//	kafka.sasl.password       none             its password; prefer the environment or a file
+//	kafka.sasl.password_file  none             file that holds the password
+//
+//	store.type   redis  redis, mysql, sqlite, layered or memory
+//	store.watch  true   detect lost records (not with sqlite), and save counts for dedupctl
+//
+//	store.layered.index        mysql  mysql or sqlite: the database that holds the records
+//	store.layered.recent       redis  the cache of done keys: redis, or memory if all duplicates reach the same process
+//	store.layered.retention    15m    how long the cache remembers a done key, 1s or more
+//	store.layered.filter_keys  0      expected number of done keys, to size the filter for transactions; 0: no filter
+//
+//	store.redis.addrs                   required      list of host:port: the server, the nodes of a cluster, or the
+//	                                                  sentinels
+//	store.redis.username                none          Redis user
+//	store.redis.password                none          its password; prefer the environment or a file
+//	store.redis.password_file           none          file that holds the password
+//	store.redis.db                      0             number of the database
+//	store.redis.cluster                 false         true if addrs are nodes of a cluster
+//	store.redis.sentinel.master_name    none          name of the master, if addrs are sentinels
+//	store.redis.sentinel.username       none          user of the sentinels
+//	store.redis.sentinel.password       none          password of the sentinels
+//	store.redis.sentinel.password_file  none          file that holds the password
+//	store.redis.tls.enabled             false         encrypt the connection and verify the server
+//	store.redis.tls.insecure            false         encrypt, but do not verify the server
+//	store.redis.tls.ca_file             the system's  PEM file with the authorities to trust
+//	store.redis.tls.cert_file           none          PEM file with the certificate of this client; needs key_file
+//	store.redis.tls.key_file            none          PEM file with its private key
+//	store.redis.tls.server_name         from addrs    name in the certificate of the server
+//	store.redis.pool_size               the client's  connections per server
+//	store.redis.dial_timeout            5s            time to connect
+//	store.redis.read_timeout            1s            time to wait for an answer; below a 12th of every lease
+//	store.redis.write_timeout           1s            time to send a request
+//	store.redis.prefix                  dedup:        prefix of all records; leave it out with java_compatible
+//	store.redis.allow_eviction          false         accept a server that drops records when its memory is full
+//	store.redis.no_pipelining           false         send each request alone instead of in a pipeline
+//	store.redis.java_compatible         false         share records with consumers that use the Java library
+//
+//	store.mysql.dsn              none          user:password@tcp(host:port)/database?parameter=value; prefer the
+//	                                           environment or a file
+//	store.mysql.dsn_file         none          file that holds the dsn
+//	store.mysql.address          required      host:port of the server; leave it and the next four out if you set a dsn
+//	store.mysql.database         required      database that holds the table
+//	store.mysql.username         required      user of the database
+//	store.mysql.password         none          its password; prefer the environment or a file
+//	store.mysql.password_file    none          file that holds the password
+//	store.mysql.tls.enabled      false         encrypt the connection and verify the server
+//	store.mysql.tls.insecure     false         encrypt, but do not verify the server
+//	store.mysql.tls.ca_file      the system's  PEM file with the authorities to trust
+//	store.mysql.tls.cert_file    none          PEM file with the certificate of this client; needs key_file
+//	store.mysql.tls.key_file     none          PEM file with its private key
+//	store.mysql.tls.server_name  from address  name in the certificate of the server
+//	store.mysql.max_open         16            connections, 4 to 10000
+//	store.mysql.max_idle         all           connections that stay open when idle, up to max_open
+//	store.mysql.max_lifetime     30m           age at which a connection is replaced
+//	store.mysql.dial_timeout     5s            time to connect; timeout in the dsn has priority
+//	store.mysql.read_timeout     10s           time to wait for an answer, 2s or more; readTimeout in the dsn has
+//	                                           priority
+//	store.mysql.write_timeout    5s            time to send a request; writeTimeout in the dsn has priority
+//	store.mysql.table            dedup_record  table of the records; t_rocketmq_dedup with java_compatible
+//	store.mysql.migrate          false         create or update the table at start
+//	store.mysql.retries          3             retries after a temporary error, 0 to 100
+//	store.mysql.java_compatible  false         share records with consumers that use the Java library
+//	store.mysql.skew             10s           how far the clocks of the Java consumers may be from the server, up to 1h
+//
+//	store.sqlite.file          required      database file; created if it is missing
+//	store.sqlite.table         dedup_record  table of the records
+//	store.sqlite.synchronous   full          full survives a power cut; normal is faster and survives a crash of the
+//	                                         process
+//	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
+//
+//	store.sweep.enabled  true  delete expired records; with mysql and sqlite
+//	store.sweep.every    1m    pause after all expired records are deleted, up to 24h
+//	store.sweep.batch    500   records deleted at once, 1 to 10000
+//	store.sweep.share    0.1   largest share of the time spent on deleting, 0.001 to 1
+//
+//	defaults.lease              30s      how long a key stays blocked when its consumer dies
+//	defaults.max_consume_time   10m      time limit for one run of the handler
+//	defaults.retention          24h      how long a done key is remembered; longer than all retries together
+//	defaults.attempt_retention  3h       how long the attempts of a retrying key are remembered
+//	defaults.max_attempts       0        runs before a message goes to the dead-letter queue; 0: no limit of its own
+//	defaults.mode               enforce  enforce skips duplicates; shadow only counts them, and never waits for a store
+//	                                     that is down
+//	defaults.on_store_down      wait     while the store is down: wait for it, retry the message later, or run it
+//	                                     without protection
+//	defaults.store_wait         1m40s    how long a message waits for a store that is down, before it runs or to write
+//	                                     its record; less if rocketmq.consume_timeout is short
+//	defaults.busy_wait          off      how long a duplicate waits for its key before it is sent back; with
+//	                                     kafka.order: none, off means 1s
+//
+//	topics[].name               required        topic
+//	topics[].tags               *               all messages, or tags such as paid || refunded
+//	topics[].key                default         the business key, such as json:order.no; required with java_compatible
+//	topics[].key_without_tag    false           true: a key runs once, whatever its tag is; false: once for each tag
+//	topics[].same_key_as        none            earlier key settings whose records still count, such as json:orderNo;
+//	                                            the error after a key change lists them
+//	topics[].missing_key        default         for a message without its key: default runs it, retry sends it back,
+//	                                            dead_letter makes it a dead letter
+//	topics[].lease              as in defaults  see defaults.lease
+//	topics[].max_consume_time   as in defaults  see defaults.max_consume_time
+//	topics[].retention          as in defaults  see defaults.retention
+//	topics[].attempt_retention  as in defaults  see defaults.attempt_retention
+//	topics[].max_attempts       as in defaults  see defaults.max_attempts
+//	topics[].mode               as in defaults  see defaults.mode
+//	topics[].on_store_down      as in defaults  see defaults.on_store_down
+//	topics[].store_wait         as in defaults  see defaults.store_wait
+//	topics[].busy_wait          as in defaults  see defaults.busy_wait
+//
+//	log.level   info  debug, info, warn or error
+//	log.format  text  text or json
 //
 // Write durations as 500ms, 10s, 5m or 24h; linger and busy_wait also take 0 or off.
 // To spread records over several databases, write code; a configuration has one.
