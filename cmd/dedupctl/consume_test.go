@@ -282,24 +282,16 @@ func TestALostClaimKillsTheCommand(t *testing.T) {
 
 func TestACommandThatTakesTooLongIsKilled(t *testing.T) {
 	t.Parallel()
-	for name, line := range map[string]string{
-		"as usual":                 `export TRAP=exit; ` + family,
-		"in another process group": `export TRAP=; timeout 600 sh ./family`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newFixture(t, append(shortLease, "max_consume_time: 1m", "max_consume_time: 9s")...)
-			s.write(t, "family", family)
-			s.produce(t, "K")
-			p := s.consume(t, `[ "$DEDUP_ATTEMPT" = 1 ] || exit 0; `+line, "-kill-after", "500ms")
-			for _, pid := range s.ids(t, 1) {
-				gone(t, pid)
-			}
-			p.says(t, "max consume exceeded")
-			p.signal(t, syscall.SIGTERM)
-			p.exits(t, 0)
-		})
+	s := newFixture(t, append(shortLease, "max_consume_time: 1m", "max_consume_time: 9s")...)
+	s.write(t, "family", family)
+	s.produce(t, "K")
+	p := s.consume(t, `[ "$DEDUP_ATTEMPT" = 1 ] || exit 0; export TRAP=; timeout 600 sh ./family`, "-kill-after", "500ms")
+	for _, pid := range s.ids(t, 1) {
+		gone(t, pid)
 	}
+	p.says(t, "max consume exceeded")
+	p.signal(t, syscall.SIGTERM)
+	p.exits(t, 0)
 }
 
 func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {

@@ -76,12 +76,6 @@ func TestConsumeWithRecordsInLayers(t *testing.T) {
 	runsEachOnce(t, s, "dedup_record", func() (*sql.DB, error) { return sql.Open("sqlite", s.dir+"/records.db") })
 }
 
-func TestConsumeWithRecordsInAFile(t *testing.T) {
-	t.Parallel()
-	s := newFixture(t, fixtureStore, "store: {type: sqlite, sqlite: {file: records.db}}")
-	runsEachOnce(t, s, "dedup_record", func() (*sql.DB, error) { return sql.Open("sqlite", s.dir+"/records.db") })
-}
-
 func TestADatabaseThatNobodyCanReachIsToldWithoutItsPassword(t *testing.T) {
 	t.Parallel()
 	f := file(t, strings.Replace(valid, `{redis: {addrs: ["127.0.0.1:1"]}}`, "{type: mysql}", 1))

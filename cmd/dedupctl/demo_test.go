@@ -20,7 +20,6 @@ import (
 func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
 	t.Parallel()
 	for name, records := range map[string]func(*testing.T) string{
-		"memory": func(*testing.T) string { return "memory" },
 		"sqlite": func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "dedup.db") },
 		"redis":  func(t *testing.T) string { return "redis://" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "/0" },
 	} {

@@ -3,6 +3,7 @@
 package main_test
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -35,6 +36,11 @@ func TestMain(m *testing.M) {
 		if err := build.Run(); err != nil {
 			fmt.Fprintln(os.Stderr, "go build:", err)
 			return 1
+		}
+		// These tests mostly wait for brokers and leases, so run more of them at once than there are processors.
+		flag.Parse()
+		if n := flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int); n > 1 && n < 8 {
+			_ = flag.Set("test.parallel", "8") // the flag exists
 		}
 		return m.Run()
 	}())

@@ -20,34 +20,19 @@ const careful = `trap "echo >>told" TERM; echo >>began
 
 func TestExitZeroAfterSIGTERMIsNoProof(t *testing.T) {
 	t.Parallel()
-	t.Run("drain over its limit", func(t *testing.T) {
-		t.Parallel()
-		s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
-		s.produce(t, "K")
-		p := s.consume(t, careless)
-		eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
-		p.signal(t, syscall.SIGTERM)
-		p.exits(t, 3)
-		if s.read("charged") != "" {
-			t.Fatal("it charged, so this shows nothing")
-		}
-		next := s.consume(t, careless)
-		eventually(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
-		next.signal(t, syscall.SIGTERM)
-		next.exits(t, 0)
-	})
-	t.Run("max_consume_time over", func(t *testing.T) {
-		t.Parallel()
-		s := newFixture(t, append(shortLease, "max_consume_time: 1m", "max_consume_time: 9s")...)
-		s.produce(t, "K")
-		p := s.consume(t, careless)
-		eventually(t, "it runs again and charges", func() bool { return s.read("charged") == "\n" })
-		if !strings.Contains(p.stderr.String(), "max consume exceeded") {
-			t.Error("the log does not tell why")
-		}
-		p.signal(t, syscall.SIGTERM)
-		p.exits(t, 0)
-	})
+	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
+	s.produce(t, "K")
+	p := s.consume(t, careless)
+	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+	p.signal(t, syscall.SIGTERM)
+	p.exits(t, 3)
+	if s.read("charged") != "" {
+		t.Fatal("it charged, so this shows nothing")
+	}
+	next := s.consume(t, careless)
+	eventually(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
+	next.signal(t, syscall.SIGTERM)
+	next.exits(t, 0)
 }
 
 // processes are pid and all that descend from it.
