@@ -339,8 +339,8 @@ func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
 		"it takes longer":   {runs(nil, 2*time.Minute), admin.ErrNotRun, "running it"},
 		"nobody gets it":    {func(*shop) {}, admin.ErrNotRun, "sent, not yet run"},
 		"it is rolled back": {func(s *shop) {
-			note := store.Metadata{Group: report.KeyBoard(key("1")), Name: report.NoteError, Text: "bug", Retention: time.Hour}
-			s.records.(store.Monitor).PutMetadata(s.Context(), []store.Metadata{note})
+			saved := store.Metadata{Group: report.KeyGroup(key("1")), Name: report.MetaError, Text: "bug", Retention: time.Hour}
+			s.records.(store.Monitor).PutMetadata(s.Context(), []store.Metadata{saved})
 		}, admin.ErrRunFailed, "retried"},
 	} {
 		inShop(t, func(s *shop) {

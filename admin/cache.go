@@ -159,20 +159,20 @@ func (a *Admin) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCach
 	if len(text) > limits.MaxMetadata {
 		text = anyMemory
 	}
-	note := store.Metadata{Group: report.KeyBoard(k), Name: report.NoteMemories, Text: text, Retention: f.retention + cacheTimeout}
-	if err := a.monitor.PutMetadata(ctx, []store.Metadata{note}); err != nil {
+	saved := store.Metadata{Group: report.KeyGroup(k), Name: report.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout}
+	if err := a.monitor.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}
 	return nil
 }
 
 // anyCacheAlive reports whether one of the in-memory caches in a saved list may belong to a running consumer.
-func anyCacheAlive(note string, nodes map[string]*report.Report) bool {
-	memories := strings.Fields(note)
+func anyCacheAlive(saved string, nodes map[string]*report.Report) bool {
+	memories := strings.Fields(saved)
 	for _, r := range nodes {
 		if r.Alive() && slices.Contains(memories, r.Cache.Memory) {
 			return true
 		}
 	}
-	return note == anyMemory
+	return saved == anyMemory
 }

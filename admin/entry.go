@@ -107,7 +107,7 @@ func (a *Admin) annotate(
 	byGroup := map[string]*Entry{}
 	for i := range entries {
 		if e := &entries[i]; wanted(e) {
-			byGroup[report.KeyBoard(e.Key)] = e
+			byGroup[report.KeyGroup(e.Key)] = e
 		}
 	}
 	if len(byGroup) == 0 {
@@ -115,16 +115,16 @@ func (a *Admin) annotate(
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	notes, err := a.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
-	for _, n := range notes {
+	metadata, err := a.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
+	for _, n := range metadata {
 		switch e := byGroup[n.Group]; n.Name {
-		case report.NoteError:
+		case report.MetaError:
 			e.Error = n.Text
-		case report.NoteDead:
+		case report.MetaDead:
 			e.Error = cmp.Or(e.Error, n.Text)
-		case report.NoteOperator:
+		case report.MetaOperator:
 			e.Operator = n.Text
-		case report.NoteMemories:
+		case report.MetaMemoryCaches:
 			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
 				e.Cached = CachedInMemory
 			}

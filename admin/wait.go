@@ -82,6 +82,6 @@ func (a *Admin) failedSince(ctx context.Context, s *keyChange) bool {
 		return false
 	}
 	since := time.Since(s.sent)
-	notes, _ := a.monitor.GetMetadata(ctx, []string{report.KeyBoard(s.Entry.Key)}) // after an error, assume no run
-	return slices.ContainsFunc(notes, func(n store.Metadata) bool { return n.Name == report.NoteError && n.Age < since })
+	metadata, _ := a.monitor.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
+	return slices.ContainsFunc(metadata, func(n store.Metadata) bool { return n.Name == report.MetaError && n.Age < since })
 }

@@ -58,7 +58,7 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
 	_ = a.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
-		Group: report.KeyBoard(e.Key), Name: report.NoteOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
+		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
@@ -157,13 +157,13 @@ func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
 	defer cancel()
-	token, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
+	owner, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
 	var err error
 	switch e.Status {
 	case Done:
-		_, err = single.Of(a.database()).Complete(ctx, e.Key, cmp.Or(token, store.NewOwner()), left)
+		_, err = single.Of(a.database()).Complete(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left)
 	case Dead:
-		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(token.Message()).AsDead(), left)
+		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(owner.Message()).AsDead(), left)
 	default:
 		return fmt.Errorf("%w; repeat the command with the whole key", cause)
 	}

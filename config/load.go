@@ -18,11 +18,7 @@ import (
 // secrets, and validates the result. It connects to nothing. The error is [Problems] and
 // lists everything that is wrong.
 //
-// Environment variables override the file. Their names are DEDUP_ and the path of the key
-// in capitals with _ for the dots, such as DEDUP_STORE_REDIS_ADDRS. Keys in the list of
-// topics have none. Separate lists by commas. An empty variable counts as not set.
-//
-// Paths in *_file keys are relative to the folder of file.
+// Environment variables such as DEDUP_STORE_REDIS_ADDRS override the file; see the package comment.
 func Load(file string) (Config, error) {
 	c, r, err := readConfig(file, func(tree map[string]any) map[string]any { return tree })
 	if err != nil {

@@ -25,9 +25,6 @@ var (
 // parse reads YAML, TOML or JSON, depending on the file's extension. It reports a key that is set twice, and keeps
 // that key's first value.
 func parse(file string, data []byte, r *report) (map[string]any, error) {
-	if len(data) > maxFile {
-		return nil, fmt.Errorf("over %d bytes long", maxFile)
-	}
 	p := parser{report: r}
 	switch ext := strings.ToLower(filepath.Ext(file)); ext {
 	case ".yaml", ".yml":

@@ -57,9 +57,9 @@ func tally(w *report.Writer, e *Event, keep time.Duration) {
 	switch {
 	case keep == 0 || e.Err == nil:
 	case e.Outcome == Failed:
-		w.Note(e.Key, report.NoteError, ClassOf(e.Err), keep)
+		w.AddMetadata(e.Key, report.MetaError, ClassOf(e.Err), keep)
 	case e.Attempt > 0 && errors.Is(e.Err, ErrDeadLettered):
-		w.Note(e.Key, report.NoteDead, "crashed too often", keep)
+		w.AddMetadata(e.Key, report.MetaDead, "crashed too often", keep)
 	}
 }
 

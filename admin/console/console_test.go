@@ -53,7 +53,7 @@ func newSite(t testing.TB, who string) *site {
 	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", token)
 	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
-	w.Note(dead, report.NoteError, hostile, time.Hour)
+	w.AddMetadata(dead, report.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
 	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {

@@ -26,7 +26,7 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if err != nil {
 		return nil, nil, err
 	}
-	recent, closeRecent, err := openCache(ctx, c.Store)
+	cache, closeCache, err := openCache(ctx, c.Store)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
@@ -34,21 +34,21 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if layers.FilterKeys > 0 {
 		manager, err := filter.NewManager(index.(store.Digester), uint64(layers.FilterKeys), filter.ManagerOptions{})
 		if err != nil {
-			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeRecent(), closeIndex())
+			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeCache(), closeIndex())
 		}
 		o.Filter, stopFilter = manager, inBackground(manager.Run)
 	}
-	s, err := layeredstore.New(index.(layeredstore.Index), recent, o)
+	s, err := layeredstore.New(index.(layeredstore.Index), cache, o)
 	if err != nil {
 		stopFilter()
-		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeRecent(), closeIndex())
+		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeCache(), closeIndex())
 	}
 	return s, func() error {
 		stopFilter()
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		_ = s.Wait(ctx) // a key missing from the cache only costs one database query
-		return errors.Join(closeRecent(), closeIndex())
+		return errors.Join(closeCache(), closeIndex())
 	}, nil
 }
 
@@ -84,12 +84,12 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 	if layers.Recent == "memory" {
 		return behindMemory{index.(layeredstore.Index), layers.Retention}, closeIndex, nil
 	}
-	client, recent, err := newRedis(c.Redis, store.MaxDuration)
+	client, cache, err := newRedis(c.Redis, store.MaxDuration)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
 	closeBoth := func() error { return errors.Join(client.Close(), closeIndex()) }
-	s, err := layeredstore.New(index.(layeredstore.Index), recent, layeredstore.Options{Retention: layers.Retention})
+	s, err := layeredstore.New(index.(layeredstore.Index), cache, layeredstore.Options{Retention: layers.Retention})
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeBoth())
 	}

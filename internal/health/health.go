@@ -98,7 +98,7 @@ func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {
 	r.log.ErrorContext(ctx, fmt.Sprintf("dedup: an offset was out of range: %s: %s", why, fix),
 		"consumerGroup", r.group, "topic", reset.Topic, "queue", reset.Queue, "cause", string(reset.Cause),
 		"offsets", reset.Offsets(), "from", reset.From, "to", reset.To)
-	r.save(ctx, reset.Note())
+	r.save(ctx, reset.Metadata())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resets++

@@ -1,5 +1,5 @@
-// Package report defines the notes that consumers leave in their store for operators. Use this when you
-// write a tool of your own; package admin adds the notes up, and Watch of package dedup writes them.
+// Package report defines the metadata that consumers save in their store for operators. Watch of package dedup
+// writes it, and package admin reads it and adds it up.
 //
 // Each process keeps one [Report] for each hour, and the class of the last error for each key that failed.
 // A process that is killed loses the counts and classes of its last second.
@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Counts tell how deliveries ended.
+// Counts are the numbers of deliveries by outcome.
 type Counts struct {
 	Ran       int64 `json:"ran"`
 	Skipped   int64 `json:"skipped"`
@@ -30,34 +30,34 @@ func (c Counts) Plus(d Counts) Counts {
 	}
 }
 
-// Report is what one process has done in one hour, and its state when it wrote last.
+// Report holds the counts of one consumer process for one hour, and the process's latest state.
 type Report struct {
 	Application string `json:"application"`
 	Node        string `json:"node"`    // see store.Owner.Node
 	Process     string `json:"process"` // host name and process id
 
-	Topics     map[string]Counts `json:"topics"`      // of the hour
+	Topics     map[string]Counts `json:"topics"`      // by topic, for the whole hour
 	LastMinute map[string]Counts `json:"last_minute"` // by topic, of the latest 60 seconds
 	Minutes    [60][4]int64      `json:"minutes"`     // ran, prevented, deferred and failed in each minute of the hour
-	Tagged     bool              `json:"tagged"`      // a key of the process had a tag
+	Tagged     bool              `json:"tagged"`      // the process has seen a key with a tag
 	State
 
-	Hour time.Time     `json:"-"` // when it began, by the clock of the process
-	Age  time.Duration `json:"-"` // since it was written, by the store's clock
+	Hour time.Time     `json:"-"` // the start of the hour, by the clock of the process
+	Age  time.Duration `json:"-"` // since the report was written, by the store's clock
 }
 
-// State is how a process is doing at one moment.
+// State is a snapshot of a consumer process.
 type State struct {
 	Gauges  map[string]float64       `json:"gauges,omitempty"`  // see store.Gauge
-	Longest map[string]time.Duration `json:"longest,omitempty"` // its longest runs, by the name of their key
-	Ended   bool                     `json:"ended,omitempty"`   // it has stopped in order
-	Cache   Cache                    `json:"cache,omitzero"`    // zero if its store has none
+	Longest map[string]time.Duration `json:"longest,omitempty"` // the oldest running handlers, by key
+	Ended   bool                     `json:"ended,omitempty"`   // the process has shut down cleanly
+	Cache   Cache                    `json:"cache,omitzero"`    // zero if the store has no cache
 }
 
-// Cache describes the layer in which a consumer looks for done keys before it asks the store.
+// Cache describes the cache of done keys that a consumer asks before its database.
 type Cache struct {
-	Retention time.Duration `json:"retention"`        // how long it remembers a key
-	Memory    string        `json:"memory,omitempty"` // names a cache in the memory of one process
+	Retention time.Duration `json:"retention"`        // how long the cache remembers a key
+	Memory    string        `json:"memory,omitempty"` // the ID of an in-memory cache; "" for Redis
 }
 
 // Shared reports whether there is a cache that other processes can reach.
@@ -65,33 +65,34 @@ func (c Cache) Shared() bool { return c.Retention > 0 && c.Memory == "" }
 
 // Cacher is a store with a [Cache].
 type Cacher interface {
-	// Cache describes it.
+	// Cache describes the store's cache.
 	Cache() Cache
 }
 
-// A running process writes at least once in idleEvery. After silence it counts as gone.
+// A running process writes its report at least every idleEvery, and counts as gone after aliveFor without a write.
+// Reports are kept for a little over a day.
 const (
 	idleEvery = 5 * time.Second
-	silence   = 4 * idleEvery
-	keep      = 26 * time.Hour
+	aliveFor  = 4 * idleEvery
+	retention = 26 * time.Hour
 )
 
 // Alive reports whether the process was running within the last 20 seconds.
-func (r *Report) Alive() bool { return !r.Ended && r.Age < silence }
+func (r *Report) Alive() bool { return !r.Ended && r.Age < aliveFor }
 
 // Read returns the reports of all applications for about the last day, those of the latest hour last.
 func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
-	var boards []string
+	var groups []string
 	hours, now := map[string]time.Time{}, time.Now().Truncate(time.Hour)
 	for i := -24; i <= 1; i++ { // the clock of a consumer may be ahead
 		hour := now.Add(time.Duration(i) * time.Hour)
-		boards, hours[hourBoard(hour)] = append(boards, hourBoard(hour)), hour
+		groups, hours[hourGroup(hour)] = append(groups, hourGroup(hour)), hour
 	}
-	notes, err := s.GetMetadata(ctx, boards)
+	entries, err := s.GetMetadata(ctx, groups)
 	var all []Report
-	for _, n := range notes {
+	for _, n := range entries {
 		r := Report{Hour: hours[n.Group], Age: n.Age}
-		if json.Unmarshal([]byte(n.Text), &r) == nil { // a damaged one must not hide the others
+		if json.Unmarshal([]byte(n.Text), &r) == nil { // skip a damaged report
 			all = append(all, r)
 		}
 	}
@@ -105,15 +106,15 @@ func Today() time.Time {
 	return time.Date(y, m, d, 0, 0, 0, 0, time.Local)
 }
 
-func hourBoard(hour time.Time) string { return "hour " + hour.UTC().Format("2006-01-02T15") }
+func hourGroup(hour time.Time) string { return "hour " + hour.UTC().Format("2006-01-02T15") }
 
-// The names of the notes on the board of a key.
+// The names of the metadata entries about one key.
 const (
-	NoteError    = "error"    // the class of its last error
-	NoteDead     = "dead"     // why it was dead without an error
-	NoteOperator = "operator" // the last change that a person made
-	NoteMemories = "memories" // each Cache.Memory that may still call it done, although it was forgotten
+	MetaError        = "error"    // the class of the key's last error
+	MetaDead         = "dead"     // why the key is dead, if no handler returned an error
+	MetaOperator     = "operator" // the last change by an operator
+	MetaMemoryCaches = "memories" // the IDs of the in-memory caches that may still hold a forgotten key
 )
 
-// KeyBoard returns the board with the notes about k.
-func KeyBoard(k store.Key) string { return "key " + k.String() }
+// KeyGroup returns the metadata group that holds the entries about a key.
+func KeyGroup(k store.Key) string { return "key " + k.String() }

@@ -34,11 +34,11 @@ type unreliable struct {
 	posts          int
 }
 
-func (u *unreliable) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+func (u *unreliable) PutMetadata(ctx context.Context, entries []store.Metadata) error {
 	if u.posts++; u.request != nil {
 		return u.request
 	}
-	return errors.Join(u.Monitor.PutMetadata(ctx, notes), u.reply)
+	return errors.Join(u.Monitor.PutMetadata(ctx, entries), u.reply)
 }
 
 func bubble(t *testing.T, test func(*testing.T, *unreliable, *report.Writer)) {
@@ -66,7 +66,7 @@ func sum(t *testing.T, s store.Monitor) (c report.Counts, latest report.Report) 
 func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 	bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
 		lost, k := errors.New("lost"), store.Key{Application: "billing", Topic: "orders", ID: "1"}
-		w.Note(k, report.NoteError, "timeout", time.Hour)
+		w.AddMetadata(k, report.MetaError, "timeout", time.Hour)
 		for _, fault := range [][2]error{{lost, nil}, {nil, lost}, {lost, nil}, {lost, nil}, {nil, lost}, {}} {
 			time.Sleep(25 * time.Minute)
 			s.request, s.reply = fault[0], fault[1]
@@ -76,8 +76,8 @@ func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 		if c, latest := sum(t, s); c.Ran != 6 || latest.LastMinute["orders"].Ran != 1 || latest.Minutes[30][0] != 1 {
 			t.Errorf("got %+v and %+v, want 6 runs, one of them in the last minute", c, latest)
 		}
-		if notes, _ := s.GetMetadata(t.Context(), []string{report.KeyBoard(k)}); len(notes) != 1 {
-			t.Errorf("got %v, want the class of the error", notes)
+		if entries, _ := s.GetMetadata(t.Context(), []string{report.KeyGroup(k)}); len(entries) != 1 {
+			t.Errorf("got %v, want the class of the error", entries)
 		}
 	})
 }

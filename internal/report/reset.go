@@ -56,22 +56,23 @@ func (r Reset) Advice() (why, fix string) {
 	return "unfinished messages of the deleted topic are lost; the new topic is read from its oldest message", resend
 }
 
-const resetBoard = "offset resets"
+const resetGroup = "offset resets"
 
-// Note returns the note that keeps r for a day. A later reset of the same queue and group replaces it.
-func (r Reset) Note() store.Metadata {
-	text, _ := json.Marshal(r) // strings and numbers never fail
+// Metadata returns the entry that saves the reset for a day. A later reset of the same queue and consumer group
+// replaces that entry.
+func (r Reset) Metadata() store.Metadata {
+	text, _ := json.Marshal(r) // strings and numbers always marshal
 	name := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q", r.Application, r.Group, r.Topic, r.Queue)))
-	return store.Metadata{Group: resetBoard, Name: name, Text: string(text), Retention: keep}
+	return store.Metadata{Group: resetGroup, Name: name, Text: string(text), Retention: retention}
 }
 
 // Resets returns the resets of all applications for about the last day, the latest first.
 func Resets(ctx context.Context, s store.Monitor) ([]Reset, error) {
-	notes, err := s.GetMetadata(ctx, []string{resetBoard})
+	entries, err := s.GetMetadata(ctx, []string{resetGroup})
 	var all []Reset
-	for _, n := range notes {
+	for _, n := range entries {
 		r := Reset{Age: n.Age}
-		if json.Unmarshal([]byte(n.Text), &r) == nil { // a damaged one must not hide the others
+		if json.Unmarshal([]byte(n.Text), &r) == nil { // skip a damaged entry
 			all = append(all, r)
 		}
 	}

@@ -14,49 +14,49 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Bounds that keep a report below limits.MaxMetadata, and memory small while the store is down.
+// Limits that keep a report below store.MaxMetadata, and memory use small while the store is down.
 const (
-	topicRoom = 5000 // bytes for all topics; each is in a report twice
-	topicSize = 110  // bytes of the counts of one topic
-	maxCauses = 10_000
-	atOnce    = 500 // notes in one call
+	maxTopicBytes  = 5000 // for all topics together; a report lists each topic twice
+	topicBytes     = 110  // the JSON of one topic's counts, in bytes
+	maxKeyMetadata = 10_000
+	batchSize      = 500 // metadata entries in one store call
 )
 
-// OtherTopics stands for the topics that a report has no room for. It has room for about 40.
+// OtherTopics is the name under which topics are counted once a report is full, after about 40 topics.
 const OtherTopics = "(others)"
 
 // Writer collects the reports of one process. It is safe for concurrent use.
 type Writer struct {
 	store store.Monitor
-	name  string // of its notes
+	name  string // the metadata name of this process's reports
 
-	mu     sync.Mutex                // guards the next four
-	tagged bool                      // see Report
-	counts map[string]*Counts        // since the last Send
-	used   int                       // of topicRoom
-	causes map[string]store.Metadata // not yet saved, by board and name
+	mu          sync.Mutex                // guards tagged, counts, used and keyMetadata
+	tagged      bool                      // a key with a tag was counted
+	counts      map[string]*Counts        // since the last Send
+	used        int                       // bytes of maxTopicBytes in use
+	keyMetadata map[string]store.Metadata // entries about keys that are not yet saved, by group and name
 
-	sending sync.Mutex // guards the rest
+	sending sync.Mutex // guards the fields below
 	report  Report
-	recent  []tick
-	unsent  map[string]store.Metadata // reports, by board
-	latest  string                    // the text that was last put there
-	at      time.Time                 // when that was
+	recent  []sample
+	unsent  map[string]store.Metadata // reports that are not yet saved, by metadata group
+	latest  string                    // the JSON of the latest report
+	at      time.Time                 // when the latest report was made
 }
 
-// tick is what one topic has counted between two calls of Send.
-type tick struct {
+// sample holds the counts of one topic between two calls of Send. The samples of 60 seconds make LastMinute.
+type sample struct {
 	at     time.Time
 	topic  string
 	counts Counts
 }
 
-// NewWriter returns a writer for the process whose tokens follow node. It does no I/O.
+// NewWriter returns a writer for the process whose owner IDs are derived from node. It does no I/O.
 func NewWriter(s store.Monitor, application string, node store.Owner) *Writer {
-	host, _ := os.Hostname() // the process id alone still helps
+	host, _ := os.Hostname() // the process ID is useful without the host
 	return &Writer{
 		store: s, name: store.NewOwner().String(),
-		counts: map[string]*Counts{}, causes: map[string]store.Metadata{}, unsent: map[string]store.Metadata{},
+		counts: map[string]*Counts{}, keyMetadata: map[string]store.Metadata{}, unsent: map[string]store.Metadata{},
 		report: Report{Application: application, Node: node.Node(), Process: fmt.Sprintf("%s/%d", host, os.Getpid())},
 	}
 }
@@ -68,18 +68,18 @@ func (w *Writer) Count(k store.Key, c Counts) {
 	w.tagged = w.tagged || k.Tag != ""
 	sum := w.counts[k.Topic]
 	if sum == nil {
-		sum = w.admit(k.Topic)
+		sum = w.addTopic(k.Topic)
 	}
 	*sum = sum.Plus(c)
 }
 
-// admit finds the place for the counts of a new topic. The caller holds mu.
-func (w *Writer) admit(topic string) *Counts {
-	if w.used <= topicRoom {
-		quoted, _ := json.Marshal(topic) // a string never fails
-		w.used += len(quoted) + topicSize
+// addTopic returns the counters for a new topic, or those of OtherTopics if the report is full. The caller holds mu.
+func (w *Writer) addTopic(topic string) *Counts {
+	if w.used <= maxTopicBytes {
+		quoted, _ := json.Marshal(topic) // a string always marshals
+		w.used += len(quoted) + topicBytes
 	}
-	if w.used > topicRoom {
+	if w.used > maxTopicBytes {
 		topic = OtherTopics
 	}
 	if w.counts[topic] == nil {
@@ -88,18 +88,19 @@ func (w *Writer) admit(topic string) *Counts {
 	return w.counts[topic]
 }
 
-// Note has the next Send save a note about k. While 10,000 are waiting, further ones are dropped.
-func (w *Writer) Note(k store.Key, name, text string, keep time.Duration) {
-	n := store.Metadata{Group: KeyBoard(k), Name: name, Text: text, Retention: keep}
+// AddMetadata queues a metadata entry about a key for the next Send. While 10,000 entries are queued, further ones
+// are dropped.
+func (w *Writer) AddMetadata(k store.Key, name, text string, retention time.Duration) {
+	n := store.Metadata{Group: KeyGroup(k), Name: name, Text: text, Retention: retention}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.causes) < maxCauses {
-		w.causes[n.Group+" "+name] = n
+	if len(w.keyMetadata) < maxKeyMetadata {
+		w.keyMetadata[n.Group+" "+name] = n
 	}
 }
 
-// Send saves what has changed. Call it every second. After an error the next call saves the rest, and
-// nothing is counted twice.
+// Send saves the report and the queued metadata. Call it every second. After an error the next call saves the rest,
+// and nothing is counted twice.
 func (w *Writer) Send(ctx context.Context, s State) error {
 	w.sending.Lock()
 	defer w.sending.Unlock()
@@ -109,8 +110,9 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 	if err != nil {
 		return err
 	}
-	if board := hourBoard(w.report.Hour); text != w.latest || now.Sub(w.at) >= idleEvery {
-		w.unsent[board], w.latest, w.at = store.Metadata{Group: board, Name: w.name, Text: text, Retention: keep}, text, now
+	if group := hourGroup(w.report.Hour); text != w.latest || now.Sub(w.at) >= idleEvery {
+		w.unsent[group] = store.Metadata{Group: group, Name: w.name, Text: text, Retention: retention}
+		w.latest, w.at = text, now
 	}
 	if len(w.unsent) > 0 {
 		if err := w.store.PutMetadata(ctx, slices.Collect(maps.Values(w.unsent))); err != nil {
@@ -118,7 +120,7 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 		}
 		clear(w.unsent)
 	}
-	return w.sendCauses(ctx)
+	return w.sendKeyMetadata(ctx)
 }
 
 // collect moves the new counts into the report.
@@ -127,13 +129,13 @@ func (w *Writer) collect(now time.Time) {
 	if hour := now.Truncate(time.Hour); hour.After(r.Hour) { // a clock that is set back must not erase an hour
 		r.Hour, r.Topics, r.Minutes = hour, map[string]Counts{}, [60][4]int64{}
 	}
-	w.recent = slices.DeleteFunc(w.recent, func(t tick) bool { return now.Sub(t.at) >= time.Minute })
+	w.recent = slices.DeleteFunc(w.recent, func(t sample) bool { return now.Sub(t.at) >= time.Minute })
 	minute := &r.Minutes[now.UTC().Minute()]
 	w.mu.Lock()
 	r.Tagged = w.tagged
 	for topic, c := range w.counts {
 		if *c != (Counts{}) {
-			r.Topics[topic], w.recent = r.Topics[topic].Plus(*c), append(w.recent, tick{now, topic, *c})
+			r.Topics[topic], w.recent = r.Topics[topic].Plus(*c), append(w.recent, sample{now, topic, *c})
 			*minute = [4]int64{minute[0] + c.Ran, minute[1] + c.Prevented, minute[2] + c.Deferred, minute[3] + c.Failed}
 			*c = Counts{}
 		}
@@ -145,7 +147,8 @@ func (w *Writer) collect(now time.Time) {
 	}
 }
 
-// encode leaves out a state that is too long or has a gauge that is no number: the counts matter more.
+// encode returns the report as JSON. If the state makes it too long or has a NaN gauge, the gauges and running keys
+// are left out, so that the counts are still saved.
 func (w *Writer) encode(s State) (string, error) {
 	w.report.State = s
 	text, err := json.Marshal(&w.report)
@@ -156,18 +159,18 @@ func (w *Writer) encode(s State) (string, error) {
 	return string(text), err
 }
 
-func (w *Writer) sendCauses(ctx context.Context) error {
+func (w *Writer) sendKeyMetadata(ctx context.Context) error {
 	w.mu.Lock()
-	all := slices.Collect(maps.Values(w.causes))
+	all := slices.Collect(maps.Values(w.keyMetadata))
 	w.mu.Unlock()
-	for part := range slices.Chunk(all, atOnce) {
+	for part := range slices.Chunk(all, batchSize) {
 		if err := w.store.PutMetadata(ctx, part); err != nil {
 			return err
 		}
 		w.mu.Lock()
 		for _, n := range part {
-			if id := n.Group + " " + n.Name; w.causes[id] == n {
-				delete(w.causes, id)
+			if id := n.Group + " " + n.Name; w.keyMetadata[id] == n {
+				delete(w.keyMetadata, id)
 			}
 		}
 		w.mu.Unlock()
