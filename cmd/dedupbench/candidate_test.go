@@ -65,6 +65,9 @@ func TestAProgramThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 }
 
 func TestAnotherRevisionTakesPart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs git and builds a program")
+	}
 	t.Parallel()
 	repository, temp := t.TempDir(), t.TempDir()
 	create := `git init -q && mkdir -p cmd/dedupbench && cd cmd/dedupbench && echo 'module example.org/x' >../../go.mod &&

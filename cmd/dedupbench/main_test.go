@@ -40,6 +40,9 @@ func runBenchmark(t *testing.T, args ...string) (code int, rows map[string][]str
 }
 
 func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs whole consumers")
+	}
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

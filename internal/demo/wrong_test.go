@@ -45,6 +45,9 @@ func (boastful) Claim(_ context.Context, claims []store.Claim) {
 }
 
 func TestAWrongStoreIsFoundOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the whole demo")
+	}
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -73,6 +76,9 @@ func TestAWrongStoreIsFoundOut(t *testing.T) {
 }
 
 func TestARunEndsWithItsContext(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the whole demo")
+	}
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {

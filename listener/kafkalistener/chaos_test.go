@@ -59,7 +59,7 @@ func TestAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 
 func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	kafka := testserver.Shared(t, "DEDUP_TEST_KAFKA")
-	r := newRig(t, 4, kgo.SeedBrokers(kafka))
+	r := newFixture(t, 4, kgo.SeedBrokers(kafka))
 	m := member{
 		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: kafka, Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
@@ -78,17 +78,17 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	})
 }
 
-// tale is what a diary tells.
-type tale struct {
+// chaosCase is what a handlerLog tells.
+type chaosCase struct {
 	records, copies, runs, lost, repeated, disordered, kills int
 }
 
 func survive(t *testing.T, mode mode, d time.Duration) {
-	r := newRig(t, 8, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
+	r := newFixture(t, 8, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
 	m := member{
 		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: testserver.Shared(t, "DEDUP_TEST_KAFKA"), Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
-		Diary: filepath.Join(t.TempDir(), "diary"),
+		Diary: filepath.Join(t.TempDir(), "handlerLog"),
 	}
 	if mode == transacted {
 		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
@@ -154,7 +154,7 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 }
 
 // catchUp waits until all is committed. It gives up when nothing more is for a minute.
-func (r *rig) catchUp() {
+func (r *fixture) catchUp() {
 	r.Helper()
 	least, since := r.lag(), time.Now()
 	for lag := least; lag > 0; lag = r.lag() {
@@ -191,7 +191,7 @@ func (m *member) start(t *testing.T) *exec.Cmd {
 
 // traffic sends numbered records with 50 Kafka keys, a fifth of them twice, and returns them and
 // how many copies there were.
-func (r *rig) traffic(ctx context.Context) (all []string, copies int) {
+func (r *fixture) traffic(ctx context.Context) (all []string, copies int) {
 	for i := 0; ctx.Err() == nil; i++ {
 		body := fmt.Sprintf("%02d-%07d", i%50, i)
 		all = append(all, body)
@@ -221,8 +221,8 @@ func (r *rig) traffic(ctx context.Context) (all []string, copies int) {
 
 // read judges what ran. Records are in order if those of a Kafka key succeed first in the order in
 // which they were sent.
-func read(t *testing.T, diary string, all []string) (got tale) {
-	text, err := os.ReadFile(diary)
+func read(t *testing.T, handlerLog string, all []string) (got chaosCase) {
+	text, err := os.ReadFile(handlerLog)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,8 +19,8 @@ func TestEachKeyRunsOnceAndAllOffsetsAreCommitted(t *testing.T) {
 	onEach(t, 3, eachKeyRunsOnce)
 }
 
-func eachKeyRunsOnce(r *rig) {
-	ran := &diary{}
+func eachKeyRunsOnce(r *fixture) {
+	ran := &handlerLog{}
 	var want []string
 	for i := range 300 {
 		want = append(want, fmt.Sprintf("%c-%03d", 'a'+i%7, i))
@@ -50,8 +50,8 @@ func TestRecordsWithTheSameKafkaKeyKeepTheirOrder(t *testing.T) {
 	onEach(t, 2, keepsOrder)
 }
 
-func keepsOrder(r *rig) {
-	ran := &diary{}
+func keepsOrder(r *fixture) {
+	ran := &handlerLog{}
 	for i := range 60 {
 		r.send(fmt.Sprintf("%c-%02d", 'a'+i%3, i))
 	}
@@ -76,13 +76,13 @@ func keepsOrder(r *rig) {
 func TestWhatFailsForGoodGoesToTheDeadLetterTopic(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition, kafkalistener.OrderNone} {
 		t.Run(order.String(), func(t *testing.T) {
-			onEach(t, 1, func(r *rig) { buries(r, order) })
+			onEach(t, 1, func(r *fixture) { buries(r, order) })
 		})
 	}
 }
 
-func buries(r *rig, order kafkalistener.Order) {
-	ran := &diary{}
+func buries(r *fixture, order kafkalistener.Order) {
+	ran := &handlerLog{}
 	r.send("a-bad", "b-hopeless", "c-good")
 	stop := r.start(kafkalistener.Options{
 		Order: order, Retries: []time.Duration{time.Millisecond, 2 * time.Millisecond},

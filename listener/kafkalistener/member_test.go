@@ -65,7 +65,7 @@ type member struct {
 	Order                       kafkalistener.Order // if it is reporting
 	Kafka, Redis, MySQL         string
 	Topic, Group, Prefix, Diary string
-	diary                       *os.File
+	handlerLog                  *os.File
 }
 
 const (
@@ -77,7 +77,7 @@ func (m *member) consume() (err error) {
 	if m.Mode == reporting {
 		return m.report()
 	}
-	if m.diary, err = os.OpenFile(m.Diary, os.O_APPEND|os.O_WRONLY, 0); err != nil {
+	if m.handlerLog, err = os.OpenFile(m.Diary, os.O_APPEND|os.O_WRONLY, 0); err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -191,7 +191,7 @@ func (m *member) handle(ctx context.Context, r *kgo.Record) error {
 	if rand.IntN(500) == 0 {
 		return errTry
 	}
-	_, err := fmt.Fprintf(m.diary, "%s\n", r.Value)
+	_, err := fmt.Fprintf(m.handlerLog, "%s\n", r.Value)
 	return err
 }
 

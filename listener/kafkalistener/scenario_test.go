@@ -38,6 +38,9 @@ func sharedScenarios() scenarios {
 }
 
 func TestTheScenariosOfKafka(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	all := sharedScenarios()
 	all["expired offsets are refused"] = expiredOffsets

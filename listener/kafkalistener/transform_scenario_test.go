@@ -33,6 +33,9 @@ func (d transformDriver) Start(_ store.Store, o brokertest.Options, h brokertest
 }
 
 func TestTheScenariosOfATransform(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	all := sharedScenarios()
 	// A rebalance aborts the transaction, so records can be made twice beside another member.

@@ -24,7 +24,7 @@ import (
 // Three lives of one process follow each other, of which the first hangs and wakes up, and the
 // function fails now and then.
 func TestATransformPublishesEachRecordOnce(t *testing.T) {
-	onEach(t, 2, func(r *rig) {
+	onEach(t, 2, func(r *fixture) {
 		const records = 300
 		invoices := r.create("invoices")
 		var want []string
@@ -131,11 +131,11 @@ func TestALostAcknowledgementDoublesRecordsWithoutIdempotenceOnly(t *testing.T) 
 }
 
 func TestATransformThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
-	onEach(t, 1, func(r *rig) {
+	onEach(t, 1, func(r *fixture) {
 		r.send("before")
 		r.kafka = append(r.kafka, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 		firstRecord := func() string {
-			seen := &diary{}
+			seen := &handlerLog{}
 			transform := kafkalistener.Transform{
 				Group: r.group, ID: r.group, Topics: []string{r.orders}, Logger: slog.New(slog.DiscardHandler),
 				Make: func(_ context.Context, m *kgo.Record) ([]*kgo.Record, error) {
@@ -164,7 +164,7 @@ func TestATransformThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 }
 
 // create makes a topic.
-func (r *rig) create(name string) string {
+func (r *fixture) create(name string) string {
 	name += strings.TrimPrefix(r.orders, "orders")
 	admin := kadm.NewClient(r.client)
 	if _, err := admin.CreateTopic(r.Context(), 2, 1, nil, name); err != nil {

@@ -25,6 +25,9 @@ var binary string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if testing.Short() { // every test needs the built program
+		return
+	}
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "quickstart-test-")
 		if err != nil {
@@ -56,30 +59,30 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 
 func TestEverySeed(t *testing.T) {
 	t.Parallel()
-	plays := make([]demo.Report, *seeds)
+	reports := make([]demo.Report, *seeds)
 	t.Run("runs", func(t *testing.T) {
-		for i := range plays {
+		for i := range reports {
 			t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 				t.Parallel()
-				plays[i] = play(t, i+1)
+				reports[i] = runSeed(t, i+1)
 			})
 		}
 	})
 	doubled, longest := 0, 0.0
-	for _, r := range plays {
+	for _, r := range reports {
 		if r.Without.Extra > 0 {
 			doubled++
 		}
 		longest = max(longest, r.Without.Seconds+r.With.Seconds)
 	}
-	t.Logf("%d runs, the longest of %.1f s; without dedup %d charged too often", len(plays), longest, doubled)
-	if doubled*100 < len(plays)*95 {
-		t.Errorf("without dedup only %d of %d runs charged too often, want nearly all", doubled, len(plays))
+	t.Logf("%d runs, the longest of %.1f s; without dedup %d charged too often", len(reports), longest, doubled)
+	if doubled*100 < len(reports)*95 {
+		t.Errorf("without dedup only %d of %d runs charged too often, want nearly all", doubled, len(reports))
 	}
 }
 
-// play runs one seed and wants nothing lost or doubled with dedup.
-func play(t *testing.T, seed int) (r demo.Report) {
+// runSeed runs one seed and wants nothing lost or doubled with dedup.
+func runSeed(t *testing.T, seed int) (r demo.Report) {
 	t.Helper()
 	code, stdout, stderr := call(t, "-json", "-seed", fmt.Sprint(seed))
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
@@ -90,7 +93,7 @@ func play(t *testing.T, seed int) (r demo.Report) {
 		t.Errorf("got exit code %d and %+v, want 0, nothing lost and nothing charged twice\n%s", code, w, stderr)
 	}
 	if w.Sent <= w.Distinct || w.Skipped < w.Sent-w.Distinct || r.Without.Sent != w.Sent {
-		t.Errorf("got %+v, want the same resends in both plays, all of them skipped with dedup", r)
+		t.Errorf("got %+v, want the same resends in both runs, all of them skipped with dedup", r)
 	}
 	if r.Without.Skipped != 0 || r.Without.Deferred != 0 || r.Without.Lost != 0 {
 		t.Errorf("without dedup: got %+v, want nothing skipped, deferred or lost", r.Without)
@@ -103,7 +106,7 @@ func play(t *testing.T, seed int) (r demo.Report) {
 	return r
 }
 
-func TestTheTableHasARowForEachPlay(t *testing.T) {
+func TestTheTableHasARowForEachRun(t *testing.T) {
 	t.Parallel()
 	code, stdout, _ := call(t, "-messages", "40", "-resend", "100", "-consumers", "3")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
@@ -137,7 +140,7 @@ func TestWrongUsage(t *testing.T) {
 	}
 }
 
-func TestABrokerThatIsNotThereIsToldOf(t *testing.T) {
+func TestABrokerThatIsNotThereIsReported(t *testing.T) {
 	t.Parallel()
 	code, stdout, stderr := call(t, "-namesrv", "127.0.0.1:1")
 	if code != 1 || stdout != "" || !strings.Contains(stderr, "name server 127.0.0.1:1") {
@@ -147,7 +150,7 @@ func TestABrokerThatIsNotThereIsToldOf(t *testing.T) {
 
 var unwanted = regexp.MustCompile(`sqlite|mysql|postgres|redis|prometheus|opentelemetry|metrics|viper|^testing`)
 
-// Who only looks waits for nothing but what consuming needs.
+// The quickstart must build quickly on a first try, so it links only the RocketMQ client.
 func TestItLinksNoDriverAndNoMetrics(t *testing.T) {
 	t.Parallel()
 	out, err := exec.Command("go", "list", "-deps", ".").Output()

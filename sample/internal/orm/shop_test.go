@@ -21,8 +21,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// world is a shop and a listener over one pool.
-type world struct {
+// fixture is a shop and a listener over one pool.
+type fixture struct {
 	t    *testing.T
 	pool *sql.DB
 	shop *orm.Shop
@@ -31,7 +31,7 @@ type world struct {
 
 const items = 10 // in stock
 
-func open(t *testing.T) *world {
+func open(t *testing.T) *fixture {
 	t.Helper()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1")
@@ -74,12 +74,12 @@ func open(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &world{t, pool, shop, l}
+	return &fixture{t, pool, shop, l}
 }
 
 // deliver delivers a message of the order and reports whether it is acknowledged.
 // While h runs the pool is empty: what goes past its transaction waits in vain.
-func (w *world) deliver(h listener.TxHandler, order string) bool {
+func (w *fixture) deliver(h listener.TxHandler, order string) bool {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
@@ -102,7 +102,7 @@ func (w *world) deliver(h listener.TxHandler, order string) bool {
 }
 
 // want compares what is in the tables.
-func (w *world) want(orders, left int) {
+func (w *fixture) want(orders, left int) {
 	w.t.Helper()
 	if got := w.number("SELECT COUNT(*) FROM " + w.shop.Orders); got != orders {
 		w.t.Errorf("got %d orders, want %d", got, orders)
@@ -112,7 +112,7 @@ func (w *world) want(orders, left int) {
 	}
 }
 
-func (w *world) number(query string) (n int) {
+func (w *fixture) number(query string) (n int) {
 	w.t.Helper()
 	if err := w.pool.QueryRowContext(w.t.Context(), query).Scan(&n); err != nil {
 		w.t.Fatalf("%s: %v", query, err)
@@ -121,7 +121,7 @@ func (w *world) number(query string) (n int) {
 }
 
 // eachHandler runs a test with every way to book an order.
-func eachHandler(t *testing.T, test func(t *testing.T, w *world, book listener.TxHandler)) {
+func eachHandler(t *testing.T, test func(t *testing.T, w *fixture, book listener.TxHandler)) {
 	for name, handler := range map[string]func(*orm.Shop) listener.TxHandler{
 		"database/sql": func(s *orm.Shop) listener.TxHandler { return s.BookBySQL },
 		"sqlx":         func(s *orm.Shop) listener.TxHandler { return s.BookBySQLX },
@@ -137,7 +137,7 @@ func eachHandler(t *testing.T, test func(t *testing.T, w *world, book listener.T
 
 func TestAnOrderIsBookedOnce(t *testing.T) {
 	t.Parallel()
-	eachHandler(t, func(t *testing.T, w *world, book listener.TxHandler) {
+	eachHandler(t, func(t *testing.T, w *fixture, book listener.TxHandler) {
 		calls := 0
 		counted := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 			calls++
@@ -163,7 +163,7 @@ func TestAFailureUndoesTheWritesOfTheLibrary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachHandler(t, func(t *testing.T, w *world, book listener.TxHandler) {
+			eachHandler(t, func(t *testing.T, w *fixture, book listener.TxHandler) {
 				failing := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 					if err := book(ctx, tx, m); err != nil {
 						t.Error(err)
@@ -185,7 +185,7 @@ func TestAFailureUndoesTheWritesOfTheLibrary(t *testing.T) {
 
 func TestAnOrderThatIsThereAlreadyIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	eachHandler(t, func(t *testing.T, w *world, book listener.TxHandler) {
+	eachHandler(t, func(t *testing.T, w *fixture, book listener.TxHandler) {
 		if _, err := w.pool.Exec("INSERT INTO "+w.shop.Orders+" VALUES ('A1001', ?)", orm.Item); err != nil {
 			t.Fatal(err)
 		}
@@ -207,7 +207,7 @@ func TestAnOrderThatIsThereAlreadyIsAcknowledged(t *testing.T) {
 
 func TestAnErrorOfTheDatabaseBringsTheMessageBack(t *testing.T) {
 	t.Parallel()
-	eachHandler(t, func(t *testing.T, w *world, book listener.TxHandler) {
+	eachHandler(t, func(t *testing.T, w *fixture, book listener.TxHandler) {
 		stock := w.shop.Stock
 		w.shop.Stock += "_missing"
 		if w.deliver(book, "A1001") {

@@ -43,7 +43,7 @@ func commands(ctx context.Context, t *testing.T, tx *sql.Tx) map[string]int {
 
 func TestNoLibraryBeginsOrEndsATransaction(t *testing.T) {
 	t.Parallel()
-	eachHandler(t, func(t *testing.T, w *world, book listener.TxHandler) {
+	eachHandler(t, func(t *testing.T, w *fixture, book listener.TxHandler) {
 		watched := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 			before := commands(ctx, t, tx)
 			err := book(ctx, tx, m)

@@ -27,9 +27,12 @@ import (
 )
 
 func TestMembersThatJoinAndLeaveRepeatNothing(t *testing.T) {
-	onEach(t, 6, func(r *rig) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
+	onEach(t, 6, func(r *fixture) {
 		const records = 600
-		ran := &diary{}
+		ran := &handlerLog{}
 		handle := func(_ context.Context, m *kgo.Record) error {
 			time.Sleep(time.Millisecond)
 			ran.add(string(m.Value))
@@ -65,8 +68,8 @@ func number(m *key.Message) (string, error) {
 func TestADuplicateWaitsForTheRunningRecord(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition, kafkalistener.OrderNone} {
 		t.Run(order.String(), func(t *testing.T) {
-			onEach(t, 3, func(r *rig) {
-				ran, release := &diary{}, make(chan struct{})
+			onEach(t, 3, func(r *fixture) {
+				ran, release := &handlerLog{}, make(chan struct{})
 				stop := r.start(kafkalistener.Options{
 					Key: number, Order: order, Policy: dedup.Policy{Lease: time.Second},
 				}, func(_ context.Context, m *kgo.Record) error {
@@ -99,7 +102,7 @@ func TestADuplicateWaitsForTheRunningRecord(t *testing.T) {
 
 func TestASlowRecordHoldsUpItsPartitionOnlyWhenTheWindowIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeRig(t, 1), &diary{}, make(chan struct{})
+		r, ran, release := newFakeRig(t, 1), &handlerLog{}, make(chan struct{})
 		stop := r.start(kafkalistener.Options{Window: 20, Parallel: 4}, func(_ context.Context, m *kgo.Record) error {
 			if string(m.Value) == "a-slow" {
 				<-release
@@ -147,9 +150,12 @@ func (f *failing) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
 		synctest.Test(t, func(t *testing.T) {
-			r, ran := newFakeRig(t, 2), &diary{}
+			r, ran := newFakeRig(t, 2), &handlerLog{}
 			down := &failing{Store: r.store}
 			r.store = down
 			down.down.Store(true)
@@ -170,7 +176,7 @@ func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 
 func TestRunTellsWhichHandlersAreLeftAtItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeRig(t, 1), &diary{}
+		r, ran := newFakeRig(t, 1), &handlerLog{}
 		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{
 			Key: body, DrainTimeout: time.Minute, Retries: []time.Duration{},
 			Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
@@ -211,8 +217,8 @@ func TestRunTellsWhichHandlersAreLeftAtItsEnd(t *testing.T) {
 }
 
 func TestARecordFromTheRetryTopicLooksAsItWas(t *testing.T) {
-	onEach(t, 1, func(r *rig) {
-		seen, fail := &diary{}, fails(1, errTry)
+	onEach(t, 1, func(r *fixture) {
+		seen, fail := &handlerLog{}, fails(1, errTry)
 		r.send("x", "a")
 		stop := r.start(kafkalistener.Options{
 			Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Millisecond}, Key: kafkalistener.DefaultKey(),
@@ -237,9 +243,9 @@ func TestARecordFromTheRetryTopicLooksAsItWas(t *testing.T) {
 
 // An operator has mended the bug and sends the dead letter again, in one of two ways.
 func TestADeadLetterRunsWhenItIsSentAgain(t *testing.T) {
-	onEach(t, 1, func(r *rig) {
+	onEach(t, 1, func(r *fixture) {
 		var mended atomic.Bool
-		ran := &diary{}
+		ran := &handlerLog{}
 		r.start(kafkalistener.Options{
 			Order: kafkalistener.OrderNone, Retries: []time.Duration{}, Policy: dedup.Policy{MaxAttempts: 1},
 		}, func(_ context.Context, m *kgo.Record) error {
@@ -267,7 +273,7 @@ func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	proxy := testserver.NewProxy(t, address)
-	r, ran := newRig(t, 4, kgo.SeedBrokers(address)), &diary{}
+	r, ran := newFixture(t, 4, kgo.SeedBrokers(address)), &handlerLog{}
 	direct := r.kafka
 	r.kafka = append(r.kafka, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, proxy.Addr())
@@ -311,8 +317,11 @@ func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 
 // During a deployment, an old process can get the retries of a topic that only new ones know.
 func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeRig(t, 1), &diary{}, fails(1, errTry)
+		r, ran, fail := newFakeRig(t, 1), &handlerLog{}, fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Minute}}
 		stop := r.start(o, func(_ context.Context, m *kgo.Record) error { return fail(string(m.Value)) })
 		r.send("a")
@@ -338,7 +347,7 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 
 func TestAPartitionThatWasPausedGoesOnWhenItComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeRig(t, 2), &diary{}, make(chan struct{})
+		r, ran, release := newFakeRig(t, 2), &handlerLog{}, make(chan struct{})
 		// A commit that waits for the client's mutex during a hand-over would stop the fake clock.
 		r.kafka = append(r.kafka, kgo.AutoCommitInterval(time.Hour))
 		o := kafkalistener.Options{Window: 3, Order: kafkalistener.OrderPartition}
@@ -404,10 +413,10 @@ func TestRetriesOfAnUnknownTopicWaitInABatchAndWithoutAKey(t *testing.T) {
 func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
 		t.Run(order.String(), func(t *testing.T) {
-			onEach(t, 1, func(r *rig) {
+			onEach(t, 1, func(r *fixture) {
 				r.send("before")
 				r.kafka = append(r.kafka, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
-				failed, ran := &diary{}, &diary{}
+				failed, ran := &handlerLog{}, &handlerLog{}
 				o := kafkalistener.Options{Order: order, Retries: []time.Duration{5 * time.Second, 5 * time.Second}}
 				stop := r.start(o, func(_ context.Context, m *kgo.Record) error { failed.add(string(m.Value)); return errTry })
 				r.eventually("a record fails", func() bool {
@@ -453,8 +462,11 @@ func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 }
 
 func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeRig(t, 1), &diary{}
+		r, ran := newFakeRig(t, 1), &handlerLog{}
 		records := &noSettlements{Store: r.store}
 		r.store = records
 		records.refuses.Store(true)

@@ -24,8 +24,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// rig is a Kafka with a topic for orders, a client for the test, and a store.
-type rig struct {
+// fixture is a Kafka with a topic for orders, a client for the test, and a store.
+type fixture struct {
 	*testing.T
 	kafka  []kgo.Opt // how to reach it
 	client *kgo.Client
@@ -37,7 +37,7 @@ type rig struct {
 }
 
 // onEach runs a test in a bubble with the fake broker, and with the real one.
-func onEach(t *testing.T, partitions int32, test func(r *rig)) {
+func onEach(t *testing.T, partitions int32, test func(r *fixture)) {
 	t.Parallel()
 	t.Run("kfake", func(t *testing.T) {
 		t.Parallel()
@@ -45,12 +45,12 @@ func onEach(t *testing.T, partitions int32, test func(r *rig)) {
 	})
 	t.Run("Kafka", func(t *testing.T) {
 		t.Parallel()
-		test(newRig(t, partitions, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA"))))
+		test(newFixture(t, partitions, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA"))))
 	})
 }
 
 // newFakeRig is for a bubble of synctest.
-func newFakeRig(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) *rig {
+func newFakeRig(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) *fixture {
 	var network kfake.VirtualNetwork
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9092), kfake.ListenFn(network.Listen))
 	if err != nil {
@@ -60,12 +60,12 @@ func newFakeRig(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) 
 	for _, change := range change {
 		change(cluster)
 	}
-	return newRig(t, partitions, kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
+	return newFixture(t, partitions, kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
 }
 
-func newRig(t *testing.T, partitions int32, kafka ...kgo.Opt) *rig {
+func newFixture(t *testing.T, partitions int32, kafka ...kgo.Opt) *fixture {
 	id := store.NewOwner().String()[:8]
-	r := &rig{T: t, kafka: kafka, orders: "orders-" + id, group: "billing-" + id}
+	r := &fixture{T: t, kafka: kafka, orders: "orders-" + id, group: "billing-" + id}
 	patient := kgo.UnknownTopicRetries(-1) // a busy broker shows a new topic late
 	var err error
 	if r.store, err = memstore.New(memstore.Options{}); err != nil {
@@ -88,7 +88,7 @@ func newRig(t *testing.T, partitions int32, kafka ...kgo.Opt) *rig {
 }
 
 // send publishes records with these bodies. The Kafka key is the part before a colon.
-func (r *rig) send(bodies ...string) {
+func (r *fixture) send(bodies ...string) {
 	r.Helper()
 	for _, body := range bodies {
 		record := kgo.KeySliceRecord([]byte(body[:1]), []byte(body))
@@ -100,7 +100,7 @@ func (r *rig) send(bodies ...string) {
 }
 
 // start runs a consumer of the group billing until stop is called or the test ends.
-func (r *rig) start(o kafkalistener.Options, h kafkalistener.Handler) (stop func() error) {
+func (r *fixture) start(o kafkalistener.Options, h kafkalistener.Handler) (stop func() error) {
 	r.Helper()
 	if o.Key == nil {
 		o.Key = body
@@ -136,31 +136,31 @@ func (r *rig) start(o kafkalistener.Options, h kafkalistener.Handler) (stop func
 // body is a key function for bodies that are keys.
 func body(m *key.Message) (string, error) { return string(m.Body), nil }
 
-// diary has what ran, in order.
-type diary struct {
+// handlerLog has what ran, in order.
+type handlerLog struct {
 	mu   sync.Mutex
 	runs []string
 }
 
-func (d *diary) add(what string) int {
+func (d *handlerLog) add(what string) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.runs = append(d.runs, what)
 	return len(d.runs)
 }
 
-func (d *diary) all() []string {
+func (d *handlerLog) all() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return append([]string(nil), d.runs...)
 }
 
-func (r *rig) eventually(what string, ok func() bool) {
+func (r *fixture) eventually(what string, ok func() bool) {
 	r.Helper()
 	r.eventuallyIn(30*time.Second, what, ok)
 }
 
-func (r *rig) eventuallyIn(d time.Duration, what string, ok func() bool) {
+func (r *fixture) eventuallyIn(d time.Duration, what string, ok func() bool) {
 	r.Helper()
 	for end := time.Now().Add(d); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -170,7 +170,7 @@ func (r *rig) eventuallyIn(d time.Duration, what string, ok func() bool) {
 }
 
 // lag is how many orders are not committed by the group.
-func (r *rig) lag() int64 {
+func (r *fixture) lag() int64 {
 	r.Helper()
 	all, err := kadm.NewClient(r.client).Lag(r.Context(), r.group)
 	if err != nil {
@@ -186,7 +186,7 @@ func (r *rig) lag() int64 {
 }
 
 // end is how many records a topic has.
-func (r *rig) end(topic string) (n int64) {
+func (r *fixture) end(topic string) (n int64) {
 	r.Helper()
 	ends, err := kadm.NewClient(r.client).ListEndOffsets(r.Context(), topic)
 	if err != nil {
@@ -197,7 +197,7 @@ func (r *rig) end(topic string) (n int64) {
 }
 
 // read returns the first records of a topic.
-func (r *rig) read(topic string, n int, o ...kgo.Opt) (found []*kgo.Record) {
+func (r *fixture) read(topic string, n int, o ...kgo.Opt) (found []*kgo.Record) {
 	r.Helper()
 	c, err := kgo.NewClient(append(append(r.kafka[:len(r.kafka):len(r.kafka)], o...), kgo.ConsumeTopics(topic))...)
 	if err != nil {
