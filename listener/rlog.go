@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"reflect"
 	"runtime"
@@ -77,12 +78,7 @@ func (b bridge) log(level slog.Level, msg string, fields map[string]any) {
 	var caller [1]uintptr
 	runtime.Callers(4, caller[:]) // past Callers, log, the level's method and rlog's function
 	r := slog.NewRecord(time.Now(), level, strings.TrimSpace(withhold(msg)), caller[0])
-	names := make([]string, 0, len(fields))
-	for name := range fields {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		r.AddAttrs(slog.Attr{Key: name, Value: loggable(fields[name])})
 	}
 	_ = b.handler.Handle(ctx, r) // a log that cannot be written has nowhere to say so

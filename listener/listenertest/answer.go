@@ -10,32 +10,31 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// Fate says where a message goes after its delivery. Zero is Unanswered, which acknowledges
-// nothing.
-type Fate uint8
+// Disposition says what the broker does with a message after a delivery. The zero value is Unanswered.
+type Disposition uint8
 
-// The fates of a message.
+// The dispositions of a message.
 const (
-	Unanswered   Fate = iota // no answer, or one after Shutdown: the same message is delivered again
-	Acknowledged             // the message is finished
-	SentBack                 // it comes again through the retry topic; [Consumer.Retry] makes that message
-	Dead                     // it goes to the dead-letter queue; in a batch, at least one message does
+	Unanswered   Disposition = iota // no answer, or one after Shutdown: the same message is delivered again
+	Acknowledged                    // the broker does not deliver the message again
+	SentBack                        // it comes again through the retry topic; [Consumer.Retry] makes that message
+	DeadLettered                    // it goes to the dead-letter queue; in a batch, at least one message does
 )
 
-var fateNames = [...]string{"unanswered", "acknowledged", "sent back", "dead"}
+var dispositionNames = [...]string{"unanswered", "acknowledged", "sent back", "dead"}
 
-// String is the fate in lower case.
-func (f Fate) String() string {
-	if int(f) < len(fateNames) {
-		return fateNames[f]
+// String returns the disposition in lower case.
+func (f Disposition) String() string {
+	if int(f) < len(dispositionNames) {
+		return dispositionNames[f]
 	}
-	return fmt.Sprintf("Fate(%d)", uint8(f))
+	return fmt.Sprintf("Disposition(%d)", uint8(f))
 }
 
 // Answer is the result of one delivery.
 type Answer struct {
-	Fate   Fate
-	Result consumer.ConsumeResult // as returned
+	Disposition Disposition
+	Result      consumer.ConsumeResult // as the callback returned it
 
 	// DelayLevel is the retry delay that the callback set in the ConsumeConcurrentlyContext.
 	// 0 lets the broker choose 3 + the retries so far, -1 means the dead-letter queue.
@@ -49,10 +48,10 @@ type Answer struct {
 	Events []dedup.Event
 }
 
-// String is the fate, with the delay level or the error where there is one.
+// String returns the disposition, with the delay level and the error if there are any.
 func (a Answer) String() string {
-	s := a.Fate.String()
-	if a.Fate == SentBack && a.DelayLevel != 0 {
+	s := a.Disposition.String()
+	if a.Disposition == SentBack && a.DelayLevel != 0 {
 		s += fmt.Sprintf(", level %d", a.DelayLevel)
 	}
 	if a.Err != nil {
@@ -66,22 +65,22 @@ func (a Answer) String() string {
 func Observer() dedup.Observer { return dedup.ObserverFunc(observe) }
 
 func observe(ctx context.Context, e dedup.Event) {
-	if n, ok := ctx.Value(notesKey{}).(*notes); ok {
+	if n, ok := ctx.Value(eventLogKey{}).(*eventLog); ok {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.events = append(n.events, e)
 	}
 }
 
-type notesKey struct{}
+type eventLogKey struct{}
 
-// notes are the events of one delivery, found by its context.
-type notes struct {
+// eventLog collects the events of one delivery. The observer finds it in the delivery's context.
+type eventLog struct {
 	mu     sync.Mutex // guards events
 	events []dedup.Event
 }
 
-func (n *notes) all() []dedup.Event {
+func (n *eventLog) all() []dedup.Event {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.events

@@ -16,19 +16,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// DefaultGroup is the consumer group of a [Consumer] without a Group. The listener may then
-// have any group.
-const DefaultGroup = "listenertest"
+// defaultGroup names the retry topic of a Consumer whose Group is empty.
+const defaultGroup = "listenertest"
 
 // Consumer is a push consumer of one group and the broker behind it, in the
 // memory of a test. The zero value works. Its methods are safe for concurrent
 // use; set the fields before the first call.
 type Consumer struct {
-	Group             string // consumer group; "": DefaultGroup
+	Group             string // consumer group; "": the listener may have any group
 	MaxReconsumeTimes int32  // retries before the dead-letter queue; 0 and -1: 16, as in the client
 
 	own    commitLog
-	shared *commitLog // instead of own, for the processes of one Run
+	shared *commitLog // replaces the consumer's own log, so that all processes of a Run share one
 
 	mu        sync.Mutex // guards what follows
 	callbacks map[string]listener.Callback
@@ -100,21 +99,21 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) An
 	}
 	if cb == nil {
 		err := fmt.Errorf("listenertest: deliver: no callback for topic %q: call Subscribe first", topic)
-		return Answer{Fate: SentBack, Result: consumer.ConsumeRetryLater, Err: err}
+		return Answer{Disposition: SentBack, Result: consumer.ConsumeRetryLater, Err: err}
 	}
-	var n notes
+	var n eventLog
 	answering := primitive.NewConsumeConcurrentlyContext()
 	answering.MQ = *copies[0].Queue
-	ctx = context.WithValue(c.clientContext(ctx, copies), notesKey{}, &n)
+	ctx = context.WithValue(c.clientContext(ctx, copies), eventLogKey{}, &n)
 	a, answered := call(primitive.WithConcurrentlyCtx(ctx, answering), cb, copies)
 	a.DelayLevel, a.Events = answering.DelayLevelWhenNextConsume, n.all()
 	if answered {
-		a.Fate = c.fate(a, copies)
+		a.Disposition = c.disposition(a, copies)
 	}
 	return a
 }
 
-// clientContext has the values that the client gives a callback.
+// clientContext adds the values that the RocketMQ client puts into a callback's context.
 func (c *Consumer) clientContext(ctx context.Context, msgs []*primitive.MessageExt) context.Context {
 	ctx = primitive.WithConsumerCtx(ctx, &primitive.ConsumeMessageContext{
 		ConsumerGroup: c.Group, Msgs: msgs, MQ: msgs[0].Queue, Properties: make(map[string]string),
@@ -122,12 +121,13 @@ func (c *Consumer) clientContext(ctx context.Context, msgs []*primitive.MessageE
 	return primitive.WithMethod(ctx, primitive.ConsumerPush)
 }
 
-// call calls cb in a goroutine of its own. answered is false if cb did not return.
+// call runs a callback in a new goroutine, so that it may panic or call runtime.Goexit. In those cases answered is
+// false.
 func call(ctx context.Context, cb listener.Callback, msgs []*primitive.MessageExt) (a Answer, answered bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		a.Err = dedup.ErrGoexit // stays when cb neither returns nor panics
+		a.Err = dedup.ErrGoexit // remains if the callback neither returns nor panics
 		defer func() {
 			if v := recover(); v != nil {
 				a.Err = &dedup.PanicError{Value: v, Stack: debug.Stack()}
@@ -140,8 +140,8 @@ func call(ctx context.Context, cb listener.Callback, msgs []*primitive.MessageEx
 	return a, answered
 }
 
-// fate is what client and broker make of an answer.
-func (c *Consumer) fate(a Answer, msgs []*primitive.MessageExt) Fate {
+// disposition returns what the client and the broker would do with the messages after this answer of the callback.
+func (c *Consumer) disposition(a Answer, msgs []*primitive.MessageExt) Disposition {
 	c.mu.Lock()
 	stopped := c.stopped
 	c.mu.Unlock()
@@ -156,11 +156,11 @@ func (c *Consumer) fate(a Answer, msgs []*primitive.MessageExt) Fate {
 	case a.Result == consumer.ConsumeSuccess:
 		return Acknowledged
 	case a.DelayLevel < 0 || slices.ContainsFunc(msgs, exhausted):
-		return Dead
+		return DeadLettered
 	}
 	return SentBack
 }
 
-func (c *Consumer) group() string { return cmp.Or(c.Group, DefaultGroup) }
+func (c *Consumer) group() string { return cmp.Or(c.Group, defaultGroup) }
 
 func (c *Consumer) log() *commitLog { return cmp.Or(c.shared, &c.own) }

@@ -69,19 +69,19 @@ func TestAnAnswerTellsTheFateOfTheMessage(t *testing.T) {
 	}
 	const success, retry = consumer.ConsumeSuccess, consumer.ConsumeRetryLater
 	for name, c := range map[string]struct {
-		cb      listener.Callback
-		retries int
-		fate    listenertest.Fate
-		level   int
-		err     error
+		cb          listener.Callback
+		retries     int
+		disposition listenertest.Disposition
+		level       int
+		err         error
 	}{
 		"success":                {answering(success, 0, nil), 0, listenertest.Acknowledged, 0, nil},
 		"success with an error":  {answering(success, 0, errBoom), 0, listenertest.Acknowledged, 0, errBoom},
 		"retry later":            {answering(retry, 5, nil), 0, listenertest.SentBack, 5, nil},
 		"any other result":       {answering(consumer.Rollback, 0, nil), 0, listenertest.SentBack, 0, nil},
-		"a negative level":       {answering(retry, -1, nil), 0, listenertest.Dead, -1, nil},
+		"a negative level":       {answering(retry, -1, nil), 0, listenertest.DeadLettered, -1, nil},
 		"one retry before last":  {answering(retry, 0, nil), 1, listenertest.SentBack, 0, nil},
-		"the last retry":         {answering(retry, 0, nil), 2, listenertest.Dead, 0, nil},
+		"the last retry":         {answering(retry, 0, nil), 2, listenertest.DeadLettered, 0, nil},
 		"success on the last":    {answering(success, 0, nil), 2, listenertest.Acknowledged, 0, nil},
 		"a panic":                {panics, 0, listenertest.Unanswered, 0, errBoom},
 		"a goroutine that ended": {leaves, 0, listenertest.Unanswered, 0, dedup.ErrGoexit},
@@ -95,8 +95,8 @@ func TestAnAnswerTellsTheFateOfTheMessage(t *testing.T) {
 				m = sub.Retry(m, 0)
 			}
 			got := sub.Deliver(m)
-			if got.Fate != c.fate || got.DelayLevel != c.level || !errors.Is(got.Err, c.err) {
-				t.Errorf("got %v; want %v, level %d, %v", got, c.fate, c.level, c.err)
+			if got.Disposition != c.disposition || got.DelayLevel != c.level || !errors.Is(got.Err, c.err) {
+				t.Errorf("got %v; want %v, level %d, %v", got, c.disposition, c.level, c.err)
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func TestAnAnswerTellsTheFateOfTheMessage(t *testing.T) {
 func TestAConsumerMayBeRetriedSixteenTimes(t *testing.T) {
 	c := subscribed(t, answering(consumer.ConsumeRetryLater, 0, nil))
 	m, deliveries := c.Message(order("7")), 1
-	for c.Deliver(m).Fate != listenertest.Dead {
+	for c.Deliver(m).Disposition != listenertest.DeadLettered {
 		m = c.Retry(m, 0)
 		deliveries++
 	}
@@ -117,13 +117,13 @@ func TestAConsumerMayBeRetriedSixteenTimes(t *testing.T) {
 func TestTheFirstMessageChoosesTheCallback(t *testing.T) {
 	c := subscribed(t, answering(consumer.ConsumeSuccess, 0, nil))
 	refund := c.Message(primitive.NewMessage("refunds", []byte("8")))
-	if a := c.Deliver(c.Message(order("7")), refund); a.Fate != listenertest.Acknowledged {
+	if a := c.Deliver(c.Message(order("7")), refund); a.Disposition != listenertest.Acknowledged {
 		t.Errorf("a batch of two topics: got %v", a)
 	}
-	if a := c.Deliver(refund); a.Fate != listenertest.SentBack || a.Err == nil {
+	if a := c.Deliver(refund); a.Disposition != listenertest.SentBack || a.Err == nil {
 		t.Errorf("a topic without a callback: got %v", a)
 	}
-	if a := c.Deliver(); a.Fate != listenertest.Unanswered || a.Err == nil {
+	if a := c.Deliver(); a.Disposition != listenertest.Unanswered || a.Err == nil {
 		t.Errorf("no message: got %v", a)
 	}
 }
@@ -131,7 +131,7 @@ func TestTheFirstMessageChoosesTheCallback(t *testing.T) {
 func TestAMessageMadeByHandIsDelivered(t *testing.T) {
 	c := subscribed(t, answering(consumer.ConsumeSuccess, 0, nil))
 	m := &primitive.MessageExt{Message: primitive.Message{Topic: "orders", Body: []byte("7")}}
-	if a := c.Deliver(m); a.Fate != listenertest.Acknowledged {
+	if a := c.Deliver(m); a.Disposition != listenertest.Acknowledged {
 		t.Errorf("got %v", a)
 	}
 }
@@ -170,10 +170,10 @@ func TestCopiesThatComeAtOnceRunOnce(t *testing.T) {
 			return nil
 		})
 		m := c.Message(order("7"))
-		var fates []listenertest.Fate
+		var fates []listenertest.Disposition
 		for _, a := range c.DeliverAtOnce(m, m, m) {
-			fates = append(fates, a.Fate)
-			if a.Fate == listenertest.Acknowledged {
+			fates = append(fates, a.Disposition)
+			if a.Disposition == listenertest.Acknowledged {
 				continue
 			}
 			if len(a.Events) != 1 || !errors.Is(a.Events[0].Err, dedup.ErrBusy) {
@@ -185,7 +185,7 @@ func TestCopiesThatComeAtOnceRunOnce(t *testing.T) {
 			}
 		}
 		slices.Sort(fates)
-		want := []listenertest.Fate{listenertest.Acknowledged, listenertest.SentBack, listenertest.SentBack}
+		want := []listenertest.Disposition{listenertest.Acknowledged, listenertest.SentBack, listenertest.SentBack}
 		if !slices.Equal(fates, want) || len(runs) != 1 {
 			t.Errorf("got %v after %d runs, want %v after 1", fates, len(runs), want)
 		}
@@ -205,7 +205,7 @@ func TestEventsBelongToTheirDelivery(t *testing.T) {
 		outcomes = append(outcomes, fmt.Sprint(e.Outcome))
 	}
 	slices.Sort(outcomes)
-	if want := []string{"failed", "ran", "ran"}; a.Fate != listenertest.SentBack || !slices.Equal(outcomes, want) {
+	if want := []string{"failed", "ran", "ran"}; a.Disposition != listenertest.SentBack || !slices.Equal(outcomes, want) {
 		t.Errorf("got %v with %v, want sent back with %v", a, outcomes, want)
 	}
 }
@@ -223,10 +223,10 @@ func TestAStoppedConsumerIgnoresAnswers(t *testing.T) {
 		if err := c.Shutdown(); err != nil { // not l.Shutdown, which waits
 			t.Error(err)
 		}
-		if a := <-answer; a.Fate != listenertest.Unanswered {
+		if a := <-answer; a.Disposition != listenertest.Unanswered {
 			t.Errorf("a delivery that the shutdown overtook: got %v", a)
 		}
-		if a := c.Deliver(m); a.Fate != listenertest.Unanswered || a.Err == nil {
+		if a := c.Deliver(m); a.Disposition != listenertest.Unanswered || a.Err == nil {
 			t.Errorf("a delivery after the shutdown: got %v", a)
 		}
 		if err := l.Shutdown(t.Context(), c); err != nil {

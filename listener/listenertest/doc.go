@@ -8,7 +8,7 @@
 //	var c listenertest.Consumer
 //	err := l.Subscribe(&c, "orders", consumer.MessageSelector{}, charge)
 //	m := c.Message(primitive.NewMessage("orders", body))
-//	first := c.Deliver(m)                 // Acknowledged, SentBack, Dead or Unanswered
+//	first := c.Deliver(m)                 // Acknowledged, SentBack, DeadLettered or Unanswered
 //	again := c.Deliver(m)                 // as a rebalance does
 //	later := c.Deliver(c.Retry(m, 0))     // as the retry topic does
 //	batch := c.Deliver(m2, m1)            // in one batch, in this order

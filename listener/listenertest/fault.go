@@ -33,9 +33,8 @@ const (
 	// Cancelled is LeaseLost before an effect that starts only after the handler's context
 	// was cancelled.
 	Cancelled
-	// CopyAfter delivers the message to another process after it was acknowledged, as a
-	// rebalance does.
-	CopyAfter
+	// DuplicateAfterAck delivers the message to another process after it was acknowledged, as a rebalance does.
+	DuplicateAfterAck
 )
 
 // Errors that an effect returns because of a fault.
@@ -47,10 +46,10 @@ var (
 var faultNames = [...]string{
 	"no fault", "crash before", "crash after", "panic before", "panic after",
 	"refusal of", "lost reply of", "lost lease before", "cancellation before",
-	"copy after",
+	"duplicate after",
 }
 
-// String is the fault in words, as they stand before the place.
+// String returns the words that describe the fault in a report, such as "crash after".
 func (f Fault) String() string {
 	if int(f) < len(faultNames) {
 		return faultNames[f]
@@ -58,27 +57,23 @@ func (f Fault) String() string {
 	return fmt.Sprintf("Fault(%d)", uint8(f))
 }
 
-// Instantly returns every fault but [Cancelled], which takes a third of the lease.
-func Instantly() []Fault {
-	return []Fault{CrashBefore, CrashAfter, PanicBefore, PanicAfter, Refused, ReplyLost, LeaseLost, CopyAfter}
-}
-
-// place is the nth time that a run comes by an effect, or by a step of its delivery.
-type place struct {
-	step   string // "": an effect
+// faultPoint is a moment of a run at which a fault can be injected: the nth occurrence of a marked effect, or of a
+// claim, completion or acknowledgement.
+type faultPoint struct {
+	step   string // claim, complete or acknowledgement; "" for an effect
 	effect string
 	nth    int // from 1
 }
 
 // The steps of a delivery at which faults happen.
 const (
-	claim           = "claim" // that is granted
+	claim           = "claim" // only a claim that the store grants
 	complete        = "complete"
 	acknowledgement = "acknowledgement"
 )
 
-// String is the place as reports name it, effects in quotes.
-func (p place) String() string {
+// String returns the name of the fault point in reports. The names of effects are quoted.
+func (p faultPoint) String() string {
 	s := p.step
 	if s == "" {
 		s = strconv.Quote(p.effect)
@@ -89,15 +84,15 @@ func (p place) String() string {
 	return s
 }
 
-// suits reports whether f can happen at p.
-func (f Fault) suits(p place) bool {
+// appliesAt reports whether this kind of fault can happen at a fault point.
+func (f Fault) appliesAt(p faultPoint) bool {
 	switch p.step {
 	case claim:
 		return slices.Contains([]Fault{CrashAfter, ReplyLost}, f)
 	case complete:
 		return slices.Contains([]Fault{CrashBefore, CrashAfter, Refused, ReplyLost, LeaseLost}, f)
 	case acknowledgement:
-		return f == CopyAfter
+		return f == DuplicateAfterAck
 	}
 	return f >= CrashBefore && f <= Cancelled
 }

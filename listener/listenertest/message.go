@@ -11,21 +11,20 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-const (
-	retryPrefix = "%RETRY%"
-	brokerName  = "broker-a"
-)
+const brokerName = "broker-a"
 
-// The address of producer and broker, as frames have it: 127.0.0.1 and a port.
+// The addresses of the producer and the broker that are written into every encoded message.
 var (
 	host       = []byte{127, 0, 0, 1}
 	bornPort   = int32(40000)
 	brokerPort = int32(10911)
 )
 
-// commitLog knows where the next message is stored.
+// commitLog assigns commit log offsets and queue offsets to new messages, as a broker does.
 type commitLog struct {
 	mu     sync.Mutex // guards what follows
 	end    int64
@@ -75,13 +74,13 @@ func (c *Consumer) Message(m *primitive.Message) *primitive.MessageExt {
 // delay level. Level 0 lets the broker choose 3 + the retries so far. Offsets, the number of
 // retries and other fields of the broker change; the rest stays.
 func (c *Consumer) Retry(m *primitive.MessageExt, level int) *primitive.MessageExt {
-	topic := retryPrefix + c.group()
+	topic := rmq.RetryPrefix + c.group()
 	level = cmp.Or(level, 3+int(m.ReconsumeTimes))
 	properties := m.GetProperties()
 	for _, mark := range []string{
 		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, primitive.PropertyConsumeStartTime,
 	} {
-		delete(properties, mark) // the client's, never stored
+		delete(properties, mark) // the client sets these on delivery; the broker does not store them
 	}
 	maps.Copy(properties, map[string]string{
 		primitive.PropertyRetryTopic:     m.Topic,
@@ -99,7 +98,7 @@ func (c *Consumer) Retry(m *primitive.MessageExt, level int) *primitive.MessageE
 	}, topic, properties)
 }
 
-// stored gives m its place and returns what a consumer reads there.
+// stored assigns offsets to a new message and returns it as a consumer would receive it.
 func (c *Consumer) stored(m *primitive.MessageExt, topic string, properties map[string]string) *primitive.MessageExt {
 	m.WithProperties(properties)
 	m.Queue = &primitive.MessageQueue{Topic: topic, BrokerName: brokerName}
@@ -108,8 +107,8 @@ func (c *Consumer) stored(m *primitive.MessageExt, topic string, properties map[
 	return c.copies([]*primitive.MessageExt{m})[0]
 }
 
-// copies is what the client makes of a reply of the broker with msgs: its own
-// decoder fills most fields, and its consumer the rest.
+// copies returns the messages as a consumer receives them. It encodes them, decodes them with the client's own
+// decoder, and adds the properties that the client sets on delivery.
 func (c *Consumer) copies(msgs []*primitive.MessageExt) []*primitive.MessageExt {
 	var reply []byte
 	for _, m := range msgs {
@@ -123,14 +122,14 @@ func (c *Consumer) copies(msgs []*primitive.MessageExt) []*primitive.MessageExt 
 		m.WithProperty(primitive.PropertyMinOffset, "0")
 		m.WithProperty(primitive.PropertyMaxOffset, strconv.FormatInt(c.log().queueEnd(topic), 10))
 		m.WithProperty(primitive.PropertyConsumeStartTime, now)
-		if origin := m.GetProperty(primitive.PropertyRetryTopic); origin != "" && topic == retryPrefix+c.group() {
+		if origin := m.GetProperty(primitive.PropertyRetryTopic); origin != "" && topic == rmq.RetryPrefix+c.group() {
 			m.Topic = origin
 		}
 	}
 	return copies
 }
 
-// queueOf is where m lies. A message that a test has built by itself may not say.
+// queueOf returns the queue of a message, or queue 0 of its topic if a test has built the message without one.
 func queueOf(m *primitive.MessageExt) primitive.MessageQueue {
 	if m.Queue == nil {
 		return primitive.MessageQueue{Topic: m.Topic}
@@ -138,16 +137,16 @@ func queueOf(m *primitive.MessageExt) primitive.MessageQueue {
 	return *m.Queue
 }
 
-// magic marks a message in the commit log.
+// magic is the number with which every message in RocketMQ's commit log begins.
 const magic = 0xDAA320A7
 
-// frame appends m to reply in the form in which the broker stores and sends it.
+// frame appends a message to a pull response, in the broker's binary format.
 func frame(reply []byte, m *primitive.MessageExt) []byte {
 	queue, properties := queueOf(m), m.MarshallProperties()
 	var b bytes.Buffer
 	put := func(fields ...any) {
 		for _, f := range fields {
-			_ = binary.Write(&b, binary.BigEndian, f) // a buffer takes everything of a fixed size
+			_ = binary.Write(&b, binary.BigEndian, f) // writing fixed-size values to a buffer cannot fail
 		}
 	}
 	put(uint32(magic), crc32.ChecksumIEEE(m.Body)&0x7FFFFFFF, int32(queue.QueueId), m.Flag,

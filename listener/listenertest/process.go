@@ -16,14 +16,14 @@ import (
 
 var errCrashed = errors.New("the process has crashed")
 
-// process is one life of the program under test.
+// process simulates one instance of the program under test, from its start to its crash.
 type process struct {
 	run      *Run
 	number   int // from 1
 	consumer *Consumer
 
 	dead   bool          // guarded by run.mu
-	claims []store.Claim // that were granted since the last lapse; guarded by run.mu
+	claims []store.Claim // granted claims that may still be held; guarded by run.mu
 }
 
 func newProcess(r *Run, number int) *process {
@@ -36,9 +36,9 @@ func (p *process) crashed() bool {
 	return p.dead
 }
 
-// lapse ends the leases of all claims of p, as time would: it gives them back as
-// claims under which a callback has run. Those that have ended stay as they are.
-func (p *process) lapse() {
+// expireClaims simulates the expiry of this process's leases by releasing its claims as failed attempts. Claims that
+// are already settled are left alone.
+func (p *process) expireClaims() {
 	p.run.mu.Lock()
 	claims := p.claims
 	p.claims = nil
@@ -51,13 +51,14 @@ func (p *process) lapse() {
 	}
 }
 
-// deliver delivers msgs to p. The answer of a process that has died is lost.
+// deliver passes messages to the callback of this process. If the process crashes meanwhile, its answer is
+// discarded.
 func (p *process) deliver(msgs []*primitive.MessageExt) Answer {
-	t := &turn{process: p, msgs: msgs}
+	t := &delivery{process: p, msgs: msgs}
 	p.run.mu.Lock()
-	p.run.turns = append(p.run.turns, t)
+	p.run.deliveries = append(p.run.deliveries, t)
 	p.run.mu.Unlock()
-	a := p.consumer.deliver(context.WithValue(context.Background(), turnKey{}, t), msgs)
+	a := p.consumer.deliver(context.WithValue(context.Background(), deliveryKey{}, t), msgs)
 	p.run.mu.Lock()
 	defer p.run.mu.Unlock()
 	if p.dead {
@@ -68,8 +69,8 @@ func (p *process) deliver(msgs []*primitive.MessageExt) Answer {
 	return a
 }
 
-// turn is one delivery of a run.
-type turn struct {
+// delivery records what happened during one delivery of a run, for the failure report.
+type delivery struct {
 	process *process
 	msgs    []*primitive.MessageExt
 
@@ -77,58 +78,58 @@ type turn struct {
 	end   string   // guarded by run.mu
 }
 
-type turnKey struct{}
+type deliveryKey struct{}
 
-// turnOf is the delivery that ctx belongs to, or else the latest one.
-func (r *Run) turnOf(ctx context.Context) *turn {
-	if t, ok := ctx.Value(turnKey{}).(*turn); ok {
+// deliveryOf returns the delivery that a context belongs to, or the latest delivery if it belongs to none.
+func (r *Run) deliveryOf(ctx context.Context) *delivery {
+	if t, ok := ctx.Value(deliveryKey{}).(*delivery); ok {
 		return t
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.turns) == 0 {
-		return &turn{process: newProcess(r, 0)}
+	if len(r.deliveries) == 0 {
+		return &delivery{process: newProcess(r, 0)}
 	}
-	return r.turns[len(r.turns)-1]
+	return r.deliveries[len(r.deliveries)-1]
 }
 
-func (t *turn) note(step string) {
+func (t *delivery) addStep(step string) {
 	t.process.run.mu.Lock()
 	defer t.process.run.mu.Unlock()
 	t.steps = append(t.steps, step)
 }
 
-// die ends the process: from now on it has no effect and reaches no store.
-func (t *turn) die() {
-	t.note("crash")
+// die marks the process as crashed. From then on its effects do not happen and its store calls fail.
+func (t *delivery) die() {
+	t.addStep("crash")
 	t.process.run.mu.Lock()
 	defer t.process.run.mu.Unlock()
 	t.process.dead = true
 }
 
-// crash ends the process, and with it the calling goroutine.
-func (t *turn) crash() {
+// crash marks the process as crashed and ends the calling goroutine.
+func (t *delivery) crash() {
 	t.die()
 	runtime.Goexit()
 }
 
-func (t *turn) panic() {
-	t.note("panic")
+func (t *delivery) panic() {
+	t.addStep("panic")
 	panic("listenertest: " + t.process.run.String())
 }
 
-// exitIfDead keeps a process that has died from having further effects.
-func (t *turn) exitIfDead() {
+// exitIfDead ends the calling goroutine if its process has crashed, so that it has no further effects.
+func (t *delivery) exitIfDead() {
 	if t.process.crashed() {
 		runtime.Goexit()
 	}
 }
 
-// trace is one line for each delivery.
+// trace returns one line of the failure report for each delivery of the run.
 func (r *Run) trace() (lines []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, t := range r.turns {
+	for i, t := range r.deliveries {
 		steps := slices.Concat(t.steps, []string{t.end})
 		lines = append(lines, fmt.Sprintf("delivery %d, process %d: %s", i+1, t.process.number, strings.Join(steps, ", ")))
 	}

@@ -8,81 +8,81 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// errDown is what a process that has died gets from its store, and a complete that
-// is refused. The listener repeats nothing that fails like this, so nothing waits.
+// errDown is the store error after a simulated crash or a refused completion. It wraps store.ErrInvalid, so the
+// listener does not retry the call and the test does not wait.
 var errDown = fmt.Errorf("listenertest: %w: nothing reaches the store", store.ErrInvalid)
 
-// records are a store as one process sees it: faults happen here, a dead process
-// does not get through, and what it has claimed is known.
-type records struct {
+// faultyStore wraps the store for one simulated process. It injects faults, fails all calls after a crash, and
+// remembers the claims of the process.
+type faultyStore struct {
 	store.Store
 	process *process
 }
 
 // Unwrap lets the listener find out what else the store can do.
-func (y records) Unwrap() store.Store { return y.Store }
+func (s faultyStore) Unwrap() store.Store { return s.Store }
 
 // Instant has the listener record every success before it acknowledges the message, so that
 // a run is the same each time.
-func (records) Instant() {}
+func (faultyStore) Instant() {}
 
-func (y records) Claim(ctx context.Context, claims []store.Claim) {
-	if fault := y.claim(ctx, claims); fault != nil {
+func (s faultyStore) Claim(ctx context.Context, claims []store.Claim) {
+	if fault := s.claim(ctx, claims); fault != nil {
 		for i := range claims {
 			claims[i].Result, claims[i].Err = store.ClaimResult{}, fault
 		}
 	}
 }
 
-// claim is a place of faults if it grants something.
-func (y records) claim(ctx context.Context, claims []store.Claim) error {
-	if y.process.crashed() {
+// claim passes claims to the store. If one is granted, a fault may be injected afterwards.
+func (s faultyStore) claim(ctx context.Context, claims []store.Claim) error {
+	if s.process.crashed() {
 		return errDown
 	}
-	y.Store.Claim(ctx, claims)
-	if !y.granted(claims) {
+	s.Store.Claim(ctx, claims)
+	if !s.rememberGranted(claims) {
 		return nil
 	}
-	return y.afterwards(ctx, claim, y.process.run.reach(place{step: claim}))
+	return s.injectAfter(ctx, claim, s.process.run.reach(faultPoint{step: claim}))
 }
 
-func (y records) Settle(ctx context.Context, settlements []store.Settlement) {
-	if fault := y.settle(ctx, settlements); fault != nil {
+func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	if fault := s.settle(ctx, settlements); fault != nil {
 		for i := range settlements {
 			settlements[i].Result, settlements[i].Err = 0, fault
 		}
 	}
 }
 
-// settle is a place of faults if it completes something.
-func (y records) settle(ctx context.Context, settlements []store.Settlement) error {
-	if y.process.crashed() {
+// settle passes settlements to the store. If one completes a key, a fault may be injected before or after the call.
+func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement) error {
+	if s.process.crashed() {
 		return errDown
 	}
-	if !slices.ContainsFunc(settlements, func(s store.Settlement) bool { return s.End == store.Complete }) {
-		y.Store.Settle(ctx, settlements)
+	if !slices.ContainsFunc(settlements, func(one store.Settlement) bool { return one.End == store.Complete }) {
+		s.Store.Settle(ctx, settlements)
 		return nil
 	}
-	r := y.process.run
-	t, fault := r.turnOf(ctx), r.reach(place{step: complete})
+	r := s.process.run
+	t, fault := r.deliveryOf(ctx), r.reach(faultPoint{step: complete})
 	switch fault {
 	case CrashBefore:
 		t.die()
 		return errDown
 	case Refused:
-		t.note("complete refused")
+		t.addStep("complete refused")
 		r.unrecorded = true
 		return errDown
 	case LeaseLost:
-		r.overtake(ctx, t, false)
+		r.takeOver(ctx, t, false)
 	}
-	y.Store.Settle(ctx, settlements)
-	return y.afterwards(ctx, complete, fault)
+	s.Store.Settle(ctx, settlements)
+	return s.injectAfter(ctx, complete, fault)
 }
 
-func (y records) Renew(ctx context.Context, renewals []store.Renewal) {
-	if !y.process.crashed() {
-		y.Store.Renew(ctx, renewals)
+func (s faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
+	if !s.process.crashed() {
+		s.Store.Renew(ctx, renewals)
 		return
 	}
 	for i := range renewals {
@@ -90,34 +90,35 @@ func (y records) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-func (y records) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if y.process.crashed() {
+func (s faultyStore) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+	if s.process.crashed() {
 		return 0, errDown
 	}
-	return y.Store.FencingToken(ctx, k, t)
+	return s.Store.FencingToken(ctx, k, t)
 }
 
-// afterwards is what becomes of the reply of a call that has been applied.
-func (y records) afterwards(ctx context.Context, op string, fault Fault) error {
-	t := y.process.run.turnOf(ctx)
+// injectAfter injects a crash or a lost reply after a store call has been applied, and returns the error that the
+// caller sees.
+func (s faultyStore) injectAfter(ctx context.Context, op string, fault Fault) error {
+	t := s.process.run.deliveryOf(ctx)
 	switch fault {
 	case CrashAfter:
 		t.die()
 		return errDown
 	case ReplyLost:
-		t.note("reply lost")
+		t.addStep("reply lost")
 		return &store.Error{Driver: "listenertest", Op: op, Class: store.MaybeApplied, Err: ErrReplyLost}
 	}
 	return nil
 }
 
-// granted notes the claims that were granted, and reports whether there are any.
-func (y records) granted(claims []store.Claim) (granted bool) {
-	y.process.run.mu.Lock()
-	defer y.process.run.mu.Unlock()
+// rememberGranted adds the granted claims to those of the process, and reports whether there were any.
+func (s faultyStore) rememberGranted(claims []store.Claim) (granted bool) {
+	s.process.run.mu.Lock()
+	defer s.process.run.mu.Unlock()
 	for _, c := range claims {
 		if c.Err == nil && c.Result.State == store.Claimed {
-			y.process.claims = append(y.process.claims, c)
+			s.process.claims = append(s.process.claims, c)
 			granted = true
 		}
 	}

@@ -13,8 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// maxDeliveries bounds a message that never ends, such as one whose callback
-// panics each time without a listener.
+// maxDeliveries stops a run whose message is never acknowledged, for example because the callback always panics.
 const maxDeliveries = 40
 
 // Run is one run of [TestCrashes]. Only Effect and String are safe for concurrent use. The
@@ -25,23 +24,23 @@ type Run struct {
 	Records store.Store
 
 	fault   Fault
-	at      place
+	at      faultPoint
 	start   func(*Consumer, store.Store) error
 	log     commitLog
-	process *process // that gets the next delivery
-	lives   int      // processes so far
-	broken  error    // the run itself went wrong
+	process *process // the process that gets the next delivery
+	started int      // how many processes have been started
+	broken  error    // an error of the test setup, not of the program under test
 
-	unrecorded bool // a message may be acknowledged whose complete was refused
+	unrecorded bool // a completion was refused, so a message may be acknowledged without a record
 
-	mu     sync.Mutex // guards what follows, and what processes and turns say is guarded
-	seen   map[place]int
-	places []place // in the order in which they were reached
-	fired  bool
-	turns  []*turn
+	mu         sync.Mutex // guards what follows, and the marked fields of process and delivery
+	seen       map[faultPoint]int
+	points     []faultPoint // in the order in which they were reached
+	fired      bool
+	deliveries []*delivery
 }
 
-func newRun(at place, f Fault) *Run {
+func newRun(at faultPoint, f Fault) *Run {
 	records, err := memstore.New(memstore.Options{})
 	return &Run{Records: records, fault: f, at: at, broken: err}
 }
@@ -60,7 +59,7 @@ func (r *Run) String() string {
 // process that takes over a message.
 func (r *Run) Start(start func(c *Consumer, records store.Store) error) {
 	r.start = start
-	r.succeed()
+	r.restart()
 }
 
 // Deliver delivers msgs as one batch until they are finished or dead, and returns the last
@@ -79,15 +78,19 @@ func (r *Run) Deliver(msgs ...*primitive.Message) Answer {
 		copies[i] = r.process.consumer.Message(m)
 	}
 	a := r.finish(copies)
-	if a.Fate == Acknowledged && (r.reach(place{step: acknowledgement}) == CopyAfter || r.unrecorded) {
+	if a.Disposition != Acknowledged {
+		return a
+	}
+	fault := r.reach(faultPoint{step: acknowledgement})
+	if fault == DuplicateAfterAck || r.unrecorded {
 		r.unrecorded = false
-		r.succeed()
+		r.restart()
 		r.finish(copies)
 	}
 	return a
 }
 
-// finish delivers copies to the current process until they need no more.
+// finish delivers messages again and again until they are acknowledged or become dead letters.
 func (r *Run) finish(copies []*primitive.MessageExt) (a Answer) {
 	for range maxDeliveries {
 		if r.broken != nil {
@@ -95,30 +98,30 @@ func (r *Run) finish(copies []*primitive.MessageExt) (a Answer) {
 		}
 		p := r.process
 		a = p.deliver(copies)
-		switch a.Fate {
-		case Acknowledged, Dead:
+		switch a.Disposition {
+		case Acknowledged, DeadLettered:
 			return a
 		case SentBack:
 			for i, m := range copies {
 				copies[i] = p.consumer.Retry(m, a.DelayLevel)
 			}
-			p.lapse() // the delay covers what is left of a claim
+			p.expireClaims() // a real retry delay is longer than the rest of the lease
 		default:
-			r.succeed()
+			r.restart()
 		}
 	}
 	r.fail(fmt.Errorf("not finished after %d deliveries, the last one was %v", maxDeliveries, a))
 	return a
 }
 
-// succeed starts a process in the place of the current one.
-func (r *Run) succeed() {
+// restart expires the claims of the current process and starts a new process in its place.
+func (r *Run) restart() {
 	if r.process != nil {
-		r.process.lapse()
+		r.process.expireClaims()
 	}
-	r.lives++
-	r.process = newProcess(r, r.lives)
-	if err := r.start(r.process.consumer, records{r.Records, r.process}); err != nil {
+	r.started++
+	r.process = newProcess(r, r.started)
+	if err := r.start(r.process.consumer, faultyStore{r.Records, r.process}); err != nil {
 		r.fail(fmt.Errorf("start: %w", err))
 	}
 }
@@ -128,39 +131,40 @@ func (r *Run) succeed() {
 // calling do, or return [ErrReplyLost] after it. Call it in the handler or in a fake of your
 // database or payment service, with the handler's context.
 func (r *Run) Effect(ctx context.Context, name string, do func() error) error {
-	t := r.turnOf(ctx)
+	t := r.deliveryOf(ctx)
 	t.exitIfDead()
-	fault := r.reach(place{effect: name})
+	fault := r.reach(faultPoint{effect: name})
 	switch fault {
 	case CrashBefore:
 		t.crash()
 	case PanicBefore:
 		t.panic()
 	case Refused:
-		t.note(name + " refused")
+		t.addStep(name + " refused")
 		return ErrRefused
 	case LeaseLost, Cancelled:
-		r.overtake(ctx, t, fault == Cancelled)
+		r.takeOver(ctx, t, fault == Cancelled)
 	}
 	err := do()
-	t.note(name)
+	t.addStep(name)
 	switch {
 	case fault == CrashAfter:
 		t.crash()
 	case fault == PanicAfter:
 		t.panic()
 	case fault == ReplyLost && err == nil:
-		t.note("reply lost")
+		t.addStep("reply lost")
 		return ErrReplyLost
 	}
 	return err
 }
 
-// overtake has another process finish what t is delivering.
-func (r *Run) overtake(ctx context.Context, t *turn, cancelled bool) {
-	t.note("lease lost")
+// takeOver simulates a lost lease: a second process finishes the messages of a delivery that is still running in the
+// first.
+func (r *Run) takeOver(ctx context.Context, t *delivery, cancelled bool) {
+	t.addStep("lease lost")
 	mine := r.process
-	r.succeed()
+	r.restart()
 	r.finish(slices.Clone(t.msgs))
 	r.process = mine
 	if cancelled && ctx.Done() != nil {
@@ -168,17 +172,16 @@ func (r *Run) overtake(ctx context.Context, t *turn, cancelled bool) {
 	}
 }
 
-// reach counts a place that the run has come to, and returns the fault to happen
-// there.
-func (r *Run) reach(p place) Fault {
+// reach records that the run has arrived at a fault point. It returns the fault to inject there, or 0.
+func (r *Run) reach(p faultPoint) Fault {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == nil {
-		r.seen = make(map[place]int)
+		r.seen = make(map[faultPoint]int)
 	}
 	r.seen[p]++
 	p.nth = r.seen[p]
-	r.places = append(r.places, p)
+	r.points = append(r.points, p)
 	if r.fired || r.fault == 0 || p != r.at {
 		return 0
 	}
@@ -186,7 +189,7 @@ func (r *Run) reach(p place) Fault {
 	return r.fault
 }
 
-// try runs body and makes what went wrong a *Failure.
+// try runs the test body once, and returns a *failure if the body or the run has failed.
 func (r *Run) try(body func(*Run) error) error {
 	err := body(r)
 	if r.fault != 0 && !r.fired {
@@ -195,7 +198,7 @@ func (r *Run) try(body func(*Run) error) error {
 	if err = errors.Join(err, r.broken); err == nil {
 		return nil
 	}
-	return &Failure{Point: r.String(), Trace: r.trace(), Err: err}
+	return &failure{Point: r.String(), Trace: r.trace(), Err: err}
 }
 
 func (r *Run) fail(err error) {

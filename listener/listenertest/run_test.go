@@ -132,7 +132,7 @@ func TestAMessageThatNeverEndsFails(t *testing.T) {
 func TestAProgramThatDoesNotStartFails(t *testing.T) {
 	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 		r.Start(func(*listenertest.Consumer, store.Store) error { return errBoom })
-		if a := r.Deliver(order("7")); a.Fate != listenertest.Unanswered {
+		if a := r.Deliver(order("7")); a.Disposition != listenertest.Unanswered {
 			return fmt.Errorf("got %v", a)
 		}
 		return nil
@@ -145,7 +145,7 @@ func TestAProgramThatDoesNotStartFails(t *testing.T) {
 func TestADeadMessageEndsItsDelivery(t *testing.T) {
 	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 		plain(r, func(ctx context.Context) error { _ = r.Effect(ctx, "charge", nothing); return errBoom })
-		if a := r.Deliver(order("7")); a.Fate != listenertest.Dead {
+		if a := r.Deliver(order("7")); a.Disposition != listenertest.DeadLettered {
 			return fmt.Errorf("got %v", a)
 		}
 		return nil
@@ -164,7 +164,7 @@ func TestAPermanentErrorIsDead(t *testing.T) {
 	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 		w.Run = r
 		r.Start(w.listen)
-		if a := r.Deliver(order("7")); a.Fate != listenertest.Dead {
+		if a := r.Deliver(order("7")); a.Disposition != listenertest.DeadLettered {
 			return fmt.Errorf("got %v", a)
 		}
 		return nil

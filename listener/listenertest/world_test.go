@@ -99,7 +99,10 @@ func (w *world) byHand(careless bool, do func(context.Context) error) func(*list
 
 // everything is all faults, the one that waits included.
 func everything() []listenertest.Fault {
-	return append(listenertest.Instantly(), listenertest.Cancelled)
+	return []listenertest.Fault{
+		listenertest.CrashBefore, listenertest.CrashAfter, listenertest.PanicBefore, listenertest.PanicAfter,
+		listenertest.Refused, listenertest.ReplyLost, listenertest.LeaseLost, listenertest.Cancelled, listenertest.DuplicateAfterAck,
+	}
 }
 
 // points are the runs of err that failed, in order.

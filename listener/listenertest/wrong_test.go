@@ -33,8 +33,8 @@ var wrongPrograms = map[string]wrong{
 				})
 			}
 		},
-		faults: []listenertest.Fault{listenertest.CopyAfter},
-		want:   []string{"copy after acknowledgement"},
+		faults: []listenertest.Fault{listenertest.DuplicateAfterAck},
+		want:   []string{"duplicate after acknowledgement"},
 	},
 	"charges whenever it is called": {
 		program: func(w *world) { w.handle(w.charge) },
@@ -164,7 +164,7 @@ func TestEveryKindOfPointCatchesAWrongProgram(t *testing.T) {
 		`crash before "charge"`, `crash after "charge"`, `panic before "charge"`, `panic after "charge"`,
 		`refusal of "charge"`, `lost reply of "charge"`, `lost lease before "charge"`, `cancellation before "charge"`,
 		"crash after claim", "lost reply of claim", "crash before complete", "crash after complete",
-		"refusal of complete", "lost reply of complete", "lost lease before complete", "copy after acknowledgement",
+		"refusal of complete", "lost reply of complete", "lost lease before complete", "duplicate after acknowledgement",
 	} {
 		if !slices.Contains(caught, point) {
 			t.Errorf("nothing is caught by %s", point)

@@ -30,13 +30,15 @@ func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
 			all = append(all, f)
 		}
 	}
-	if working = append(working, sets...); len(working) == 0 {
+	working = append(working, sets...)
+	if len(working) == 0 {
 		return all
 	}
 	return append(all, b.members(ctx, working[0])...)
 }
 
-// examineTopic also returns the queues that the group can read.
+// examineTopic checks the route, permissions and offsets of one topic. It also returns the queues that the group can
+// read.
 func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Finding, working []rmq.QueueSet) {
 	check := "topic"
 	if strings.HasPrefix(topic, rmq.RetryPrefix) {
@@ -50,7 +52,7 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Fi
 	if err == nil {
 		all = append(all, diag.Found(check, "%s exists", topic))
 	}
-	known, _ := b.servers.LoadHistory(ctx, topic) // the doctor reports a store that does not answer
+	known, _ := b.servers.LoadHistory(ctx, topic) // another check reports a store that is down
 	for _, p := range b.servers.RouteProblems(ctx, topic, known.Masters, sets, err) {
 		all = append(all, p.Finding)
 	}
@@ -62,7 +64,7 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Fi
 		all, working = append(all, b.examineOffsets(ctx, s)...), append(working, s)
 	}
 	if len(known.StoreTimes) > 0 && len(working) == len(sets) && len(sets) > 0 && check == "topic" {
-		_, noOffsets, _ := b.servers.LacksOffsets(ctx, sets) // examineOffsets has reported a broker that fails
+		_, noOffsets, _ := b.servers.LacksOffsets(ctx, sets) // examineOffsets has reported any error
 		if noOffsets {
 			all = append(all, health.MissingOffsets(b.settings.Group, topic, "mqadmin resetOffsetByTime"))
 		}
@@ -109,7 +111,8 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
 			"reads the rest", "remove rocketmq.instance_name, or give each consumer its own")
 	subscriptions := map[string][]string{}
 	for id := range ids {
-		if subscriptions[id], err = b.subscriptions(ctx, master, group, id); err != nil {
+		subscriptions[id], err = b.subscriptions(ctx, master, group, id)
+		if err != nil {
 			return []admin.Finding{names, diag.Unchecked("subscriptions", err)}
 		}
 	}
@@ -117,7 +120,7 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
 		"the broker filters by one of them, so messages are dropped or never read")}
 }
 
-// subscriptions has the broker ask a member for its topics and tags.
+// subscriptions returns the topics and tags of one group member, which the broker fetches from that member.
 func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (all []string, _ error) {
 	body, err := b.servers.Call(ctx, master, remoting.GetRunningInfo,
 		map[string]string{"consumerGroup": group, "clientId": id, "jstackEnable": "false"})
@@ -127,7 +130,7 @@ func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (a
 	if len(body) == 0 { // the Go client cannot encode its statistics while they have one sample
 		return nil, fmt.Errorf("%s gave no answer, as consumers in Go do soon after their first message", id)
 	}
-	// The answer as a whole is no JSON: it has objects as names.
+	// The response as a whole is not valid JSON, because it has objects as keys, so decode only one field.
 	_, rest, _ := strings.Cut(string(body), `"subscriptionSet":`)
 	var set []struct{ Topic, SubString string }
 	if err := json.NewDecoder(strings.NewReader(rest)).Decode(&set); err != nil {
@@ -135,7 +138,8 @@ func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (a
 	}
 	for _, s := range set {
 		tags := rmq.SplitTags(cmp.Or(s.SubString, "*"))
-		if slices.Sort(tags); !strings.HasPrefix(s.Topic, rmq.RetryPrefix) {
+		slices.Sort(tags)
+		if !strings.HasPrefix(s.Topic, rmq.RetryPrefix) {
 			all = append(all, s.Topic+":"+strings.Join(tags, "||"))
 		}
 	}

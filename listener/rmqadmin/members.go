@@ -16,20 +16,22 @@ var _ admin.Broker = (*Broker)(nil)
 func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {
 	sets, err := b.servers.QueueSets(ctx, rmq.RetryPrefix+b.servers.Group)
 	if rmq.IsTopicMissing(err) {
-		sets, _ = b.servers.QueueSets(ctx, b.named(topic)) // without an answer nothing is known
+		sets, _ = b.servers.QueueSets(ctx, b.named(topic)) // after an error there is no reason to refuse
 	}
 	for _, s := range sets {
 		if s.Master == "" {
 			continue
 		}
-		if refusal = b.checkMembers(ctx, s.Master, b.named(topic)); refusal == nil {
+		refusal = b.checkMembers(ctx, s.Master, b.named(topic))
+		if refusal == nil {
 			break
 		}
 	}
 	return refusal
 }
 
-// checkMembers asks one broker. It returns nil if that does not tell.
+// checkMembers returns an error if one broker says that no group member would receive a retry of the topic. It
+// returns nil if the broker gives no usable answer.
 func (b *Broker) checkMembers(ctx context.Context, master, topic string) error {
 	group := b.servers.Group
 	var members struct {

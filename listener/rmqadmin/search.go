@@ -19,15 +19,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// errEnough ends a search whose caller has all that it wants.
-var errEnough = errors.New("rmqadmin: enough")
+// errStopSearch ends a search early, after the caller's function has returned false.
+var errStopSearch = errors.New("rmqadmin: search stopped")
 
-// search is one call of Search.
+// search holds the state of one call of Broker.Search.
 type search struct {
 	*Broker
 	wanted admin.Search
 	found  func(admin.Message) bool
-	down   map[string]error // why brokers did not answer; those with a route are listed by name
+	down   map[string]error // the errors of brokers that did not answer, by broker name if it is known
 }
 
 // Search looks in the broker's index of KEYS and message ids, then in the group's dead-letter queue, then in
@@ -39,7 +39,7 @@ func (b *Broker) Search(ctx context.Context, wanted admin.Search, found func(adm
 	if err == nil && len(s.down) > 0 {
 		err = fmt.Errorf("%w: %w", admin.ErrIncomplete, errors.Join(slices.Collect(maps.Values(s.down))...))
 	}
-	if err == nil || errors.Is(err, errEnough) {
+	if err == nil || errors.Is(err, errStopSearch) {
 		return nil
 	}
 	return fmt.Errorf("rmqadmin: search: %w", err)
@@ -63,19 +63,20 @@ func (s search) run(ctx context.Context) error {
 	return nil
 }
 
-// skipIfDown returns nil for the error of a broker that does not answer, and leaves that broker out from now on.
+// skipIfDown swallows the error of a broker that does not answer, and excludes that broker from the rest of the
+// search.
 func (s search) skipIfDown(ctx context.Context, set rmq.QueueSet, err error) error {
-	if err == nil || rmq.IsRefused(err) || errors.Is(err, errEnough) || ctx.Err() != nil {
+	if err == nil || rmq.IsRefused(err) || errors.Is(err, errStopSearch) || ctx.Err() != nil {
 		return err
 	}
 	s.down[set.Broker] = fmt.Errorf("the master of %s does not answer: %w", set.Broker, err)
 	return nil
 }
 
-// lookUp asks the index about the wanted keys of a topic.
+// lookUp searches the brokers' message index for the wanted keys of one topic.
 func (s search) lookUp(ctx context.Context, topic string) error {
 	sets, err := s.servers.QueueSets(ctx, s.named(topic))
-	known, _ := s.servers.LoadHistory(ctx, s.named(topic)) // it only improves the error
+	known, _ := s.servers.LoadHistory(ctx, s.named(topic)) // without the history, the error only names fewer brokers
 	for _, p := range s.servers.UnlistedMasters(ctx, s.named(topic), known.Masters, sets) {
 		s.down[p.What] = p
 	}
@@ -99,52 +100,53 @@ func (s search) query(ctx context.Context, set rmq.QueueSet, key string) error {
 	case err != nil:
 		return err
 	}
-	return s.offer(answer.Body)
+	return s.report(answer.Body)
 }
 
-// unread is the part of a queue that a search has not read yet.
-type unread struct {
+// offsetRange is the part of a queue that a search has not read yet.
+type offsetRange struct {
 	set      rmq.QueueSet
 	id       int
 	from, to int64
 }
 
-// stride is how far a search goes back in one queue before it turns to the next.
-const stride = 256
+// chunkSize is how many messages a search reads in one queue before it turns to the next queue.
+const chunkSize = 256
 
-// read goes through all queues of a topic, from their ends.
+// read scans all queues of a topic in turn, from the newest messages to the oldest.
 func (s search) read(ctx context.Context, topic string) error {
 	queues, err := s.queues(ctx, topic)
 	for err == nil && len(queues) > 0 {
 		q, last := queues[0], queues[0]
-		last.from = max(q.from, q.to-stride)
+		last.from = max(q.from, q.to-chunkSize)
 		if s.down[q.set.Broker] == nil {
 			err = s.skipIfDown(ctx, q.set, s.pull(ctx, last))
 		}
-		if q.to, queues = last.from, queues[1:]; q.to > q.from {
+		q.to, queues = last.from, queues[1:]
+		if q.to > q.from {
 			queues = append(queues, q)
 		}
 	}
 	return err
 }
 
-func (s search) queues(ctx context.Context, topic string) (all []unread, _ error) {
+func (s search) queues(ctx context.Context, topic string) (all []offsetRange, _ error) {
 	sets, err := s.servers.QueueSets(ctx, topic)
 	for _, set := range sets {
 		for id := 0; id < set.Read && set.Readable && err == nil && s.down[set.Broker] == nil; id++ {
 			p, _, failure := s.servers.Position(ctx, set, id)
-			all = append(all, unread{set, id, max(p.Oldest, p.End-int64(s.wanted.Depth)), p.End})
+			all = append(all, offsetRange{set, id, max(p.Oldest, p.End-int64(s.wanted.Depth)), p.End})
 			err = s.skipIfDown(ctx, set, failure)
 		}
 	}
 	return all, err
 }
 
-func (s search) pull(ctx context.Context, q unread) error {
+func (s search) pull(ctx context.Context, q offsetRange) error {
 	for q.from < q.to {
 		body, next, err := s.servers.Read(ctx, q.set, q.id, q.from, q.to-q.from)
 		if err == nil {
-			err = s.offer(body)
+			err = s.report(body)
 		}
 		if err != nil {
 			return err
@@ -154,8 +156,8 @@ func (s search) pull(ctx context.Context, q unread) error {
 	return nil
 }
 
-// offer passes on the messages of an answer that have a key.
-func (s search) offer(body []byte) error {
+// report decodes the messages in a broker's response, and passes those that have a key to the caller's function.
+func (s search) report(body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
 		if strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix) {
@@ -168,7 +170,7 @@ func (s search) offer(body []byte) error {
 		if err == nil && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
 		}) {
-			return errEnough
+			return errStopSearch
 		}
 	}
 	return nil

@@ -87,7 +87,7 @@ func ensure(ctx context.Context, c rmq.Client, topic string, queues int, o Optio
 		return err
 	}
 	if len(o.Brokers) == 0 && c.CheckRoute(ctx, topic, masters) == nil {
-		return nil // so that an account that may only consume is enough
+		return nil // the topic exists, so no administrator rights are needed
 	}
 	if err := createOnMasters(ctx, c, topic, queues, masters); err != nil {
 		return err
@@ -95,8 +95,8 @@ func ensure(ctx context.Context, c rmq.Client, topic string, queues int, o Optio
 	return c.AwaitRoute(ctx, topic, masters)
 }
 
-// findMasters returns the addresses of the brokers in question. Their names in the
-// map are those of the name servers, or the addresses when they were given.
+// findMasters returns the addresses of the master brokers on which a topic is to be created, by broker name. Brokers
+// that the options give by address have that address as their name.
 func findMasters(ctx context.Context, c rmq.Client, o Options) (map[string]string, error) {
 	found := map[string]string{}
 	for _, addr := range o.Brokers {
@@ -140,8 +140,8 @@ func listBrokers(ctx context.Context, c rmq.Client, o Options) ([]remoting.Broke
 	return all, nil
 }
 
-// createOnMasters asks each broker whether it has the topic, because creating it again
-// would reset the number of its queues.
+// createOnMasters creates a topic on each master that lacks it. It checks first, because creating an existing topic
+// would reset its number of queues.
 func createOnMasters(ctx context.Context, c rmq.Client, topic string, queues int, masters map[string]string) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(masters)) {

@@ -1,6 +1,7 @@
 package rmqtest
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,21 +10,21 @@ import (
 
 func (b *Broker) onCreateTopic(r *request) *remoting.Command {
 	name, read, write := r.text("topic"), r.number("readQueueNums"), r.number("writeQueueNums")
-	if err := checkUse(name); err != nil || r.err != nil {
-		return refuse(invalidParameter, "%v", firstOf(r.err, err))
+	if err := checkUserTopic(name); err != nil || r.err != nil {
+		return refuse(remoting.InvalidParameter, "%v", cmp.Or(r.err, err))
 	}
 	if min(read, write) < 0 || max(read, write) > maxQueues {
-		return refuse(invalidParameter, "topic %s with %d and %d queues, want 0 to %d", name, read, write, maxQueues)
+		return refuse(remoting.InvalidParameter, "topic %s with %d and %d queues, want 0 to %d", name, read, write, maxQueues)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.log.setTopic(name, int(read), int(write)).order = r.flag("order")
+	b.log.setTopic(name, int(read), int(write))
 	return succeed(nil, nil)
 }
 
 func (b *Broker) onDeleteTopic(r *request) *remoting.Command {
-	if err := checkUse(r.text("topic")); err != nil {
-		return refuse(invalidParameter, "%v", err)
+	if err := checkUserTopic(r.text("topic")); err != nil {
+		return refuse(remoting.InvalidParameter, "%v", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,13 +33,14 @@ func (b *Broker) onDeleteTopic(r *request) *remoting.Command {
 	return succeed(nil, nil)
 }
 
-// onTopicStats answers in the broker's own kind of JSON, whose names are objects.
+// onTopicStats returns the offsets of a topic's queues. Like the real broker, it writes invalid JSON that has
+// objects as keys.
 func (b *Broker) onTopicStats(r *request) *remoting.Command {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.log.topics[r.text("topic")]
 	if t == nil {
-		return refuse(topicNotExist, "topic[%s] not exist", r.text("topic"))
+		return refuse(remoting.TopicNotExist, "topic[%s] not exist", r.text("topic"))
 	}
 	var rows []string
 	for _, q := range t.queues {
@@ -49,19 +51,10 @@ func (b *Broker) onTopicStats(r *request) *remoting.Command {
 	return succeed(nil, []byte(`{"offsetTable":{`+strings.Join(rows, ",")+`}}`))
 }
 
-// lastStored is 0 for an empty queue.
+// lastStored returns when the newest message of the queue was stored, in Unix milliseconds, or 0 if it is empty.
 func (q *queue) lastStored() int64 {
 	if len(q.entries) == 0 {
 		return 0
 	}
 	return q.entries[len(q.entries)-1].stored
-}
-
-func firstOf(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

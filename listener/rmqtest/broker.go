@@ -12,10 +12,10 @@ import (
 // Broker is a running name server and broker. Its methods may be called by any
 // number of goroutines.
 type Broker struct {
-	o        Options
-	listener net.Listener
-	agenda   *agenda
-	faults   faults
+	o         Options
+	listener  net.Listener
+	scheduler *scheduler
+	faults    faults
 
 	closing sync.Once
 	done    chan struct{}  // closed by Close
@@ -29,7 +29,7 @@ type Broker struct {
 	groups    map[string]*group
 	producers map[string]map[string]*conn // by group and client id
 	locks     map[lockedQueue]lock
-	halves    map[int64]*half // by the offsets of their copies
+	halves    map[int64]*half // open transactions, by the log offset of each stored copy of the half message
 	delivered history
 }
 
@@ -46,7 +46,7 @@ func New(o Options) (*Broker, error) {
 	b := &Broker{
 		o:         o,
 		listener:  l,
-		agenda:    newAgenda(),
+		scheduler: newScheduler(),
 		done:      make(chan struct{}),
 		conns:     map[*conn]bool{},
 		random:    rand.New(rand.NewPCG(o.Seed, 0)),
@@ -58,8 +58,8 @@ func New(o Options) (*Broker, error) {
 		halves:    map[int64]*half{},
 	}
 	b.work.Go(b.accept)
-	b.work.Go(func() { b.agenda.run(b.done) })
-	b.forgetSilentMembers()
+	b.work.Go(func() { b.scheduler.run(b.done) })
+	b.expireMembers()
 	return b, nil
 }
 
@@ -91,7 +91,7 @@ func Start(tb TB, o ...Options) *Broker {
 func (b *Broker) Close() {
 	b.closing.Do(func() {
 		close(b.done)
-		_ = b.listener.Close() // nothing depends on how it ends
+		_ = b.listener.Close() // the broker is shutting down, so an error does not matter
 		b.cut(func(*conn) bool { return true })
 	})
 	b.work.Wait()

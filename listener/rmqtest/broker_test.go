@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -19,15 +20,15 @@ func TestHundredStartsAndStopsLeaveNothingBehind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.DelayReplies(rmqtest.MaxOffset, 1, time.Hour)
+		b.DelayReplies(remoting.MaxOffset, 1, time.Hour)
 		delayed := message("orders", "A-1", "").WithDelayTimeLevel(18)
 		if err := b.Produce("orders", delayed); err != nil {
 			t.Fatal(err)
 		}
 		c := dial(t, b)
 		c.tell(rmqtest.PullMessage, pulling(0, time.Hour), nil, 0)
-		c.tell(rmqtest.MaxOffset, about(), nil, 0)
-		c.ask(rmqtest.MinOffset, about(), nil) // both have been read
+		c.tell(remoting.MaxOffset, about(), nil, 0)
+		c.ask(remoting.MinOffset, about(), nil) // both have been read
 		b.Close()
 		if ours := goroutinesOfBrokers(); ours != "" {
 			t.Fatalf("after Close there still is\n%s", ours)
@@ -50,7 +51,7 @@ func TestClosedBrokerIsGoneForItsClients(t *testing.T) {
 	t.Parallel()
 	b := oneQueue(t)
 	c := dial(t, b)
-	c.ask(rmqtest.MaxOffset, about(), nil)
+	c.ask(remoting.MaxOffset, about(), nil)
 	b.Close()
 	b.Close()
 	if _, err := c.Read(make([]byte, 1)); err == nil {

@@ -22,9 +22,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// patience bounds what tests wait for, such as the client's second look at its
+// timeout bounds what tests wait for, such as the client's second look at its
 // queues, 20 s after the first. It is used up only by a test that fails.
-const patience = 90 * time.Second
+const timeout = 90 * time.Second
 
 var instances atomic.Int64
 
@@ -133,7 +133,7 @@ func (i inbox) reject(level int) callback {
 func (i inbox) take(t *testing.T, n int) []*primitive.MessageExt {
 	t.Helper()
 	var got []*primitive.MessageExt
-	timeout := time.After(patience)
+	timeout := time.After(timeout)
 	for len(got) < n {
 		select {
 		case m := <-i:
@@ -158,9 +158,9 @@ func (i inbox) wantNone(t *testing.T) {
 // eventually waits until done, which it asks often.
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(timeout); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("not within %v: %s", timeout, what)
 		}
 	}
 }

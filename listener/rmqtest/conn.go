@@ -17,9 +17,9 @@ const (
 
 type conn struct {
 	net.Conn
-	ended  chan struct{} // closed when no more requests come
-	write  sync.Mutex    // one frame at a time
-	client string        // as its heartbeat says, "" before; guarded by Broker.mu
+	ended  chan struct{} // closed when the connection has ended
+	write  sync.Mutex    // keeps frames from being interleaved
+	client string        // the client ID, known from the first heartbeat; guarded by Broker.mu
 }
 
 func (b *Broker) accept() {
@@ -27,12 +27,12 @@ func (b *Broker) accept() {
 		raw, err := b.listener.Accept()
 		if b.closed() {
 			if err == nil {
-				_ = raw.Close() // nobody will serve it
+				_ = raw.Close() // the broker has closed, so the connection will not be served
 			}
 			return
 		}
 		if err != nil {
-			time.Sleep(acceptPause) // out of file descriptors, say
+			time.Sleep(acceptPause) // for example when the process is out of file descriptors
 			continue
 		}
 		c := &conn{Conn: raw, ended: make(chan struct{})}
@@ -46,7 +46,7 @@ func (b *Broker) accept() {
 func (b *Broker) serve(c *conn) {
 	defer b.leave(c)
 	in := bufio.NewReader(c)
-	for !b.closed() { // it may have come between Close's done and its cut
+	for !b.closed() { // a connection that was accepted during Close may not have been cut
 		command, err := remoting.Read(in)
 		if err != nil {
 			return
@@ -67,7 +67,7 @@ func (b *Broker) closed() bool {
 }
 
 func (b *Broker) leave(c *conn) {
-	_ = c.Close() // it may be closed already
+	_ = c.Close() // the connection may already be closed
 	close(c.ended)
 	b.mu.Lock()
 	delete(b.conns, c)
@@ -75,18 +75,18 @@ func (b *Broker) leave(c *conn) {
 	b.leaveGroups(c)
 }
 
-// cut closes the connections in question.
+// cut closes every connection for which the given function returns true.
 func (b *Broker) cut(which func(*conn) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for c := range b.conns {
 		if which(c) {
-			_ = c.Close() // serve notices
+			_ = c.Close() // the connection's read loop then fails and cleans up
 		}
 	}
 }
 
-// send writes a frame, or gives the connection up.
+// send writes one frame to the client, and closes the connection if that fails.
 func (c *conn) send(command *remoting.Command) {
 	c.write.Lock()
 	defer c.write.Unlock()
@@ -95,13 +95,13 @@ func (c *conn) send(command *remoting.Command) {
 		err = remoting.Write(c, command)
 	}
 	if err != nil {
-		_ = c.Close() // serve notices
+		_ = c.Close() // the connection's read loop then fails and cleans up
 	}
 }
 
 func (c *conn) peer() netip.AddrPort { return addrPort(c.RemoteAddr()) }
 
 func addrPort(a net.Addr) netip.AddrPort {
-	tcp, _ := a.(*net.TCPAddr) // nothing else is listened on
+	tcp, _ := a.(*net.TCPAddr) // the broker listens only on TCP
 	return netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), uint16(tcp.Port))
 }

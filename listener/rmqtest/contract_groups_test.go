@@ -10,7 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 // A consumer that returns gets what it had not finished and what has come since.
@@ -41,8 +41,8 @@ func playRestart(s *stage) {
 	if err := c.Shutdown(); err != nil {
 		s.t.Fatal(err)
 	}
-	eventually(s.t, "the offset is stored", func() bool { return s.offset(rmqtest.QueryOffset) == 2 })
-	eventually(s.t, "the member has left", func() bool { return s.ask(rmqtest.ConsumerIDs, s.about(), nil).Code != 0 })
+	eventually(s.t, "the offset is stored", func() bool { return s.offset(remoting.QueryOffset) == 2 })
+	eventually(s.t, "the member has left", func() bool { return s.ask(remoting.ConsumerIDs, s.about(), nil).Code != 0 })
 	send(s.t, p, message(s.topic, "A-4", ""))
 	again := newInbox()
 	s.consume(again.accept)

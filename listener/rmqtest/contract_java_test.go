@@ -8,7 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/javatest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 // anyID is an id of the broker or a client. Where a host has an IPv6 address, those
@@ -34,7 +34,7 @@ func playJavaClient(s *stage) {
 	if err != nil {
 		s.t.Fatalf("%v\n%s", err, output)
 	}
-	eventually(s.t, "the Java consumer's offset", func() bool { return s.offset(rmqtest.QueryOffset) == 12 })
+	eventually(s.t, "the Java consumer's offset", func() bool { return s.offset(remoting.QueryOffset) == 12 })
 
 	s.deleteAtTheEnd("%RETRY%" + s.group + "-go")
 	consume(s.t, s, s.group+"-go", s.topic, in.accept)

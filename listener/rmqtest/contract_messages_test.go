@@ -9,7 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 func playSingle(s *stage) {
@@ -53,7 +53,7 @@ func playJavaBatch(s *stage) {
 		batch = append(batch, producer.MarshalMessageBatch(m)...)
 	}
 	id := primitive.CreateUniqID()
-	answer := s.ask(rmqtest.SendBatch, fields("a", s.group, "b", s.topic, "c", "TBW102", "d", "4", "e", "0", "f", "0",
+	answer := s.ask(remoting.SendBatch, fields("a", s.group, "b", s.topic, "c", "TBW102", "d", "4", "e", "0", "f", "0",
 		"g", strconv.FormatInt(time.Now().UnixMilli(), 10), "h", "0", "i", "UNIQ_KEY\x01"+id+"\x02WAIT\x01true\x02",
 		"j", "0", "k", "false", "m", "true", "n", s.brokerName), batch)
 	s.say("sent a batch with the id %s: code %d, queue %s at %s, transaction %s", s.id(id), answer.Code,

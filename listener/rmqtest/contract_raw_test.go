@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -32,20 +33,20 @@ func playLocks(s *stage) {
 		slices.Sort(ids)
 		s.say("%s: code %d, locked %v", what, answer.Code, ids)
 	}
-	say("one locks both queues", rmqtest.LockQueues, "one", 0, 1)
-	say("and again", rmqtest.LockQueues, "one", 0, 1)
-	say("two wants both", rmqtest.LockQueues, "two", 0, 1)
-	say("two unlocks what is not its own", rmqtest.UnlockQueues, "two", 0)
-	say("one still has it", rmqtest.LockQueues, "one", 0)
-	say("one unlocks a queue", rmqtest.UnlockQueues, "one", 0)
-	say("two gets that", rmqtest.LockQueues, "two", 0, 1)
+	say("one locks both queues", remoting.LockQueues, "one", 0, 1)
+	say("and again", remoting.LockQueues, "one", 0, 1)
+	say("two wants both", remoting.LockQueues, "two", 0, 1)
+	say("two unlocks what is not its own", remoting.UnlockQueues, "two", 0)
+	say("one still has it", remoting.LockQueues, "one", 0)
+	say("one unlocks a queue", remoting.UnlockQueues, "one", 0)
+	say("two gets that", remoting.LockQueues, "two", 0, 1)
 }
 
 func playOffsets(s *stage) {
 	show := func(what string) {
 		s.t.Helper()
-		answer := s.ask(rmqtest.QueryOffset, s.about(), nil)
-		s.say("%s: min %d, max %d, committed code %d %s", what, s.offset(rmqtest.MinOffset), s.offset(rmqtest.MaxOffset),
+		answer := s.ask(remoting.QueryOffset, s.about(), nil)
+		s.say("%s: min %d, max %d, committed code %d %s", what, s.offset(remoting.MinOffset), s.offset(remoting.MaxOffset),
 			answer.Code, answer.ExtFields["offset"])
 	}
 	show("an empty queue")
@@ -53,17 +54,17 @@ func playOffsets(s *stage) {
 	for i := range 2 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
 	}
-	eventually(s.t, "the messages are counted", func() bool { return s.offset(rmqtest.MaxOffset) == 2 })
+	eventually(s.t, "the messages are counted", func() bool { return s.offset(remoting.MaxOffset) == 2 })
 	show("a new group")
 	between := time.Now().UnixMilli() + 1
 	eventually(s.t, "the next millisecond", func() bool { return time.Now().UnixMilli() >= between })
 	send(s.t, p, message(s.topic, "A-2", ""))
-	eventually(s.t, "the message is counted", func() bool { return s.offset(rmqtest.MaxOffset) == 3 })
+	eventually(s.t, "the message is counted", func() bool { return s.offset(remoting.MaxOffset) == 3 })
 	for _, at := range []struct {
 		what string
 		ms   int64
 	}{{"the epoch", 0}, {"before the last", between}, {"tomorrow", between + 86_400_000}} {
-		s.say("offset by time, %s: %d", at.what, s.offset(rmqtest.SearchOffset, "timestamp", strconv.FormatInt(at.ms, 10)))
+		s.say("offset by time, %s: %d", at.what, s.offset(remoting.SearchOffset, "timestamp", strconv.FormatInt(at.ms, 10)))
 	}
 	commit := func() int { return s.ask(rmqtest.UpdateOffset, s.about("commitOffset", "2"), nil).Code }
 	s.say("commit for a group that no member has joined: code %d", commit())
@@ -105,7 +106,7 @@ func playPulls(s *stage) {
 	for i := range 3 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithTag("paid"))
 	}
-	eventually(s.t, "the messages are there", func() bool { return s.offset(rmqtest.MaxOffset) == 3 })
+	eventually(s.t, "the messages are there", func() bool { return s.offset(remoting.MaxOffset) == 3 })
 	pull("three messages", 0)
 	pull("at most two", 0, "maxMsgNums", "2")
 	pull("one of them", 2)
@@ -119,7 +120,7 @@ func playPulls(s *stage) {
 	pull("of no topic", 0, "topic", s.topic+"-none")
 	pull("of no queue", 0, "queueId", "1")
 	pull("of a group without a member", 0, "consumerGroup", s.group+"-none", "sysFlag", "0")
-	s.say("members: %s", strings.ReplaceAll(string(s.ask(rmqtest.ConsumerIDs, s.about(), nil).Body), " ", ""))
+	s.say("members: %s", strings.ReplaceAll(string(s.ask(remoting.ConsumerIDs, s.about(), nil).Body), " ", ""))
 }
 
 func playRefusals(s *stage) {
@@ -151,22 +152,22 @@ func playRefusals(s *stage) {
 		{"send of no body", rmqtest.SendMessage, sending(), nil},
 		{"send of a long body", rmqtest.SendMessage, sending(), make([]byte, 4<<20+1)},
 		{"send of long properties", rmqtest.SendMessage, sending("properties", "k\x01"+strings.Repeat("v", 40_000)), body},
-		{"empty batch", rmqtest.SendBatch, batch(s.topic), nil},
-		{"batch to a retry topic", rmqtest.SendBatch, batch("%RETRY%" + s.group), body},
+		{"empty batch", remoting.SendBatch, batch(s.topic), nil},
+		{"batch to a retry topic", remoting.SendBatch, batch("%RETRY%" + s.group), body},
 		{"send back of nothing", rmqtest.SendBack, fields("group", s.group, "offset", "1", "delayLevel", "0",
 			"originMsgId", "", "originTopic", s.topic, "unitMode", "false", "maxReconsumeTimes", "16"), nil},
 		{"end of no half", rmqtest.EndTransaction, fields("producerGroup", s.group, "tranStateTableOffset", "0",
 			"commitLogOffset", "1", "commitOrRollback", "8", "fromTransactionCheck", "false", "msgId", "",
 			"transactionId", ""), nil},
-		{"members of no group", rmqtest.ConsumerIDs, fields("consumerGroup", s.group+"-none"), nil},
-		{"stats of no topic", rmqtest.GetTopicStats, fields("topic", s.topic+"-none"), nil},
+		{"members of no group", remoting.ConsumerIDs, fields("consumerGroup", s.group+"-none"), nil},
+		{"stats of no topic", remoting.GetTopicStats, fields("topic", s.topic+"-none"), nil},
 		{"offset of no topic", rmqtest.UpdateOffset, s.about("topic", s.topic+"-none", "commitOffset", "1"), nil},
 		{"offset of no queue", rmqtest.UpdateOffset, s.about("queueId", "9", "commitOffset", "1"), nil},
 		{"heartbeat of nothing", rmqtest.Heartbeat, nil, nil},
-		{"deletion of RocketMQ's topic", rmqtest.DeleteTopic, fields("topic", "TBW102"), nil},
-		{"topic without a name", rmqtest.CreateTopic, creating(""), nil},
-		{"topic with a bad name", rmqtest.CreateTopic, creating("a b"), nil},
-		{"topic with RocketMQ's name", rmqtest.CreateTopic, creating("TBW102"), nil},
+		{"deletion of RocketMQ's topic", remoting.DeleteTopic, fields("topic", "TBW102"), nil},
+		{"topic without a name", remoting.CreateTopic, creating(""), nil},
+		{"topic with a bad name", remoting.CreateTopic, creating("a b"), nil},
+		{"topic with RocketMQ's name", remoting.CreateTopic, creating("TBW102"), nil},
 	} {
 		answer := s.ask(c.request, c.fields, c.body)
 		s.say("%s: code %d, says why: %t", c.what, answer.Code, answer.Remark != "")

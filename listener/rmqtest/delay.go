@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// delayLevel is 0 for none; less than 0 means the same.
+// delayLevel returns the message's delay level. Zero or less means no delay.
 func (m *message) delayLevel() int {
 	level, err := strconv.Atoi(m.properties.get(propDelay))
 	if err != nil {
@@ -14,11 +14,10 @@ func (m *message) delayLevel() int {
 	return level
 }
 
-// deliverAt is when a producer wants the message to be delivered, if that is in
-// the future.
+// deliverAt returns the delivery time that the producer has set, and whether that time is in the future.
 func (m *message) deliverAt() (time.Time, bool) {
 	if m.properties.get(propTimerOut) != "" {
-		return time.Time{}, false // it has waited already
+		return time.Time{}, false // the message has already waited for its timer
 	}
 	if s, err := strconv.ParseInt(m.properties.get(propDeliverInS), 10, 32); err == nil {
 		return time.Now().Add(time.Duration(s) * time.Second), s > 0
@@ -31,45 +30,47 @@ func (m *message) deliverAt() (time.Time, bool) {
 	return at, err == nil && at.After(time.Now())
 }
 
-// putDelayed stores a message until the time of its level is over. A level above
-// the highest is the highest.
+// putDelayed hides a message from consumers for the delay of its level. A level that is too high counts as the
+// highest.
 func (b *Broker) putDelayed(m *message) (*entry, error) {
 	level := min(m.delayLevel(), len(b.o.DelayLevels))
 	m.properties = m.properties.with(propDelay, strconv.Itoa(level))
-	return b.putAside(m, scheduleTopic, level-1, b.o.DelayLevels[level-1])
+	return b.putInSystemTopic(m, scheduleTopic, level-1, b.o.DelayLevels[level-1])
 }
 
-// putTimed stores a message until a time that its producer chose.
+// putTimed hides a message from consumers until the time that its producer has set.
 func (b *Broker) putTimed(m *message, at time.Time) (*entry, error) {
 	m.properties = m.properties.with(propTimerOut, decimal(at.UnixMilli()))
-	return b.putAside(m, timerTopic, 0, time.Until(at))
+	return b.putInSystemTopic(m, timerTopic, 0, time.Until(at))
 }
 
-// putAside stores m in a topic of the broker's own and has it delivered in d.
-func (b *Broker) putAside(m *message, aside string, queue int, d time.Duration) (*entry, error) {
-	m.moveTo(aside, queue)
+// putInSystemTopic stores a message in one of the broker's internal topics, and moves it to its real topic after a
+// delay.
+func (b *Broker) putInSystemTopic(m *message, systemTopic string, queue int, d time.Duration) (*entry, error) {
+	m.moveTo(systemTopic, queue)
 	if err := m.check(); err != nil {
 		return nil, err
 	}
-	b.log.ensure(aside, max(len(b.o.DelayLevels), 1))
+	b.log.ensure(systemTopic, max(len(b.o.DelayLevels), 1))
 	e := b.log.append(m)
-	b.agenda.after(d, func() { b.deliver(e) })
+	b.scheduler.after(d, func() { b.deliver(e) })
 	return e, nil
 }
 
-// moveTo changes topic and queue and notes the real ones in the properties.
+// moveTo redirects the message to another topic and queue, and saves the real ones in its properties.
 func (m *message) moveTo(topic string, queue int) {
 	m.properties = m.properties.with(propRealTopic, m.topic).with(propRealQueue, decimal(int64(m.queue)))
 	m.topic, m.queue = topic, int32(queue)
 }
 
-// moveBack undoes moveTo. The properties stay, as in the real broker.
+// moveBack restores the real topic and queue of a message. Like the real broker, it keeps the properties that held
+// them.
 func (m *message) moveBack() {
-	queue, _ := strconv.Atoi(m.properties.get(propRealQueue)) // moveTo wrote it
+	queue, _ := strconv.Atoi(m.properties.get(propRealQueue)) // the broker wrote this number itself
 	m.topic, m.queue = m.properties.get(propRealTopic), int32(queue)
 }
 
-// deliver stores the message of e, whose time has come, where it belongs.
+// deliver moves a delayed message that is now due to its real topic, unless that topic or queue was deleted.
 func (b *Broker) deliver(e *entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,79 +6,64 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// Request is the code of a request in the remoting protocol. Pass it to methods such as
-// [Broker.DropReplies].
+// Request is the code of a request in the remoting protocol. Pass it to methods such as [Broker.DropReplies]. A
+// request without a constant can be named by its number in RocketMQ's RequestCode: Request(320) sends a batch, and
+// Request(310) is how the Java client sends a single message.
 type Request int
 
-// The requests that clients send. The Java client sends single messages with SendMessageV2.
+// The requests that tests most often disturb.
 const (
-	SendMessage      Request = 10
-	SendMessageV2    Request = 310
-	SendBatch        Request = 320
-	PullMessage      Request = 11
-	QueryOffset      Request = 14
-	UpdateOffset     Request = 15
-	CreateTopic      Request = 17
-	SearchOffset     Request = 29
-	MaxOffset        Request = 30
-	MinOffset        Request = 31
-	Heartbeat        Request = 34
-	UnregisterClient Request = 35
-	SendBack         Request = 36
-	EndTransaction   Request = 37
-	ConsumerIDs      Request = 38
-	LockQueues       Request = 41
-	UnlockQueues     Request = 42
-	GetRoute         Request = 105
-	GetCluster       Request = 106
-	GetTopicStats    Request = 202
-	ListTopics       Request = 206
-	DeleteTopic      Request = 215
-	DeleteRoute      Request = 216
-	LitePullMessage  Request = 361
+	SendMessage    Request = remoting.SendMessage    // a producer in Go sends one message
+	PullMessage    Request = remoting.PullMessage    // a consumer asks for messages
+	UpdateOffset   Request = remoting.UpdateOffset   // a consumer commits an offset
+	Heartbeat      Request = remoting.Heartbeat      // a client joins its group or stays in it
+	SendBack       Request = remoting.SendBack       // a consumer returns a message for a retry
+	EndTransaction Request = remoting.EndTransaction // a producer commits or rolls back a half message
+	GetRoute       Request = remoting.GetRoute       // a client asks which queues a topic has
 )
 
-// What the broker asks of clients.
+// The codes of the requests that the broker sends to clients.
 const (
 	checkTransaction   = 39
 	consumerIDsChanged = 40
 )
 
-// version is broker 5.3.3 in the protocol's numbers; clients look at it.
+// version is the protocol's number for broker 5.3.3. Clients choose features by this number.
 const version = 479
 
-// handlers answer. One that returns nil has answered itself or will do so later.
+// handlers maps each request code to the function that serves it. A function returns the response, or nil if it
+// sends the response itself.
 var handlers = map[Request]func(*Broker, *request) *remoting.Command{
-	SendMessage:      (*Broker).onSend,
-	SendMessageV2:    (*Broker).onSend,
-	SendBatch:        (*Broker).onSend,
-	PullMessage:      (*Broker).onPull,
-	LitePullMessage:  (*Broker).onPull,
-	QueryOffset:      (*Broker).onQueryOffset,
-	UpdateOffset:     (*Broker).onUpdateOffset,
-	SearchOffset:     (*Broker).onSearchOffset,
-	MaxOffset:        (*Broker).onMaxOffset,
-	MinOffset:        (*Broker).onMinOffset,
-	Heartbeat:        (*Broker).onHeartbeat,
-	UnregisterClient: (*Broker).onUnregister,
-	ConsumerIDs:      (*Broker).onConsumerIDs,
-	SendBack:         (*Broker).onSendBack,
-	EndTransaction:   (*Broker).onEndTransaction,
-	LockQueues:       (*Broker).onLock,
-	UnlockQueues:     (*Broker).onUnlock,
-	CreateTopic:      (*Broker).onCreateTopic,
-	DeleteTopic:      (*Broker).onDeleteTopic,
-	DeleteRoute:      (*Broker).onDeleteTopic,
-	GetTopicStats:    (*Broker).onTopicStats,
-	GetRoute:         (*Broker).onRoute,
-	GetCluster:       (*Broker).onCluster,
-	ListTopics:       (*Broker).onListTopics,
+	remoting.SendMessage:      (*Broker).onSend,
+	remoting.SendMessageV2:    (*Broker).onSend,
+	remoting.SendBatch:        (*Broker).onSend,
+	remoting.PullMessage:      (*Broker).onPull,
+	remoting.LitePullMessage:  (*Broker).onPull,
+	remoting.QueryOffset:      (*Broker).onQueryOffset,
+	remoting.UpdateOffset:     (*Broker).onUpdateOffset,
+	remoting.SearchOffset:     (*Broker).onSearchOffset,
+	remoting.MaxOffset:        (*Broker).onMaxOffset,
+	remoting.MinOffset:        (*Broker).onMinOffset,
+	remoting.Heartbeat:        (*Broker).onHeartbeat,
+	remoting.UnregisterClient: (*Broker).onUnregister,
+	remoting.ConsumerIDs:      (*Broker).onConsumerIDs,
+	remoting.SendBack:         (*Broker).onSendBack,
+	remoting.EndTransaction:   (*Broker).onEndTransaction,
+	remoting.LockQueues:       (*Broker).onLock,
+	remoting.UnlockQueues:     (*Broker).onUnlock,
+	remoting.CreateTopic:      (*Broker).onCreateTopic,
+	remoting.DeleteTopic:      (*Broker).onDeleteTopic,
+	remoting.DeleteRoute:      (*Broker).onDeleteTopic,
+	remoting.GetTopicStats:    (*Broker).onTopicStats,
+	remoting.GetRoute:         (*Broker).onRoute,
+	remoting.GetCluster:       (*Broker).onCluster,
+	remoting.ListTopics:       (*Broker).onListTopics,
 }
 
 func (b *Broker) handle(r *request) {
 	handler, ok := handlers[Request(r.Code)]
 	if !ok {
-		b.answer(r, refuse(notSupported, "request type %d not supported", r.Code), nil)
+		b.answer(r, refuse(remoting.NotSupported, "request type %d not supported", r.Code), nil)
 		return
 	}
 	if code, refused := b.faults.refuses(Request(r.Code)); refused {
@@ -90,8 +75,8 @@ func (b *Broker) handle(r *request) {
 	}
 }
 
-// answer sends reply unless nobody waits for it or a fault is in the way. Just
-// before it calls sent, if that is not nil.
+// answer sends a response, unless the request is one-way or a test has asked to drop it. The optional function sent
+// is called just before the response is written.
 func (b *Broker) answer(r *request, reply *remoting.Command, sent func()) {
 	if r.Flag&remoting.IsOneWay != 0 {
 		return
@@ -119,7 +104,7 @@ func (b *Broker) answer(r *request, reply *remoting.Command, sent func()) {
 	})
 }
 
-// sleep reports whether broker and connection were still there after d.
+// sleep waits for a duration. It returns false if the connection ends or the broker closes first.
 func (b *Broker) sleep(c *conn, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

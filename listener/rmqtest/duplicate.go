@@ -2,8 +2,8 @@ package rmqtest
 
 import "math/rand/v2"
 
-// copying is which messages are stored twice.
-type copying struct {
+// duplication is the setting of DuplicateDeliveries: which share of the messages is stored twice.
+type duplication struct {
 	percent int
 	random  *rand.Rand
 }
@@ -16,11 +16,11 @@ type copying struct {
 func (b *Broker) DuplicateDeliveries(percent int, seed uint64) {
 	b.faults.mu.Lock()
 	defer b.faults.mu.Unlock()
-	b.faults.copies = copying{percent: percent, random: rand.New(rand.NewPCG(seed, 1))}
+	b.faults.duplication = duplication{percent: percent, random: rand.New(rand.NewPCG(seed, 1))}
 }
 
 func (f *faults) duplicates() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.copies.percent > 0 && f.copies.random.IntN(100) < f.copies.percent
+	return f.duplication.percent > 0 && f.duplication.random.IntN(100) < f.duplication.percent
 }

@@ -40,8 +40,8 @@ func Reencode(raw []byte) ([]byte, error) {
 
 // DecodeBatch returns the bodies and properties of a batch.
 func DecodeBatch(body []byte) (bodies [][]byte, props []string, err error) {
-	pieces, err := decodeBatch(body)
-	for _, p := range pieces {
+	items, err := decodeBatch(body)
+	for _, p := range items {
 		bodies, props = append(bodies, p.body), append(props, string(p.properties))
 	}
 	return bodies, props, err

@@ -5,15 +5,17 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// faults are what a test has switched on.
+// faults holds the failures that a test has asked the broker to simulate.
 type faults struct {
-	mu       sync.Mutex // guards everything below
-	dropping map[Request]int
-	delaying map[Request]*countedDelay
-	refusing map[Request]*countedRefusal
-	copies   copying
+	mu          sync.Mutex // guards everything below
+	dropping    map[Request]int
+	delaying    map[Request]*countedDelay
+	refusing    map[Request]*countedRefusal
+	duplication duplication
 }
 
 type countedDelay struct {
@@ -23,8 +25,8 @@ type countedDelay struct {
 
 type countedRefusal struct{ left, code int }
 
-// take uses one of *left up and reports whether there was one. Less than 0 is
-// never used up.
+// take decrements the number of times that a fault still applies, and reports whether it applies now. A negative
+// number means always.
 func take(left *int) bool {
 	if *left > 0 {
 		*left--
@@ -59,14 +61,14 @@ func (b *Broker) RefuseReplies(r Request, n, code int) {
 
 // RefuseSendBack makes the broker refuse the next n messages that consumers send back. The
 // client then sends them to the retry topic by itself. n < 0 means all messages.
-func (b *Broker) RefuseSendBack(n int) { b.RefuseReplies(SendBack, n, systemError) }
+func (b *Broker) RefuseSendBack(n int) { b.RefuseReplies(SendBack, n, remoting.SystemError) }
 
 // ClearFaults ends dropping, delaying, refusing and duplicating.
 func (b *Broker) ClearFaults() {
 	b.faults.mu.Lock()
 	defer b.faults.mu.Unlock()
 	b.faults.dropping, b.faults.delaying, b.faults.refusing = nil, nil, nil
-	b.faults.copies = copying{}
+	b.faults.duplication = duplication{}
 }
 
 // CutConnections closes the connections of the clients with these instance names, or all
@@ -92,7 +94,8 @@ func (f *faults) refuses(r Request) (code int, refused bool) {
 func (f *faults) replies(r Request) (drop bool, delay time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if left := f.dropping[r]; take(&left) {
+	left := f.dropping[r]
+	if take(&left) {
 		f.dropping[r] = left
 		return true, 0
 	}

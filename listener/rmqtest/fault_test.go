@@ -9,6 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -35,10 +36,10 @@ func TestDelayedReplyComesLateAndTheNextOneDoesNot(t *testing.T) {
 	t.Parallel()
 	const late = 200 * time.Millisecond
 	b := oneQueue(t)
-	b.DelayReplies(rmqtest.MaxOffset, 1, late)
+	b.DelayReplies(remoting.MaxOffset, 1, late)
 	c, start := dial(t, b), time.Now()
-	slow := c.tell(rmqtest.MaxOffset, about(), nil, 0)
-	quick := c.tell(rmqtest.MaxOffset, about(), nil, 0)
+	slow := c.tell(remoting.MaxOffset, about(), nil, 0)
+	quick := c.tell(remoting.MaxOffset, about(), nil, 0)
 	if first, second := c.read(), c.read(); first.Opaque != quick || second.Opaque != slow {
 		t.Errorf("got the answers %d and %d, want %d and %d", first.Opaque, second.Opaque, quick, slow)
 	}
@@ -54,7 +55,7 @@ func TestMessagesOfADroppedReplyAreNotDelivered(t *testing.T) {
 	b.DropReplies(rmqtest.PullMessage, 1)
 	c := dial(t, b)
 	c.tell(rmqtest.PullMessage, pulling(0, 0), nil, 0)
-	c.ask(rmqtest.MaxOffset, about(), nil)
+	c.ask(remoting.MaxOffset, about(), nil)
 	if d := b.Deliveries("A-0"); len(d) > 0 {
 		t.Errorf("got %v, want no delivery", d)
 	}
@@ -73,7 +74,7 @@ func TestRefusedRequestIsNotDone(t *testing.T) {
 			t.Errorf("got %+v, want code %d", got, want)
 		}
 	}
-	if n := offset(t, b, rmqtest.MaxOffset); n != 1 {
+	if n := offset(t, b, remoting.MaxOffset); n != 1 {
 		t.Errorf("got %d messages, want 1", n)
 	}
 }
@@ -81,14 +82,14 @@ func TestRefusedRequestIsNotDone(t *testing.T) {
 func TestFaultsWithoutANumberLastUntilTheyAreCleared(t *testing.T) {
 	t.Parallel()
 	b := oneQueue(t)
-	b.RefuseReplies(rmqtest.MaxOffset, -1, 1)
+	b.RefuseReplies(remoting.MaxOffset, -1, 1)
 	for range 3 {
-		if got := ask(t, b, rmqtest.MaxOffset, about(), nil); got.Code != 1 {
+		if got := ask(t, b, remoting.MaxOffset, about(), nil); got.Code != 1 {
 			t.Errorf("got %+v, want code 1", got)
 		}
 	}
 	b.ClearFaults()
-	if got := ask(t, b, rmqtest.MaxOffset, about(), nil); got.Code != 0 {
+	if got := ask(t, b, remoting.MaxOffset, about(), nil); got.Code != 0 {
 		t.Errorf("got %+v after clearing", got)
 	}
 }
@@ -117,7 +118,7 @@ func TestCutConnectionsTakeMembersOutOfTheirGroup(t *testing.T) {
 	_, stays := consume(t, b, "billing", "orders", in.accept)
 	_, goes := consume(t, b, "billing", "orders", in.accept)
 	members := func() string {
-		return string(ask(t, b, rmqtest.ConsumerIDs, fields("consumerGroup", "billing"), nil).Body)
+		return string(ask(t, b, remoting.ConsumerIDs, fields("consumerGroup", "billing"), nil).Body)
 	}
 	has := func(instance string) bool { return strings.Contains(members(), "@"+instance+`"`) }
 	eventually(t, "both members", func() bool { return has(stays) && has(goes) })
@@ -126,7 +127,7 @@ func TestCutConnectionsTakeMembersOutOfTheirGroup(t *testing.T) {
 		b.CutConnections(goes) // again if it has just sent a heartbeat
 		return has(stays) && !has(goes)
 	})
-	other.ask(rmqtest.MaxOffset, about(), nil)
+	other.ask(remoting.MaxOffset, about(), nil)
 	b.CutConnections()
 	if _, err := other.in.ReadByte(); err == nil {
 		t.Error("a connection is still open")
@@ -165,7 +166,7 @@ func TestSeedDecidesWhatIsDuplicated(t *testing.T) {
 		b.DuplicateDeliveries(30, seed)
 		for range 50 {
 			produce(t, b, 1)
-			all = append(all, offset(t, b, rmqtest.MaxOffset))
+			all = append(all, offset(t, b, remoting.MaxOffset))
 		}
 		return all
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// tagFilter is the tags that a consumer wants; nil is all messages.
+// tagFilter lists the tags that a consumer has subscribed to. A nil filter accepts all messages.
 type tagFilter []string
 
 // newTagFilter reads an expression like "paid || shipped".

@@ -21,8 +21,8 @@ func FuzzRequest(f *testing.F) {
 		half := "KEYS\x01A\x02TRAN_MSG\x01true\x02"
 		f.Add(uint16(r), "orders", "billing", int64(0), int64(1), int64(4), half, []byte("x"))
 	}
-	f.Add(uint16(rmqtest.SendBatch), "orders", "billing", int64(0), int64(1), int64(-1), "UNIQ_KEY\x01U\x02", batch)
-	f.Add(uint16(rmqtest.LockQueues), "", "", int64(0), int64(0), int64(0), "",
+	f.Add(uint16(remoting.SendBatch), "orders", "billing", int64(0), int64(1), int64(-1), "UNIQ_KEY\x01U\x02", batch)
+	f.Add(uint16(remoting.LockQueues), "", "", int64(0), int64(0), int64(0), "",
 		[]byte(`{"consumerGroup":"billing","clientId":"c","mqSet":[{"topic":"orders","queueId":0}]}`))
 	f.Add(uint16(rmqtest.Heartbeat), "", "", int64(0), int64(0), int64(0), "",
 		[]byte(`{"clientID":"c","consumerDataSet":[{"groupName":"billing","subscriptionDataSet":[{"topic":"orders"}]}]}`))
@@ -51,7 +51,7 @@ func FuzzRequest(f *testing.F) {
 		if answer.Code != 0 && answer.Remark == "" && answer.ExtFields["nextBeginOffset"] == "" {
 			t.Errorf("got %+v, want a reason", answer)
 		}
-		if answer := c.ask(rmqtest.ListTopics, nil, nil); answer.Code != remoting.Success {
+		if answer := c.ask(remoting.ListTopics, nil, nil); answer.Code != remoting.Success {
 			t.Errorf("got %+v after it", answer)
 		}
 	})

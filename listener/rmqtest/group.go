@@ -9,7 +9,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// group is a consumer group.
 type group struct {
 	members    map[string]*member // by client id
 	subscribed map[string]string  // tag expression by topic, as the last heartbeat said
@@ -20,14 +19,14 @@ type member struct {
 	seen time.Time
 }
 
-// memberExpiry is how long a member stays without a heartbeat on a connection
-// that lives: as long as with the real broker.
+// A group member whose connection is open but which sends no heartbeats is removed after memberExpiry, as in the
+// real broker. The broker looks for such members every memberCheck.
 const (
 	memberExpiry = 2 * time.Minute
 	memberCheck  = 10 * time.Second
 )
 
-// heartbeat is what clients tell of themselves.
+// heartbeat is the body of a heartbeat request: the client's ID, producer groups and subscriptions.
 type heartbeat struct {
 	Client    string `json:"clientID"`
 	Producers []struct {
@@ -45,7 +44,7 @@ type heartbeat struct {
 
 const broadcasting = "BROADCASTING"
 
-// group returns a group, which it makes if need be.
+// group returns the consumer group with this name, and creates it if it does not exist.
 func (b *Broker) group(name string) *group {
 	g := b.groups[name]
 	if g == nil {
@@ -58,11 +57,11 @@ func (b *Broker) group(name string) *group {
 func (b *Broker) onHeartbeat(r *request) *remoting.Command {
 	var h heartbeat
 	if err := json.Unmarshal(r.Body, &h); err != nil {
-		return refuse(systemError, "heartbeat: %v", err)
+		return refuse(remoting.SystemError, "heartbeat: %v", err)
 	}
 	for _, c := range h.Consumers {
 		if err := checkTopic(retryPrefix + c.Group); err != nil {
-			return refuse(invalidParameter, "%v", err)
+			return refuse(remoting.InvalidParameter, "%v", err)
 		}
 	}
 	for name, conns := range b.register(r.conn, h) {
@@ -71,7 +70,8 @@ func (b *Broker) onHeartbeat(r *request) *remoting.Command {
 	return succeed(nil, nil)
 }
 
-// register returns whom to tell that a group has changed.
+// register adds a client to the groups in its heartbeat. For each consumer group that has changed, it returns the
+// connections of the members to notify.
 func (b *Broker) register(c *conn, h heartbeat) map[string][]*conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,7 +97,8 @@ func (b *Broker) register(c *conn, h heartbeat) map[string][]*conn {
 	return changed
 }
 
-// join reports whether the other members have to hear of it.
+// join adds or refreshes a group member. It reports whether the group must rebalance, because the member is new or
+// the subscribed topics have changed.
 func (g *group) join(client string, c *conn, topics map[string]string) bool {
 	m := g.members[client]
 	known := m != nil && m.conn == c
@@ -116,7 +117,7 @@ func (g *group) conns() []*conn {
 	return all
 }
 
-// notify makes members of a group look at once who else there is.
+// notify tells the members of a consumer group that its membership has changed, so that they rebalance at once.
 func notify(name string, conns []*conn) {
 	for _, c := range conns {
 		c.send(&remoting.Command{
@@ -131,7 +132,7 @@ func (b *Broker) onConsumerIDs(r *request) *remoting.Command {
 	defer b.mu.Unlock()
 	g := b.groups[r.text("consumerGroup")]
 	if g == nil || len(g.members) == 0 {
-		return refuse(systemError, "no consumer for this group, %s", r.text("consumerGroup"))
+		return refuse(remoting.SystemError, "no consumer for this group, %s", r.text("consumerGroup"))
 	}
 	return asJSON(map[string]any{"consumerIdList": slices.Sorted(maps.Keys(g.members))})
 }

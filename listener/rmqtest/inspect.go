@@ -28,10 +28,10 @@ func (d Delivery) Instance() string {
 	return instance
 }
 
-// deliveriesKept bounds the history.
+// deliveriesKept is how many of the latest deliveries the broker remembers.
 const deliveriesKept = 1 << 16
 
-// history is the last deliveries, the oldest first from next on once it is full.
+// history is a ring buffer of the latest deliveries. When it is full, next is the index of the oldest.
 type history struct {
 	ring []Delivery
 	next int
@@ -46,14 +46,14 @@ func (h *history) add(d Delivery) {
 	h.next = (h.next + 1) % deliveriesKept
 }
 
-// each yields the deliveries in their order.
+// each calls a function for every remembered delivery, oldest first.
 func (h *history) each(yield func(Delivery)) {
 	for i := range h.ring {
 		yield(h.ring[(h.next+i)%len(h.ring)])
 	}
 }
 
-func (b *Broker) noteDelivered(p *pull, found []*entry) {
+func (b *Broker) recordDeliveries(p *pull, found []*entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range found {

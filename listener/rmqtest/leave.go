@@ -7,7 +7,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// onUnregister is how the Java client takes leave; the Go client just goes.
+// onUnregister removes a client from its groups. Only the Java client sends this request; the Go client just
+// disconnects.
 func (b *Broker) onUnregister(r *request) *remoting.Command {
 	client, consumers, producers := r.text("clientID"), r.text("consumerGroup"), r.text("producerGroup")
 	b.mu.Lock()
@@ -17,7 +18,7 @@ func (b *Broker) onUnregister(r *request) *remoting.Command {
 	return succeed(nil, nil)
 }
 
-// leaveGroups removes whoever was connected by c.
+// leaveGroups removes the producers and consumers of a closed connection from their groups.
 func (b *Broker) leaveGroups(c *conn) {
 	b.mu.Lock()
 	for _, clients := range b.producers {
@@ -27,12 +28,12 @@ func (b *Broker) leaveGroups(c *conn) {
 	b.removeMembers(func(_, _ string, m *member) bool { return m.conn == c })
 }
 
-// forgetSilentMembers looks now and then for members without heartbeats: those
-// of clients that serve other groups still.
-func (b *Broker) forgetSilentMembers() {
-	b.agenda.after(memberCheck, func() {
+// expireMembers periodically removes group members that have stopped sending heartbeats. Their connections may stay
+// open, because one client can serve several groups.
+func (b *Broker) expireMembers() {
+	b.scheduler.after(memberCheck, func() {
 		b.removeSilent(memberExpiry)
-		b.forgetSilentMembers()
+		b.expireMembers()
 	})
 }
 
@@ -40,7 +41,8 @@ func (b *Broker) removeSilent(limit time.Duration) {
 	b.removeMembers(func(_, _ string, m *member) bool { return time.Since(m.seen) > limit })
 }
 
-// removeMembers removes the members in question and tells the others.
+// removeMembers removes the group members for which the given function returns true, and notifies the remaining
+// members.
 func (b *Broker) removeMembers(which func(group, client string, m *member) bool) {
 	b.mu.Lock()
 	changed := map[string][]*conn{}

@@ -35,7 +35,7 @@ func (c *rawConn) joinAs(client, model string) {
 
 func members(t *testing.T, b *rmqtest.Broker) string {
 	t.Helper()
-	return string(ask(t, b, rmqtest.ConsumerIDs, fields("consumerGroup", "billing"), nil).Body)
+	return string(ask(t, b, remoting.ConsumerIDs, fields("consumerGroup", "billing"), nil).Body)
 }
 
 func TestMembersHearOfOthersThatComeAndGo(t *testing.T) {
@@ -56,7 +56,7 @@ func TestMembersHearOfOthersThatComeAndGo(t *testing.T) {
 	if got := members(t, b); got != `{"consumerIdList":["cut","goes","stays"]}` {
 		t.Errorf("got the members %s", got)
 	}
-	goes.ask(rmqtest.UnregisterClient, fields("clientID", "goes", "consumerGroup", "billing"), nil)
+	goes.ask(remoting.UnregisterClient, fields("clientID", "goes", "consumerGroup", "billing"), nil)
 	heard("a member that left")
 	if err := cut.Close(); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestBroadcastingMembersHearNothingOfEachOther(t *testing.T) {
 	stays := dial(t, b)
 	stays.joinAs("stays", "BROADCASTING")
 	dial(t, b).joinAs("comes", "BROADCASTING")
-	n := stays.tell(rmqtest.MaxOffset, about(), nil, 0)
+	n := stays.tell(remoting.MaxOffset, about(), nil, 0)
 	if c := stays.read(); c.Opaque != n {
 		t.Errorf("got %+v, want the answer to the request", c)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// lockedQueue is what a member of a group locks to consume in order.
+// lockedQueue identifies a queue that an orderly consumer has locked for its group.
 type lockedQueue struct {
 	group, topic string
 	queue        int
@@ -30,12 +30,12 @@ type messageQueue struct {
 	Queue  int    `json:"queueId"`
 }
 
-// onLock answers with those of the queues that the client holds now. As with the
-// real broker, only unlocking and time end a lock, not the client's death.
+// onLock locks queues for an orderly consumer and returns those that it now holds. As in the real broker, a lock
+// ends when it is released or expires, but not when its client dies.
 func (b *Broker) onLock(r *request) *remoting.Command {
 	var body lockBody
 	if err := json.Unmarshal(r.Body, &body); err != nil {
-		return refuse(systemError, "lock: %v", err)
+		return refuse(remoting.SystemError, "lock: %v", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +55,7 @@ func (b *Broker) onLock(r *request) *remoting.Command {
 func (b *Broker) onUnlock(r *request) *remoting.Command {
 	var body lockBody
 	if err := json.Unmarshal(r.Body, &body); err != nil {
-		return refuse(systemError, "unlock: %v", err)
+		return refuse(remoting.SystemError, "unlock: %v", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,7 +68,7 @@ func (b *Broker) onUnlock(r *request) *remoting.Command {
 	return succeed(nil, nil)
 }
 
-// locked reports whether a group consumes in order.
+// locked reports whether a member of the group holds a queue lock, which means that the group consumes in order.
 func (b *Broker) locked(group string) bool {
 	for q, l := range b.locks {
 		if q.group == group && time.Now().Before(l.until) {

@@ -9,11 +9,11 @@ import (
 
 // messageLog is the commit log with its topics. [Broker.mu] guards it.
 type messageLog struct {
-	host    netip.AddrPort // in every message
-	limit   int64          // of bytes
+	host    netip.AddrPort // the broker's address, which is written into every message
+	limit   int64          // the maximum total size of the stored messages
 	topics  map[string]*topic
 	entries []*entry // the oldest first
-	bytes   int64    // of entries
+	bytes   int64    // the current total size of the stored messages
 	end     int64    // the offset of the next message
 }
 
@@ -33,15 +33,15 @@ type queue struct {
 	id      int32
 	entries []*entry
 	next    int64         // the offset of the next message
-	arrived chan struct{} // closed when it has come; nil when nobody waits for it
+	arrived chan struct{} // closed when the next message arrives; nil while no pull is waiting
 }
 
 func newMessageLog(host netip.AddrPort, limit int64) *messageLog {
 	return &messageLog{host: host, limit: limit, topics: map[string]*topic{}}
 }
 
-// append stores m in its queue, which must exist, and drops the oldest messages
-// if there is no room for them any more.
+// append stores a message in its queue, which must exist. It drops the oldest messages if the log exceeds its size
+// limit.
 func (l *messageLog) append(m *message) *entry {
 	q := l.topics[m.topic].queues[m.queue]
 	m.queueOffset, m.logOffset = q.next, l.end
@@ -64,7 +64,8 @@ func (l *messageLog) append(m *message) *entry {
 	return e
 }
 
-// shrink relies on the oldest message of the log being the oldest of its queue.
+// shrink drops the oldest messages until the log fits its size limit. The oldest message of the log is always the
+// first of its queue.
 func (l *messageLog) shrink() {
 	for l.bytes > l.limit && len(l.entries) > 1 {
 		oldest := l.entries[0]
@@ -75,7 +76,7 @@ func (l *messageLog) shrink() {
 }
 
 func dropFirst(entries []*entry) []*entry {
-	entries[0] = nil // so that it can be collected
+	entries[0] = nil // lets the garbage collector free the message
 	return entries[1:]
 }
 
@@ -88,26 +89,26 @@ func (l *messageLog) at(offset int64) *entry {
 	return l.entries[i]
 }
 
-// id is the message's id by its place.
+// id returns the OffsetMsgId of a stored message, which encodes the broker's address and the log offset.
 func (l *messageLog) id(e *entry) string { return offsetID(l.host, e.logOffset) }
 
-// message decodes what is stored.
+// message decodes the stored bytes into a new message.
 func (e *entry) message() *message {
 	m, err := decodeMessage(e.raw)
 	if err != nil {
-		panic(err) // encode wrote it; this is memory, not input
+		panic(err) // the broker encoded these bytes itself, so this is a bug
 	}
 	return m
 }
 
 func (q *queue) first() int64 { return q.next - int64(len(q.entries)) }
 
-// from returns the messages from an offset on.
+// from returns the queue's messages at and after an offset.
 func (q *queue) from(offset int64) []*entry {
 	return q.entries[min(max(offset-q.first(), 0), int64(len(q.entries))):]
 }
 
-// since returns the offset of the first message stored at a time or later.
+// since returns the offset of the first message that was stored at or after a time in Unix milliseconds.
 func (q *queue) since(ms int64) int64 {
 	i := sort.Search(len(q.entries), func(i int) bool { return q.entries[i].stored >= ms })
 	return q.first() + int64(i)

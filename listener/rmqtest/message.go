@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// message is a message that is stored or will be.
+// message is a decoded message as the broker sees it.
 type message struct {
 	topic      string
 	queue      int32
-	flag       int32 // the application's
+	flag       int32 // chosen by the application; the broker ignores it
 	sysFlag    int32
 	body       []byte
 	properties properties
 	born       int64 // milliseconds, by the producer's clock
 	bornHost   netip.AddrPort
 	reconsumed int32
-	prepared   int64 // where the half message of a committed one was stored
+	prepared   int64 // for a committed transactional message, the log offset of its half message
 
-	// What storing adds.
+	// These fields are set when the message is stored.
 	queueOffset, logOffset int64
 	stored                 int64 // milliseconds
 	storeHost              netip.AddrPort
@@ -44,7 +44,7 @@ const (
 	fixedSize     = 4 + 4 + 4 + 4 + 4 + 8 + 8 + 4 + 8 + 8 + 8 + 8 + 4 + 8 + 4 + 1 + 2
 )
 
-// check tells why the message cannot be stored.
+// check returns an error if the body, the properties or the topic name is too long to be stored.
 func (m *message) check() error {
 	switch {
 	case len(m.body) > maxBody:
@@ -91,7 +91,7 @@ func appendHost(out []byte, host netip.AddrPort) []byte {
 
 var errShort = errors.New("rmqtest: message cut short")
 
-// decodeMessage reads one stored message, which must fill raw.
+// decodeMessage decodes exactly one stored message. Trailing bytes are an error.
 func decodeMessage(raw []byte) (*message, error) {
 	r := reader{rest: raw}
 	size, magic, crc := r.uint32(), r.uint32(), r.uint32()
@@ -118,7 +118,7 @@ func decodeMessage(raw []byte) (*message, error) {
 	return m, nil
 }
 
-// offsetID is the id that the broker gives: where the message is stored.
+// offsetID builds an OffsetMsgId from the broker's address and the message's offset in the commit log.
 func offsetID(host netip.AddrPort, logOffset int64) string {
 	id := binary.BigEndian.AppendUint64(appendHost(nil, host), uint64(logOffset))
 	return strings.ToUpper(fmt.Sprintf("%x", id))

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// offsets are what groups have committed: the next message to consume.
+// offsets holds the committed offset of each group in each queue: the offset of the next message to consume.
 type offsets map[groupQueue]int64
 
 type groupQueue struct {
@@ -34,55 +34,55 @@ func (r *request) groupQueue() groupQueue {
 func (b *Broker) onUpdateOffset(r *request) *remoting.Command {
 	q, offset := r.groupQueue(), r.number("commitOffset")
 	if r.err != nil {
-		return refuse(invalidParameter, "%v", r.err)
+		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.log.topics[q.topic] == nil {
-		return refuse(topicNotExist, "Topic %s not exist!", q.topic)
+		return refuse(remoting.TopicNotExist, "Topic %s not exist!", q.topic)
 	}
 	b.offsets[q] = offset
 	return succeed(nil, nil)
 }
 
-// onQueryOffset answers 0 to a new group whose queue still has its first message,
-// as the real broker does: such a group reads everything, wherever it wants to
-// start.
+// onQueryOffset returns a group's committed offset. Like the real broker, it returns 0 for a new group if the queue
+// still has its first message, so that group reads everything regardless of ConsumeFromWhere.
 func (b *Broker) onQueryOffset(r *request) *remoting.Command {
 	key := r.groupQueue()
 	return b.aboutQueue(r, func(q *queue) *remoting.Command {
 		offset, committed := b.offsets[key]
 		if !committed && (q.first() > 0 || q.next == 0 || r.text("setZeroIfNotFound") == "false") {
-			return refuse(queryNotFound, "Not found, maybe this group consumer boot first")
+			return refuse(remoting.OffsetNotFound, "Not found, maybe this group consumer boot first")
 		}
-		return anOffset(offset)
+		return offsetResponse(offset)
 	})
 }
 
 func (b *Broker) onMaxOffset(r *request) *remoting.Command {
-	return b.aboutQueue(r, func(q *queue) *remoting.Command { return anOffset(q.next) })
+	return b.aboutQueue(r, func(q *queue) *remoting.Command { return offsetResponse(q.next) })
 }
 
 func (b *Broker) onMinOffset(r *request) *remoting.Command {
-	return b.aboutQueue(r, func(q *queue) *remoting.Command { return anOffset(q.first()) })
+	return b.aboutQueue(r, func(q *queue) *remoting.Command { return offsetResponse(q.first()) })
 }
 
 func (b *Broker) onSearchOffset(r *request) *remoting.Command {
 	ms := r.number("timestamp")
-	return b.aboutQueue(r, func(q *queue) *remoting.Command { return anOffset(q.since(ms)) })
+	return b.aboutQueue(r, func(q *queue) *remoting.Command { return offsetResponse(q.since(ms)) })
 }
 
-// aboutQueue answers with what reply says about the queue that r names.
+// aboutQueue finds the queue that a request names, and builds the response with the given function while holding the
+// broker's lock.
 func (b *Broker) aboutQueue(r *request, reply func(*queue) *remoting.Command) *remoting.Command {
 	name, id := r.text("topic"), r.number("queueId")
 	if r.err != nil {
-		return refuse(invalidParameter, "%v", r.err)
+		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.log.queue(name, id)
 	if q == nil {
-		return reply(&queue{}) // never stored to
+		return reply(&queue{}) // an unknown queue is treated as an empty one
 	}
 	return reply(q)
 }
@@ -95,6 +95,6 @@ func (l *messageLog) queue(topic string, id int64) *queue {
 	return t.queues[id]
 }
 
-func anOffset(n int64) *remoting.Command {
+func offsetResponse(n int64) *remoting.Command {
 	return succeed(map[string]string{"offset": decimal(n)}, nil)
 }

@@ -36,7 +36,7 @@ type Options struct {
 
 const maxQueues = 1024
 
-// rocketmqLevels is RocketMQ's messageDelayLevel.
+// rocketmqLevels are the default retry delays of a real broker (messageDelayLevel).
 var rocketmqLevels = []time.Duration{
 	time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second,
 	time.Minute, 2 * time.Minute, 3 * time.Minute, 4 * time.Minute, 5 * time.Minute, 6 * time.Minute,

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -55,19 +56,19 @@ func TestOrderedMessagesThatAreSentToTheRetryTopicAreDeadLetters(t *testing.T) {
 	t.Parallel()
 	b := oneQueue(t)
 	retry := about("topic", "%RETRY%billing", "bornTimestamp", "1", "reconsumeTimes", "1", "maxReconsumeTimes", "16")
-	sendToRetry := func() {
+	deadLetterIfExhausted := func() {
 		t.Helper()
 		if got := ask(t, b, rmqtest.SendMessage, retry, []byte("x")); got.Code != 0 {
 			t.Fatalf("got %+v", got)
 		}
 	}
-	sendToRetry()
+	deadLetterIfExhausted()
 	lock := `{"consumerGroup":"billing","clientId":"one","mqSet":[{"topic":"orders","brokerName":"rmqtest","queueId":0}]}`
-	ask(t, b, rmqtest.LockQueues, nil, []byte(lock))
-	sendToRetry()
+	ask(t, b, remoting.LockQueues, nil, []byte(lock))
+	deadLetterIfExhausted()
 	retry["maxReconsumeTimes"] = "0"
-	ask(t, b, rmqtest.UnlockQueues, nil, []byte(lock))
-	sendToRetry()
+	ask(t, b, remoting.UnlockQueues, nil, []byte(lock))
+	deadLetterIfExhausted()
 	if dead, again := len(b.DLQ("billing")), len(b.Messages("%RETRY%billing")); dead != 2 || again != 1 {
 		t.Errorf("got %d dead letters and %d retries, want 2 and 1", dead, again)
 	}
@@ -90,7 +91,7 @@ func TestOneMemberAtATimeHoldsTheLockOfAQueue(t *testing.T) {
 		return string(ask(t, b, r, nil, raw).Body)
 	}
 	holds := func(client string, queue int) bool {
-		return strings.Contains(lock(rmqtest.LockQueues, client, queue), fmt.Sprintf(`"queueId":%d`, queue))
+		return strings.Contains(lock(remoting.LockQueues, client, queue), fmt.Sprintf(`"queueId":%d`, queue))
 	}
 	for range 2 {
 		if !holds("one", 0) {
@@ -100,11 +101,11 @@ func TestOneMemberAtATimeHoldsTheLockOfAQueue(t *testing.T) {
 	if holds("two", 0) || !holds("two", 1) {
 		t.Error("want queue 0 locked for others and queue 1 free")
 	}
-	lock(rmqtest.UnlockQueues, "two", 0)
+	lock(remoting.UnlockQueues, "two", 0)
 	if holds("two", 0) {
 		t.Error("another unlocked the queue")
 	}
-	lock(rmqtest.UnlockQueues, "one", 0)
+	lock(remoting.UnlockQueues, "one", 0)
 	if !holds("two", 0) {
 		t.Error("the queue is not free after unlocking")
 	}

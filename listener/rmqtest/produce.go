@@ -16,7 +16,7 @@ import (
 // same queue, all others to the queues in turn. Delays work. The messages are not changed:
 // produce them again to send them again, with a new UNIQ_KEY unless they have one.
 func (b *Broker) Produce(topic string, messages ...*primitive.Message) error {
-	if err := checkUse(topic); err != nil {
+	if err := checkUserTopic(topic); err != nil {
 		return fmt.Errorf("rmqtest: produce: %w", err)
 	}
 	b.mu.Lock()
@@ -52,10 +52,11 @@ func (b *Broker) produce(t *topic, m *message, p *primitive.Message) error {
 	return err
 }
 
-// choose returns the queue for a message that is produced here.
+// choose picks the queue for a message passed to Produce: the queue that it names, the one for its sharding key, or
+// the next in turn.
 func (t *topic) choose(p *primitive.Message) (int32, error) {
 	if t.write == 0 {
-		return 0, fmt.Errorf("the topic has no queue to write to")
+		return 0, errors.New("the topic has no queue to write to")
 	}
 	if p.Queue != nil {
 		if p.Queue.QueueId < 0 || p.Queue.QueueId >= t.write {
@@ -72,6 +73,6 @@ func (t *topic) choose(p *primitive.Message) (int32, error) {
 
 func hash(key string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(key)) // never fails
+	_, _ = h.Write([]byte(key)) // writing to a hash never fails
 	return h.Sum32()
 }

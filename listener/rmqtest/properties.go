@@ -2,9 +2,8 @@ package rmqtest
 
 import "strings"
 
-// properties are the properties of a message as they are stored and sent: name,
-// byte 1, value, byte 2, and so on. A later property replaces an earlier one of
-// the same name.
+// properties are a message's properties in wire format: name, byte 1, value, byte 2, and so on. A later property
+// replaces an earlier one with the same name.
 type properties string
 
 const (
@@ -37,7 +36,7 @@ const (
 	propCluster     = "CLUSTER"
 )
 
-// get returns the value of name, "" if there is none.
+// get returns the value of a property, or "" if it is not set.
 func (p properties) get(name string) string {
 	start, end := p.find(name)
 	if start < 0 {
@@ -46,8 +45,8 @@ func (p properties) get(name string) string {
 	return string(p[start+len(name)+1 : end])
 }
 
-// find returns where the last property of that name starts and where its value
-// ends, -1 if there is none.
+// find returns the byte range of the last property with this name, from its name to the end of its value, or -1 if
+// there is none.
 func (p properties) find(name string) (start, end int) {
 	for from := string(p); ; from = from[:start] {
 		start = strings.LastIndex(from, name+nameEnd)
@@ -55,7 +54,7 @@ func (p properties) find(name string) (start, end int) {
 			return -1, -1
 		}
 		if start > 0 && p[start-1] != valueEnd[0] {
-			continue // the end of a longer name, or a value
+			continue // the match is inside a longer name or a value
 		}
 		end = start + len(name) + 1
 		if n := strings.Index(string(p[end:]), valueEnd); n >= 0 {
@@ -65,13 +64,13 @@ func (p properties) find(name string) (start, end int) {
 	}
 }
 
-// with returns p with one property set.
+// with returns a copy of the properties in which one property is set.
 func (p properties) with(name, value string) properties {
 	p = p.without(name)
 	return p.and(properties(name + nameEnd + value + valueEnd))
 }
 
-// and returns p followed by more, which wins where both have a name.
+// and concatenates two lists of properties. If both have a name, the second list wins.
 func (p properties) and(more properties) properties {
 	if p != "" && more != "" && !strings.HasSuffix(string(p), valueEnd) {
 		p += valueEnd

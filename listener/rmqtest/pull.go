@@ -13,7 +13,7 @@ const (
 	pullHasQuery = 1 << 2
 )
 
-// What one answer holds at the most; a single longer message goes alone.
+// The limits of one pull response. A message above the byte limit is returned alone.
 const (
 	maxPulled      = 32
 	maxPulledBytes = 256 << 10
@@ -22,19 +22,19 @@ const (
 // pull is a request for messages.
 type pull struct {
 	*request
-	group    string
-	queue    *queue
-	offset   int64
-	most     int64
-	accepted tagFilter
+	group       string
+	queue       *queue
+	offset      int64
+	maxMessages int64
+	accepted    tagFilter
 }
 
-// onPull answers with messages, or once there is one, or when the time that the
-// client gave is over.
+// onPull serves a long poll: it responds at once if the queue has messages, and otherwise when one arrives or the
+// client's timeout ends.
 func (b *Broker) onPull(r *request) *remoting.Command {
-	patience := time.Duration(0)
+	timeout := time.Duration(0)
 	if r.numberOr("sysFlag", 0)&pullWaits != 0 {
-		patience = time.Duration(r.numberOr("suspendTimeoutMillis", 0)) * time.Millisecond
+		timeout = time.Duration(r.numberOr("suspendTimeoutMillis", 0)) * time.Millisecond
 	}
 	b.mu.Lock()
 	p, refusal := b.readPull(r)
@@ -44,7 +44,7 @@ func (b *Broker) onPull(r *request) *remoting.Command {
 	}
 	reply, found := b.read(p)
 	var arrived <-chan struct{}
-	if reply.Code == pullNotFound && patience > 0 {
+	if reply.Code == remoting.PullNotFound && timeout > 0 {
 		arrived = p.queue.wait()
 	}
 	b.mu.Unlock()
@@ -52,34 +52,34 @@ func (b *Broker) onPull(r *request) *remoting.Command {
 		b.answerPull(p, reply, found)
 		return nil
 	}
-	b.work.Go(func() { b.hold(p, arrived, patience) })
+	b.work.Go(func() { b.longPoll(p, arrived, timeout) })
 	return nil
 }
 
 func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
-	p := &pull{request: r, group: r.text("consumerGroup"), offset: r.number("queueOffset"), most: r.number("maxMsgNums")}
+	p := &pull{request: r, group: r.text("consumerGroup"), offset: r.number("queueOffset"), maxMessages: r.number("maxMsgNums")}
 	topic, id, flags := r.text("topic"), r.number("queueId"), r.number("sysFlag")
 	commit := r.numberOr("commitOffset", 0)
 	if r.err != nil {
-		return nil, refuse(invalidParameter, "%v", r.err)
+		return nil, refuse(remoting.InvalidParameter, "%v", r.err)
 	}
 	t := b.log.topics[topic]
 	if t == nil {
-		return nil, refuse(topicNotExist, "topic[%s] not exist, apply first please!", topic)
+		return nil, refuse(remoting.TopicNotExist, "topic[%s] not exist, apply first please!", topic)
 	}
 	if id < 0 || id >= int64(t.read) {
-		return nil, refuse(invalidParameter, "queueId[%d] is illegal, topic %s has %d", id, topic, t.read)
+		return nil, refuse(remoting.InvalidParameter, "queueId[%d] is illegal, topic %s has %d", id, topic, t.read)
 	}
 	p.queue = t.queues[id]
 	if kind := r.text("expressionType"); kind != "" && kind != "TAG" {
-		return nil, refuse(systemError, "The broker does not support consumer to filter message by %s", kind)
+		return nil, refuse(remoting.SystemError, "The broker does not support consumer to filter message by %s", kind)
 	}
 	expression, ok := b.group(p.group).subscribed[topic]
 	if flags&pullHasQuery != 0 {
 		expression, ok = r.text("subscription"), true
 	}
 	if !ok {
-		return nil, refuse(subscriptionNotExist, "the consumer's subscription not exist")
+		return nil, refuse(remoting.SubscriptionNotExist, "the consumer's subscription not exist")
 	}
 	p.accepted = newTagFilter(expression)
 	if flags&pullCommits != 0 {
@@ -88,9 +88,9 @@ func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
 	return p, nil
 }
 
-// hold waits for a message on behalf of a client.
-func (b *Broker) hold(p *pull, arrived <-chan struct{}, patience time.Duration) {
-	timer := time.NewTimer(patience)
+// longPoll waits for the next message or the client's timeout, and then answers the pull.
+func (b *Broker) longPoll(p *pull, arrived <-chan struct{}, timeout time.Duration) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-arrived:
@@ -107,10 +107,10 @@ func (b *Broker) hold(p *pull, arrived <-chan struct{}, patience time.Duration) 
 }
 
 func (b *Broker) answerPull(p *pull, reply *remoting.Command, found []*entry) {
-	b.answer(p.request, reply, func() { b.noteDelivered(p, found) })
+	b.answer(p.request, reply, func() { b.recordDeliveries(p, found) })
 }
 
-// read answers with what there is now.
+// read builds the response to a pull from the messages that are in the queue now.
 func (b *Broker) read(p *pull) (*remoting.Command, []*entry) {
 	q, next := p.queue, p.offset
 	answer := func(code int) *remoting.Command {
@@ -123,27 +123,28 @@ func (b *Broker) read(p *pull) (*remoting.Command, []*entry) {
 	}
 	switch {
 	case q.next == p.offset:
-		return answer(pullNotFound), nil
+		return answer(remoting.PullNotFound), nil
 	case p.offset < q.first():
 		next = q.first()
-		return answer(pullOffsetMoved), nil
+		return answer(remoting.PullOffsetMoved), nil
 	case p.offset > q.next:
 		next = q.next
-		return answer(pullOffsetMoved), nil
+		return answer(remoting.PullOffsetMoved), nil
 	}
 	found, passed := p.choose(q.from(p.offset))
 	next += int64(passed)
 	if len(found) == 0 {
-		return answer(pullRetryImmediately), nil
+		return answer(remoting.PullRetryImmediately), nil
 	}
-	reply := answer(success)
+	reply := answer(remoting.Success)
 	reply.Body = concat(found)
 	return reply, found
 }
 
-// choose returns the messages to send and how many were looked at.
+// choose returns the messages for one pull response, and how many messages it has examined, including those that the
+// tag filter skips.
 func (p *pull) choose(entries []*entry) (found []*entry, passed int) {
-	size, most := 0, int(min(max(p.most, 1), maxPulled))
+	size, most := 0, int(min(max(p.maxMessages, 1), maxPulled))
 	for _, e := range entries {
 		if len(found) == most || len(found) > 0 && size+len(e.raw) > maxPulledBytes {
 			break

@@ -32,7 +32,7 @@ func TestPullWaitsForTheNextMessage(t *testing.T) {
 	b := oneQueue(t)
 	c := dial(t, b)
 	n := c.tell(rmqtest.PullMessage, pulling(0, time.Hour), nil, 0)
-	c.ask(rmqtest.MaxOffset, about(), nil) // the pull has been read
+	c.ask(remoting.MaxOffset, about(), nil) // the pull has been read
 	produce(t, b, 1)
 	answer := c.read()
 	if answer.Opaque != n || answer.Code != 0 || answer.ExtFields["nextBeginOffset"] != "1" {
@@ -55,7 +55,7 @@ func TestPullOutsideTheQueueIsSentToItsEnds(t *testing.T) {
 	t.Parallel()
 	b := oneQueue(t, rmqtest.Options{MaxBytes: 1000})
 	produce(t, b, 20)
-	first := offset(t, b, rmqtest.MinOffset)
+	first := offset(t, b, remoting.MinOffset)
 	if first == 0 {
 		t.Fatal("no message was dropped")
 	}
@@ -65,7 +65,7 @@ func TestPullOutsideTheQueueIsSentToItsEnds(t *testing.T) {
 			t.Errorf("from %d: got %+v, want code 21 and %s", from, answer, want)
 		}
 	}
-	if got := code(t, b, rmqtest.QueryOffset, about()); got != 22 {
+	if got := code(t, b, remoting.QueryOffset, about()); got != 22 {
 		t.Errorf("a new group on a queue without its first message: got code %d, want 22", got)
 	}
 }
@@ -91,7 +91,7 @@ func TestPullCommitsTheOffsetThatItBrings(t *testing.T) {
 	b := oneQueue(t)
 	produce(t, b, 5)
 	ask(t, b, rmqtest.PullMessage, pulling(5, 0, "sysFlag", "5", "commitOffset", "4"), nil)
-	if got := offset(t, b, rmqtest.QueryOffset); got != 4 {
+	if got := offset(t, b, remoting.QueryOffset); got != 4 {
 		t.Errorf("got %d, want 4", got)
 	}
 }
@@ -122,20 +122,20 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		"pull without offset":   {rmqtest.PullMessage, pulling(0, 0, "queueOffset", "x"), 29},
 		"pull unsubscribed":     {rmqtest.PullMessage, unsubscribed, 24},
 		"route of no topic":     {rmqtest.GetRoute, fields("topic", "none"), 17},
-		"stats of no topic":     {rmqtest.GetTopicStats, fields("topic", "none"), 17},
+		"stats of no topic":     {remoting.GetTopicStats, fields("topic", "none"), 17},
 		"offset of no topic":    {rmqtest.UpdateOffset, about("topic", "none", "commitOffset", "1"), 17},
 		"send to a bad topic":   {rmqtest.SendMessage, about("topic", "a b", "bornTimestamp", "1"), 29},
 		"send to RocketMQ's":    {rmqtest.SendMessage, about("topic", "TBW102", "bornTimestamp", "1"), 16},
 		"send to no queue":      {rmqtest.SendMessage, about("queueId", "1", "bornTimestamp", "1"), 29},
 		"send of no body":       {rmqtest.SendMessage, about("bornTimestamp", "1"), 1},
-		"empty batch":           {rmqtest.SendBatch, fields("b", "orders", "e", "0", "g", "1"), 1},
+		"empty batch":           {remoting.SendBatch, fields("b", "orders", "e", "0", "g", "1"), 1},
 		"pull by SQL":           {rmqtest.PullMessage, pulling(0, 0, "expressionType", "SQL92"), 1},
 		"send back of nothing":  {rmqtest.SendBack, fields("group", "billing", "offset", "1"), 1},
 		"end of no half":        {rmqtest.EndTransaction, ending, 1},
-		"members of no group":   {rmqtest.ConsumerIDs, fields("consumerGroup", "none"), 1},
+		"members of no group":   {remoting.ConsumerIDs, fields("consumerGroup", "none"), 1},
 		"heartbeat of nothing":  {rmqtest.Heartbeat, nil, 1},
-		"delete RocketMQ's":     {rmqtest.DeleteTopic, fields("topic", "TBW102"), 29},
-		"create without a name": {rmqtest.CreateTopic, fields("readQueueNums", "1", "writeQueueNums", "1"), 29},
+		"delete RocketMQ's":     {remoting.DeleteTopic, fields("topic", "TBW102"), 29},
+		"create without a name": {remoting.CreateTopic, fields("readQueueNums", "1", "writeQueueNums", "1"), 29},
 	} {
 		if got := ask(t, b, c.request, c.fields, nil); got.Code != c.want || got.Remark == "" {
 			t.Errorf("%s: got code %d (%s), want %d", name, got.Code, got.Remark, c.want)
@@ -154,7 +154,7 @@ func TestTooLongMessagesAreRefused(t *testing.T) {
 	if got := ask(t, b, rmqtest.SendMessage, sending, []byte("x")); got.Code != 13 {
 		t.Errorf("properties over 32 KiB: got %+v", got)
 	}
-	if got := offset(t, b, rmqtest.MaxOffset); got != 0 {
+	if got := offset(t, b, remoting.MaxOffset); got != 0 {
 		t.Errorf("got %d messages, want none", got)
 	}
 }
@@ -162,7 +162,7 @@ func TestTooLongMessagesAreRefused(t *testing.T) {
 func TestSendOfVersion2IsStored(t *testing.T) {
 	t.Parallel()
 	b := oneQueue(t)
-	answer := ask(t, b, rmqtest.SendMessageV2, fields("a", "producers", "b", "orders", "e", "0", "f", "0", "g", "1",
+	answer := ask(t, b, remoting.SendMessageV2, fields("a", "producers", "b", "orders", "e", "0", "f", "0", "g", "1",
 		"h", "0", "i", "KEYS\x01A-1\x02UNIQ_KEY\x01U-1\x02", "j", "0"), []byte("one"))
 	if answer.Code != 0 || answer.ExtFields["transactionId"] != "U-1" || answer.ExtFields["queueOffset"] != "0" {
 		t.Fatalf("got %+v", answer)
@@ -179,7 +179,7 @@ func TestOneWayRequestsAreNotAnswered(t *testing.T) {
 	b := oneQueue(t)
 	c := dial(t, b)
 	c.tell(rmqtest.SendMessage, about("bornTimestamp", "1"), []byte("one"), remoting.IsOneWay)
-	n := c.tell(rmqtest.MaxOffset, about(), nil, 0)
+	n := c.tell(remoting.MaxOffset, about(), nil, 0)
 	if answer := c.read(); answer.Opaque != n || answer.ExtFields["offset"] != "1" {
 		t.Errorf("got %+v, want the answer to the second request alone", answer)
 	}

@@ -2,8 +2,7 @@ package rmqtest
 
 import "strings"
 
-// put takes a new message: it may have to wait for a time or for the end of its
-// transaction before consumers see it.
+// put accepts a new message. Delayed messages and half messages stay hidden from consumers for now.
 func (b *Broker) put(m *message) (*entry, error) {
 	if err := m.check(); err != nil {
 		return nil, err
@@ -22,15 +21,15 @@ func (b *Broker) put(m *message) (*entry, error) {
 
 func (m *message) committed() bool { return m.sysFlag&transactionAny == commitType }
 
-// store makes a message visible to consumers.
+// store makes a message visible to consumers, and adds a duplicate if a test has asked for duplicates.
 func (b *Broker) store(m *message) *entry {
 	e := b.log.append(m)
 	if !strings.HasPrefix(m.topic, deadPrefix) && b.faults.duplicates() {
-		twin := *m
+		duplicate := *m
 		if m.properties.get(propShardingKey) == "" {
-			twin.queue = (m.queue + 1) % int32(max(b.log.topics[m.topic].write, 1))
+			duplicate.queue = (m.queue + 1) % int32(max(b.log.topics[m.topic].write, 1))
 		}
-		b.log.append(&twin)
+		b.log.append(&duplicate)
 	}
 	return e
 }

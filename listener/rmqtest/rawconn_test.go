@@ -27,7 +27,7 @@ func dialTo(t *testing.T, addr string) *rawConn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err == nil {
-		err = c.SetDeadline(time.Now().Add(patience))
+		err = c.SetDeadline(time.Now().Add(timeout))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -5,14 +5,13 @@ import (
 	"net/netip"
 )
 
-// reader takes numbers and bytes from a slice. Past the end it yields zeros and
-// notes that the slice was too short.
+// reader decodes big-endian numbers and bytes from a slice. Past the end it returns zeros and sets the field short.
 type reader struct {
 	rest  []byte
 	short bool
 }
 
-// bytes takes n bytes, without a copy.
+// bytes returns the next n bytes without copying them.
 func (r *reader) bytes(n int64) []byte {
 	if n > int64(len(r.rest)) {
 		r.rest, r.short = nil, true
@@ -23,7 +22,7 @@ func (r *reader) bytes(n int64) []byte {
 	return taken
 }
 
-// fixed takes n bytes, 8 at the most.
+// fixed reads a big-endian unsigned integer of up to 8 bytes.
 func (r *reader) fixed(n int64) (value uint64) {
 	for _, b := range r.bytes(n) {
 		value = value<<8 | uint64(b)
@@ -36,7 +35,7 @@ func (r *reader) uint16() uint16 { return uint16(r.fixed(2)) }
 func (r *reader) uint32() uint32 { return uint32(r.fixed(4)) }
 func (r *reader) uint64() uint64 { return r.fixed(8) }
 
-// host takes an IPv4 address and a port.
+// host reads an IPv4 address and a port.
 func (r *reader) host() netip.AddrPort {
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], r.uint32())

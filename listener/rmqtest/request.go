@@ -8,17 +8,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// request is one request with what is needed to answer it.
+// request is a client's request together with the connection on which to respond.
 type request struct {
 	*remoting.Command
 	conn *conn
-	err  error // why a field could not be read
+	err  error // collects the errors from parsing header fields
 }
 
-// text reads a field, "" if it is missing.
+// text returns a header field of the request, or "" if it is missing.
 func (r *request) text(name string) string { return r.ExtFields[name] }
 
-// number reads a field that must be there.
+// number parses a required numeric header field. A failure is added to the request's err field.
 func (r *request) number(name string) int64 {
 	n, err := strconv.ParseInt(r.ExtFields[name], 10, 64)
 	if err != nil {
@@ -27,7 +27,7 @@ func (r *request) number(name string) int64 {
 	return n
 }
 
-// numberOr reads a field that may be missing.
+// numberOr parses an optional numeric header field, and returns the given default if it is missing.
 func (r *request) numberOr(name string, missing int64) int64 {
 	if r.ExtFields[name] == "" {
 		return missing
@@ -37,24 +37,8 @@ func (r *request) numberOr(name string, missing int64) int64 {
 
 func (r *request) flag(name string) bool { return r.ExtFields[name] == "true" }
 
-// The answers in use, by their codes in the remoting protocol.
-const (
-	success              = 0
-	systemError          = 1
-	notSupported         = 3
-	messageIllegal       = 13
-	noPermission         = 16
-	topicNotExist        = 17
-	pullNotFound         = 19
-	pullRetryImmediately = 20
-	pullOffsetMoved      = 21
-	queryNotFound        = 22
-	subscriptionNotExist = 24
-	invalidParameter     = 29
-)
-
 func succeed(fields map[string]string, body []byte) *remoting.Command {
-	return &remoting.Command{Code: success, ExtFields: fields, Body: body}
+	return &remoting.Command{Code: remoting.Success, ExtFields: fields, Body: body}
 }
 
 func refuse(code int, format string, args ...any) *remoting.Command {

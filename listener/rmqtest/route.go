@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// queueData is how many queues a topic has on the one broker there is.
+// queueData is the part of a route response that gives the number of a topic's queues on one broker.
 type queueData struct {
 	Broker     string `json:"brokerName"`
 	Read       int    `json:"readQueueNums"`
@@ -22,11 +22,11 @@ func (b *Broker) brokerData() remoting.Broker {
 	}
 }
 
-// onRoute answers where a topic is.
+// onRoute responds with the broker address and the queue counts of a topic.
 func (b *Broker) onRoute(r *request) *remoting.Command {
 	queues, ok := b.queuesOf(r.text("topic"))
 	if !ok {
-		return refuse(topicNotExist, "No topic route info in name server for the topic: %s", r.text("topic"))
+		return refuse(remoting.TopicNotExist, "No topic route info in name server for the topic: %s", r.text("topic"))
 	}
 	return asJSON(map[string]any{
 		"brokerDatas": []remoting.Broker{b.brokerData()}, "queueDatas": []queueData{queues},
@@ -37,7 +37,7 @@ func (b *Broker) onRoute(r *request) *remoting.Command {
 func (b *Broker) queuesOf(name string) (queueData, bool) {
 	q := queueData{Broker: brokerName, Permission: readAndWrite}
 	if name == defaultTopic {
-		q.Read, q.Write, q.Permission = b.o.Queues, b.o.Queues, readAndWrite|1 // inherited by new topics
+		q.Read, q.Write, q.Permission = b.o.Queues, b.o.Queues, readAndWrite|1 // permission bit 1 lets new topics inherit this route
 		return q, true
 	}
 	b.mu.Lock()
@@ -69,7 +69,7 @@ func (b *Broker) onListTopics(*request) *remoting.Command {
 func asJSON(v any) *remoting.Command {
 	body, err := json.Marshal(v)
 	if err != nil {
-		return refuse(systemError, "%v", err)
+		return refuse(remoting.SystemError, "%v", err)
 	}
 	return succeed(nil, body)
 }

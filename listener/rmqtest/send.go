@@ -1,6 +1,7 @@
 package rmqtest
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -9,25 +10,26 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// letters are the field names of version 2, which batches use too.
-var letters = map[string]string{
+// shortFieldNames maps the header fields of a send request to the one-letter names that version 2 and batch sends
+// use.
+var shortFieldNames = map[string]string{
 	"producerGroup": "a", "topic": "b", "queueId": "e", "sysFlag": "f", "bornTimestamp": "g", "flag": "h",
 	"properties": "i", "reconsumeTimes": "j", "maxReconsumeTimes": "l", "batch": "m",
 }
 
-// serverProperties is what the broker adds to every message.
+// serverProperties are the properties that the broker adds to every message.
 const serverProperties = properties(propRegion + nameEnd + "DefaultRegion" + valueEnd +
 	propTrace + nameEnd + "true" + valueEnd + propCluster + nameEnd + clusterName + valueEnd)
 
-// defaultMaxReconsumed applies where a request does not say.
+// defaultMaxReconsumed is the retry limit for requests that do not give one.
 const defaultMaxReconsumed = 16
 
 func (b *Broker) onSend(r *request) *remoting.Command {
 	name := func(field string) string {
-		if r.Code == int(SendMessage) {
+		if r.Code == remoting.SendMessage {
 			return field
 		}
-		return letters[field]
+		return shortFieldNames[field]
 	}
 	m := &message{
 		topic: r.text(name("topic")), queue: int32(r.number(name("queueId"))),
@@ -37,11 +39,11 @@ func (b *Broker) onSend(r *request) *remoting.Command {
 		reconsumed: int32(r.numberOr(name("reconsumeTimes"), 0)),
 	}
 	maxReconsumed := r.numberOr(name("maxReconsumeTimes"), defaultMaxReconsumed)
-	if err := firstOf(r.err, checkTopic(m.topic)); err != nil {
-		return refuse(invalidParameter, "%v", err)
+	if err := cmp.Or(r.err, checkTopic(m.topic)); err != nil {
+		return refuse(remoting.InvalidParameter, "%v", err)
 	}
-	if ownTopic(m.topic) {
-		return refuse(noPermission, "Sending message to topic[%s] is forbidden.", m.topic)
+	if isSystemTopic(m.topic) {
+		return refuse(remoting.NoPermission, "Sending message to topic[%s] is forbidden.", m.topic)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,12 +52,12 @@ func (b *Broker) onSend(r *request) *remoting.Command {
 		m.queue = int32(b.random.IntN(max(t.write, 1)))
 	}
 	if int(m.queue) >= max(t.read, t.write) {
-		return refuse(invalidParameter, "request queueId[%d] is illegal, topic %s has %d", m.queue, t.name, t.write)
+		return refuse(remoting.InvalidParameter, "request queueId[%d] is illegal, topic %s has %d", m.queue, t.name, t.write)
 	}
 	if len(m.body) == 0 {
-		return refuse(systemError, "%v", errNoBody)
+		return refuse(remoting.SystemError, "%v", errNoBody)
 	}
-	if r.flag(name("batch")) || r.Code == int(SendBatch) {
+	if r.flag(name("batch")) || r.Code == remoting.SendBatch {
 		return b.sendBatch(m)
 	}
 	return b.sendSingle(m, maxReconsumed)
@@ -68,19 +70,18 @@ func (b *Broker) sendSingle(m *message, maxReconsumed int64) *remoting.Command {
 	}
 	asked := m.queue
 	if group, ok := strings.CutPrefix(m.topic, retryPrefix); ok {
-		b.sendToRetry(m, group, maxReconsumed)
+		b.deadLetterIfExhausted(m, group, maxReconsumed)
 	}
 	e, err := b.put(m)
 	if err != nil {
-		return refuse(messageIllegal, "the message is illegal: %v", err)
+		return refuse(remoting.MessageIllegal, "the message is illegal: %v", err)
 	}
 	return sent(e.queueOffset, asked, b.log.id(e), e.unique)
 }
 
-// sendToRetry is for the client that sends a message to the retry topic by itself
-// because the broker refused to take it back, or because it is an orderly
-// message that failed too often.
-func (b *Broker) sendToRetry(m *message, group string, maxReconsumed int64) {
+// deadLetterIfExhausted handles a message that a client sends directly to its retry topic. It redirects the message
+// to the dead-letter queue if it has no retries left or if the group consumes in order.
+func (b *Broker) deadLetterIfExhausted(m *message, group string, maxReconsumed int64) {
 	if int64(m.reconsumed) > maxReconsumed || b.locked(group) {
 		m.properties = m.properties.with(propDelay, "-1")
 		m.topic, m.queue = deadPrefix+group, 0
@@ -89,22 +90,22 @@ func (b *Broker) sendToRetry(m *message, group string, maxReconsumed int64) {
 }
 
 func (b *Broker) sendBatch(m *message) *remoting.Command {
-	pieces, err := decodeBatch(m.body)
+	items, err := decodeBatch(m.body)
 	if err == nil && strings.HasPrefix(m.topic, retryPrefix) {
 		err = errors.New("a batch to a retry topic")
 	}
 	if err != nil {
-		return refuse(messageIllegal, "the message is illegal: %v", err)
+		return refuse(remoting.MessageIllegal, "the message is illegal: %v", err)
 	}
-	// A batch of the Java client has a UNIQ_KEY, which so becomes that of all its
-	// messages, as in the real broker.
+	// The Java client sets one UNIQ_KEY on the whole batch. As in the real broker, every message of the batch
+	// inherits it.
 	shared := m.properties.and(serverProperties)
-	batch := make([]*message, len(pieces))
-	for i, p := range pieces {
+	batch := make([]*message, len(items))
+	for i, p := range items {
 		single := *m
 		single.flag, single.body, single.properties = p.flag, p.body, p.properties.and(shared)
 		if err := single.check(); err != nil {
-			return refuse(messageIllegal, "the message is illegal: %v", err)
+			return refuse(remoting.MessageIllegal, "the message is illegal: %v", err)
 		}
 		batch[i] = &single
 	}

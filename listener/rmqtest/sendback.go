@@ -1,21 +1,25 @@
 package rmqtest
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+import (
+	"cmp"
 
-// onSendBack takes a message back from a consumer that could not handle it: a
-// copy goes to the group's retry topic after a delay, or to its dead letters.
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// onSendBack handles a message that a consumer has failed to process. A copy goes to the group's retry topic after a
+// delay, or to its dead-letter queue.
 func (b *Broker) onSendBack(r *request) *remoting.Command {
 	group, offset, level := r.text("group"), r.number("offset"), r.numberOr("delayLevel", 0)
 	maxReconsumed := r.numberOr("maxReconsumeTimes", defaultMaxReconsumed)
-	if err := firstOf(r.err, checkTopic(retryPrefix+group)); err != nil {
-		return refuse(invalidParameter, "%v", err)
+	if err := cmp.Or(r.err, checkTopic(retryPrefix+group)); err != nil {
+		return refuse(remoting.InvalidParameter, "%v", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	retry := b.log.ensure(retryPrefix+group, 1)
 	e := b.log.at(offset)
 	if e == nil {
-		return refuse(systemError, "look message by offset failed, %d", offset)
+		return refuse(remoting.SystemError, "look message by offset failed, %d", offset)
 	}
 	m := e.message()
 	if m.properties.get(propRetryTopic) == "" {
@@ -37,7 +41,7 @@ func (b *Broker) onSendBack(r *request) *remoting.Command {
 	m.prepared = 0
 	m.reconsumed++
 	if _, err := b.put(m); err != nil {
-		return refuse(systemError, "%v", err)
+		return refuse(remoting.SystemError, "%v", err)
 	}
 	return succeed(nil, nil)
 }

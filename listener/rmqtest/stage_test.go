@@ -58,7 +58,7 @@ func (s *stage) NameServer() string { return s.nameServer }
 
 func (s *stage) findBroker() {
 	s.t.Helper()
-	body, err := remoting.Caller{}.Call(s.t.Context(), s.nameServer, int(rmqtest.GetCluster), nil)
+	body, err := remoting.Caller{}.Call(s.t.Context(), s.nameServer, int(remoting.GetCluster), nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func (s *stage) findBroker() {
 func (s *stage) deleteAtTheEnd(topics ...string) {
 	s.t.Cleanup(func() {
 		for _, topic := range topics {
-			_, _ = remoting.Caller{}.Call(context.Background(), s.broker, int(rmqtest.DeleteTopic), fields("topic", topic))
-			_, _ = remoting.Caller{}.Call(context.Background(), s.nameServer, int(rmqtest.DeleteRoute), fields("topic", topic))
+			_, _ = remoting.Caller{}.Call(context.Background(), s.broker, int(remoting.DeleteTopic), fields("topic", topic))
+			_, _ = remoting.Caller{}.Call(context.Background(), s.nameServer, int(remoting.DeleteRoute), fields("topic", topic))
 		}
 	})
 }

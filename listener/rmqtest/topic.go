@@ -8,19 +8,18 @@ import (
 	"strings"
 )
 
-// topic is a topic and its queues. There are as many queues as it ever had.
+// topic holds the queues of a topic. Reducing the number of readable or writable queues does not delete any.
 type topic struct {
 	name        string
 	read, write int
-	order       bool
-	turn        int // of Produce
+	turn        int // the round-robin counter of Produce
 	queues      []*queue
 }
 
 const (
 	brokerName   = "rmqtest"
 	clusterName  = "DefaultCluster"
-	defaultTopic = "TBW102" // whose route stands for those of topics to come
+	defaultTopic = "TBW102" // producers use its route for topics that do not exist yet
 	readAndWrite = 6
 
 	retryPrefix     = "%RETRY%"
@@ -34,7 +33,7 @@ const (
 
 var topicName = regexp.MustCompile(`^[%|a-zA-Z0-9_-]+$`)
 
-// checkTopic tells why a name cannot be that of a topic.
+// checkTopic returns an error if a topic name is too long or has illegal characters.
 func checkTopic(name string) error {
 	ofGroup := strings.HasPrefix(name, retryPrefix) || strings.HasPrefix(name, deadPrefix)
 	switch {
@@ -47,14 +46,14 @@ func checkTopic(name string) error {
 	return nil
 }
 
-// ownTopic reports whether a topic is RocketMQ's own, which clients may not use.
-func ownTopic(name string) bool {
+// isSystemTopic reports whether a topic is one of RocketMQ's internal topics, which clients may not use.
+func isSystemTopic(name string) bool {
 	return name == defaultTopic || name == scheduleTopic || name == halfTopic || strings.HasPrefix(name, systemPrefix)
 }
 
-// checkUse tells why clients may not create, delete or fill a topic.
-func checkUse(name string) error {
-	if ownTopic(name) {
+// checkUserTopic returns an error if clients may not create, delete or write to a topic with this name.
+func checkUserTopic(name string) error {
+	if isSystemTopic(name) {
 		return fmt.Errorf("topic %q is RocketMQ's own", name)
 	}
 	return checkTopic(name)
@@ -62,7 +61,7 @@ func checkUse(name string) error {
 
 // CreateTopic creates a topic, or changes the number of its queues, 1 to 1024.
 func (b *Broker) CreateTopic(name string, queues int) error {
-	if err := checkUse(name); err != nil {
+	if err := checkUserTopic(name); err != nil {
 		return fmt.Errorf("rmqtest: create: %w", err)
 	}
 	if queues < 1 || queues > maxQueues {
@@ -88,7 +87,7 @@ func (l *messageLog) setTopic(name string, read, write int) *topic {
 	return t
 }
 
-// ensure returns a topic, which it creates with so many queues if need be.
+// ensure returns a topic, and creates it with the given number of queues if it does not exist.
 func (l *messageLog) ensure(name string, queues int) *topic {
 	if t := l.topics[name]; t != nil {
 		return t

@@ -7,16 +7,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// half is a message whose transaction has not ended.
+// half is a transactional message that is neither committed nor rolled back yet.
 type half struct {
-	copies   []*entry // as sent, and one more for each question
-	producer string   // its group
+	copies   []*entry // the message as sent, and one more copy for each check-back
+	producer string   // the producer group
 }
 
-// maxChecks is how often a producer is asked.
+// maxChecks is how often the broker asks producers about an open transaction before it drops the message.
 const maxChecks = 15
 
-// putHalf stores a message out of the consumers' sight until its transaction ends.
+// putHalf hides a transactional message from consumers until its transaction ends.
 func (b *Broker) putHalf(m *message) (*entry, error) {
 	if id := m.properties.get(propUniqueKey); id != "" {
 		m.properties = m.properties.with(propTransaction, id)
@@ -29,7 +29,7 @@ func (b *Broker) putHalf(m *message) (*entry, error) {
 	b.log.ensure(halfTopic, 1)
 	h := &half{producer: m.properties.get(propProducer)}
 	e := b.appendHalf(h, m)
-	b.agenda.after(b.o.CheckAfter, func() { b.askProducer(h) })
+	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
 	return e, nil
 }
 
@@ -51,27 +51,28 @@ func (b *Broker) forgetHalf(h *half) {
 	}
 }
 
-// onEndTransaction commits or rolls back, unless the producer does not know yet.
+// onEndTransaction commits or rolls back a half message. It does nothing if the producer reports the outcome as
+// unknown.
 func (b *Broker) onEndTransaction(r *request) *remoting.Command {
-	offset, verdict, place := r.number("commitLogOffset"), r.number("commitOrRollback"), r.number("tranStateTableOffset")
+	offset, outcome, place := r.number("commitLogOffset"), r.number("commitOrRollback"), r.number("tranStateTableOffset")
 	if r.err != nil {
-		return refuse(invalidParameter, "%v", r.err)
+		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.halves[offset]
 	switch {
-	case verdict&transactionAny == 0:
+	case outcome&transactionAny == 0:
 		return succeed(nil, nil)
 	case h == nil:
-		return refuse(systemError, "Find prepared transaction message failed")
+		return refuse(remoting.SystemError, "Find prepared transaction message failed")
 	case h.producer != r.text("producerGroup"):
-		return refuse(systemError, "The producer group wrong")
+		return refuse(remoting.SystemError, "The producer group wrong")
 	case h.copy(offset).queueOffset != place:
-		return refuse(systemError, "The transaction state table offset wrong")
+		return refuse(remoting.SystemError, "The transaction state table offset wrong")
 	}
 	b.forgetHalf(h)
-	if verdict != commitType {
+	if outcome != commitType {
 		return succeed(nil, nil)
 	}
 	m := h.copy(offset).message()
@@ -79,37 +80,37 @@ func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 	m.sysFlag |= commitType
 	m.prepared = offset
 	if _, err := b.put(m); err != nil {
-		return refuse(messageIllegal, "%v", err)
+		return refuse(remoting.MessageIllegal, "%v", err)
 	}
 	return succeed(nil, nil)
 }
 
-// askProducer asks a producer of the group how the transaction ended, if that is
-// still open, and again later. The answer is another end of transaction.
+// askProducer sends a check-back for an open transaction to one producer of its group, and schedules the next
+// check-back. The producer answers with an EndTransaction request.
 func (b *Broker) askProducer(h *half) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.halves[h.copies[0].logOffset] != h {
-		return // it has ended
+		return // the transaction has ended
 	}
 	asked, clients := len(h.copies), b.producers[h.producer]
 	if asked > maxChecks {
 		b.forgetHalf(h)
 		return
 	}
-	b.agenda.after(b.o.CheckAfter, func() { b.askProducer(h) })
+	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
 	if len(clients) == 0 {
-		return // not counted: clients say who they are a second after their start
+		return // this attempt does not count: producers register only a second after their start
 	}
 	m := h.copies[0].message()
 	m.properties = m.properties.with(propChecks, decimal(int64(asked)))
-	question := b.question(b.appendHalf(h, m))
+	checkRequest := b.checkRequest(b.appendHalf(h, m))
 	ids := slices.Sorted(maps.Keys(clients))
 	producer := clients[ids[asked%len(ids)]]
-	b.work.Go(func() { producer.send(question) })
+	b.work.Go(func() { producer.send(checkRequest) })
 }
 
-func (b *Broker) question(e *entry) *remoting.Command {
+func (b *Broker) checkRequest(e *entry) *remoting.Command {
 	m := e.message()
 	m.moveBack()
 	return &remoting.Command{

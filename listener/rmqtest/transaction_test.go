@@ -109,7 +109,7 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 	if answer := c.ask(rmqtest.EndTransaction, end, nil); answer.Code != 1 {
 		t.Errorf("got %+v, want a refusal", answer)
 	}
-	if d := offset(t, b, rmqtest.MaxOffset); d != 0 {
+	if d := offset(t, b, remoting.MaxOffset); d != 0 {
 		t.Errorf("got %d messages in the queue, want none", d)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// deadLetterScenarios look at messages that have used up their retries, as an operator does.
+// deadLetterScenarios check that operators can see and replay messages that have used up their retries.
 func deadLetterScenarios() []scenario {
 	return []scenario{
 		{name: "a dead letter is shown, and runs when it is replayed or sent again", short: true, run: deadLettersAreShown},
@@ -22,11 +22,11 @@ func deadLetterScenarios() []scenario {
 }
 
 func deadLettersAreShown(f *Fixture) {
-	var mended atomic.Bool
+	var fixed atomic.Bool
 	f.Options.Policy = dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 3 * time.Second}
 	f.Handle = func(ctx context.Context, m Message, _ int) error {
 		switch id := m.Headers[IDHeader]; {
-		case mended.Load():
+		case fixed.Load():
 			return nil
 		case id == "panics":
 			panic(ErrHandler)
@@ -45,15 +45,16 @@ func deadLettersAreShown(f *Fixture) {
 	}
 	f.AwaitRuns(1+f.Options.Retries, ids...)
 	dead, _, err := f.admin().Select(f.Context(), admin.Selection{Status: admin.Dead})
-	if f.Must(err); len(dead) != len(ids) {
-		f.Fatalf("got the parked keys %v, want %v", dead, ids)
+	f.Must(err)
+	if len(dead) != len(ids) {
+		f.Fatalf("got the dead keys %v, want %v", dead, ids)
 	}
 	for _, e := range dead {
 		if e.Record.ExpiresIn < settings.Retention-time.Hour {
 			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, settings.Retention)
 		}
 	}
-	mended.Store(true)
+	fixed.Store(true)
 	f.Send(Orders, Order("fails"), f.AwaitDeadLetter("panics"))
 	f.Replay("hangs")
 	f.AwaitRuns(2+f.Options.Retries, ids...)
@@ -69,7 +70,7 @@ func unmarkedDeadLetter(f *Fixture) {
 	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
 }
 
-// refusesMarks is a store that fails whenever a dead letter is to be marked, which takes the shortest lease.
+// refusesMarks is a store that cannot mark keys as dead. It recognises those claims by their minimal lease.
 type refusesMarks struct{ store.Store }
 
 func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// limitScenarios measure what the options promise with counters in the handler.
+// limitScenarios check that each option limits what it promises to limit, by counting the handler's runs.
 func limitScenarios() []scenario {
 	all := []scenario{
 		{name: "a duplicate of a retried message is skipped", short: true, run: duplicateAfterRetry},
@@ -23,7 +23,7 @@ func limitScenarios() []scenario {
 		{name: "Retries bounds the runs", run: retriesBoundRuns},
 		{name: "MaxAttempts bounds the runs", run: maxAttemptsBoundRuns},
 		{name: "MaxConsumeTime bounds a run", run: maxConsumeBoundsRun},
-		{name: "Retention shorter than the retries is refused", run: shortKeepIsRefused},
+		{name: "Retention shorter than the retries is refused", run: shortRetentionIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
 		{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry},
@@ -87,7 +87,7 @@ func maxConsumeBoundsRun(f *Fixture) {
 	f.AwaitRuns(2, f.SendOrders("slow", 1)...)
 }
 
-func shortKeepIsRefused(f *Fixture) {
+func shortRetentionIsRefused(f *Fixture) {
 	f.Options.Policy = dedup.Policy{Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond, Retention: time.Second}
 	f.Create(Orders, 1)
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "Retention") {
@@ -115,7 +115,7 @@ func missingKeyIsDeadLetter(f *Fixture) {
 // outageOnLastTry cuts the store off while the handlers of ten last tries are running. They lose their leases
 // and end with the error of their context.
 func outageOnLastTry(f *Fixture) {
-	records := &unreachable{Store: f.Store}
+	records := &faultyStore{Store: f.Store}
 	f.Store, f.Options.Retries, f.Options.Policy.Lease = records, 1, 3*time.Second
 	var cancelled atomic.Int64
 	f.Handle = func(ctx context.Context, _ Message, run int) error {
@@ -133,9 +133,9 @@ func outageOnLastTry(f *Fixture) {
 	f.Consume()
 	ids := f.SendOrders("healthy", 10)
 	f.AwaitRuns(2, ids...)
-	records.down.Store(true)
+	records.failRenewals.Store(true)
 	f.Await("the leases to end", func() bool { return cancelled.Load() == int64(len(ids)) })
-	records.down.Store(false)
+	records.failRenewals.Store(false)
 	f.Await("the third runs", func() bool {
 		if dead := f.Read(DeadLetters); len(dead) > 0 {
 			f.Fatalf("got %d dead letters, want none", len(dead))
@@ -144,23 +144,7 @@ func outageOnLastTry(f *Fixture) {
 	})
 }
 
-// unreachable is a store that renews no lease while down is true.
-type unreachable struct {
-	store.Store
-	down atomic.Bool
-}
-
-func (s *unreachable) Renew(ctx context.Context, renewals []store.Renewal) {
-	if !s.down.Load() {
-		s.Store.Renew(ctx, renewals)
-		return
-	}
-	for i := range renewals {
-		renewals[i].Err = errors.New("the store is unreachable")
-	}
-}
-
-// parallelBounds holds the first handlers until n of them run, and then gives others time to start.
+// parallelBounds returns a scenario which checks that Options.Parallel = n lets n handlers run at once, and no more.
 func parallelBounds(n int) func(*Fixture) {
 	return func(f *Fixture) {
 		var running, tooMany atomic.Int64
@@ -191,7 +175,8 @@ func parallelBounds(n int) func(*Fixture) {
 	}
 }
 
-// runByCustomer runs orders in shadow mode with the wrong key: their customers have the numbers of the orders "new".
+// runByCustomer consumes one order in shadow mode with the customer as its key. That leaves a record named "new-0",
+// which is also the key of a later order under the correct key setting.
 func runByCustomer(f *Fixture) {
 	f.Create(Orders, 1)
 	right := f.Options
@@ -217,17 +202,17 @@ func changedKey(f *Fixture) {
 	f.AwaitRuns(1, f.SendOrders("new", 2)...)
 }
 
-// noKeySettings fails to read the key settings while down is true.
+// noKeySettings is a store that cannot read the saved key settings while its field down is true.
 type noKeySettings struct {
 	*memstore.Store
 	down atomic.Bool
 }
 
-func (s *noKeySettings) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
-	if s.down.Load() && strings.HasPrefix(boards[0], "key setting") {
+func (s *noKeySettings) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if s.down.Load() && strings.HasPrefix(groups[0], "key setting") {
 		return nil, errors.New("the store is down")
 	}
-	return s.Store.GetMetadata(ctx, boards)
+	return s.Store.GetMetadata(ctx, groups)
 }
 
 func changedKeyInOutage(f *Fixture) {

@@ -25,7 +25,7 @@ func messageScenarios(b Broker) []scenario {
 		extreme("the largest body", true, func() Message {
 			m := Order("dead")
 			m.Body = make([]byte, b.MaxBody)
-			_, _ = rand.Read(m.Body) // it never fails
+			_, _ = rand.Read(m.Body) // crypto/rand.Read never fails
 			return m
 		}),
 		extreme("a body that fits only when compressed", false, func() Message {
@@ -47,7 +47,7 @@ func messageScenarios(b Broker) []scenario {
 	return all
 }
 
-// withHeaders adds headers to m until all of them together take size bytes.
+// withHeaders pads a message with headers until all its headers together have the given size in bytes.
 func withHeaders(m Message, size int) Message {
 	const perHeader, name, value = 2, 6, 20
 	for k, v := range m.Headers {
@@ -64,16 +64,17 @@ func withHeaders(m Message, size int) Message {
 	return m
 }
 
-// survives fails m until it is a dead letter, and replays it. Every run must get it unchanged.
+// survives fails a message until it becomes a dead letter, and then replays it. The handler must get the same body
+// and headers in every run.
 func survives(f *Fixture, m Message) {
 	id := m.Headers[IDHeader]
-	var mended atomic.Bool
+	var fixed atomic.Bool
 	f.Handle = func(_ context.Context, got Message, _ int) error {
 		if got.Headers[IDHeader] != id {
 			return nil
 		}
 		wantUnchanged(f, got, m)
-		if mended.Load() {
+		if fixed.Load() {
 			return nil
 		}
 		return ErrHandler
@@ -85,7 +86,7 @@ func survives(f *Fixture, m Message) {
 	wantUnchanged(f, f.AwaitDeadLetter(id), m)
 	f.AwaitRuns(1+f.Options.Retries, id)
 	f.AwaitGauge(c, "blocked_queues", 0)
-	mended.Store(true)
+	fixed.Store(true)
 	f.Replay(id)
 	f.AwaitRuns(2+f.Options.Retries, id)
 }
@@ -111,7 +112,7 @@ func (f *Fixture) Replay(id string) {
 	if len(entries) != 1 {
 		f.Fatalf("got %d records of %s, want 1", len(entries), id)
 	}
-	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "the handler is mended", Wait: patience}
+	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "the handler is fixed", Wait: waitTimeout}
 	var failed error
 	err = a.Apply(f.Context(), replay, entries, func(r admin.Result) { failed = r.Err })
 	if !errors.Is(failed, admin.ErrRunFailed) {

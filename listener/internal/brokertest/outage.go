@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,10 +22,11 @@ func outageScenarios() []scenario {
 	}
 }
 
-// recordComesFirst stops a consumer while a success waits for its record. The next consumer has an empty store, so
-// a second run shows that the broker still had the message.
+// recordComesFirst checks that a message is not acknowledged before its record is written. It stops a consumer while
+// the write is pending. The next consumer has an empty store, so a second run proves that the broker still had the
+// message.
 func recordComesFirst(f *Fixture) {
-	records := &silent{Store: f.Store}
+	records := &faultyStore{Store: f.Store}
 	f.Store = records
 	f.Handle = func(context.Context, Message, int) error {
 		records.down.Store(true)
@@ -48,11 +50,12 @@ func recordComesFirst(f *Fixture) {
 	f.AwaitRuns(2, ids...)
 }
 
-// ownerRecordsAfterOutage plays another consumer that has finished the key. Its lease ends in an outage, and it
-// records its success only after the duplicate has reached the store.
+// ownerRecordsAfterOutage simulates another consumer whose handler has succeeded but whose lease expires during a
+// store outage. That consumer writes its record only after the duplicate has reached the store, and the duplicate
+// must still not run.
 func ownerRecordsAfterOutage(f *Fixture) {
 	inner, owner := single.Of(f.Store), store.NewOwner()
-	records := &silent{Store: f.Store}
+	records := &faultyStore{Store: f.Store}
 	var claimed sync.Once
 	records.beforeClaim = func(ctx context.Context, c store.Claim) {
 		claimed.Do(func() {
@@ -82,7 +85,7 @@ func ownerRecordsAfterOutage(f *Fixture) {
 }
 
 func shadowSkipsSilentStore(f *Fixture) {
-	records := &silent{Store: f.Store}
+	records := &faultyStore{Store: f.Store}
 	var claims atomic.Int64
 	records.beforeClaim = func(context.Context, store.Claim) { claims.Add(1) }
 	records.down.Store(true)
@@ -97,21 +100,23 @@ func shadowSkipsSilentStore(f *Fixture) {
 	}
 }
 
-// silent is a store whose claims and settlements get no answer while down is true.
-type silent struct {
+// faultyStore wraps a store so that a scenario can simulate outages and act around each claim.
+type faultyStore struct {
 	store.Store
-	down atomic.Bool
+	down         atomic.Bool // claims and settlements get no answer
+	failRenewals atomic.Bool
 
-	beforeClaim, afterClaim func(context.Context, store.Claim) // optional; the latter only after an answer
+	beforeClaim, afterClaim func(context.Context, store.Claim) // optional; afterClaim is skipped during an outage
 }
 
-func (s *silent) Claim(ctx context.Context, claims []store.Claim) {
+func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &claims[i]
 		if s.beforeClaim != nil {
 			s.beforeClaim(ctx, *c)
 		}
-		if c.Err = s.wait(ctx); c.Err != nil {
+		c.Err = s.wait(ctx)
+		if c.Err != nil {
 			continue
 		}
 		s.Store.Claim(ctx, claims[i:i+1])
@@ -121,7 +126,7 @@ func (s *silent) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-func (s *silent) Settle(ctx context.Context, settlements []store.Settlement) {
+func (s *faultyStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	err := s.wait(ctx)
 	if err == nil {
 		s.Store.Settle(ctx, settlements)
@@ -132,8 +137,19 @@ func (s *silent) Settle(ctx context.Context, settlements []store.Settlement) {
 	}
 }
 
-// wait returns nil at once if the store is up, and otherwise an error when ctx has ended.
-func (s *silent) wait(ctx context.Context) error {
+func (s *faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
+	if !s.failRenewals.Load() {
+		s.Store.Renew(ctx, renewals)
+		return
+	}
+	for i := range renewals {
+		renewals[i].Err = errors.New("the store is unreachable")
+	}
+}
+
+// wait simulates a store that does not answer: during an outage it blocks until the context ends and returns an
+// error.
+func (s *faultyStore) wait(ctx context.Context) error {
 	if !s.down.Load() {
 		return nil
 	}

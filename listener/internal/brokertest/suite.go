@@ -24,8 +24,8 @@ import (
 // scenario is one test of the suite.
 type scenario struct {
 	name  string
-	short bool // it belongs to the short form
-	trims bool // it calls Trim
+	short bool // the scenario also runs when Broker.Short is set
+	trims bool // the scenario calls Driver.Trim
 	run   func(*Fixture)
 }
 
@@ -47,9 +47,9 @@ func Run(t *testing.T, b Broker) {
 // IDHeader is the header with the business key. Its name begins like those that a listener adds.
 const IDHeader = "dedup-id"
 
-// patience is how long a scenario waits for something. RocketMQ's client looks for new queues every 30 seconds
-// and shares them out every 20.
-const patience = 150 * time.Second
+// waitTimeout is how long a scenario waits for a condition. It is long because RocketMQ's client looks for new
+// queues every 30 seconds and rebalances every 20.
+const waitTimeout = 150 * time.Second
 
 // Fixture is a driver with a store, a log and a count of the handler's runs. A listener's own tests use it for
 // what only their broker can do.
@@ -57,7 +57,7 @@ type Fixture struct {
 	*testing.T
 	Driver
 	Store   store.Store // for the consumers that start from now on
-	Options Options     // likewise
+	Options Options     // for the consumers that start from now on
 
 	// Handle is called for every run with its number for that key, from 1. Nil means success.
 	Handle func(ctx context.Context, m Message, run int) error
@@ -178,9 +178,9 @@ func (f *Fixture) SendOrders(prefix string, n int, queues ...int) (ids []string)
 // Await waits until ok is true, and ends the test if that takes too long.
 func (f *Fixture) Await(what string, ok func() bool) {
 	f.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(end) {
-			f.Fatalf("waited %v in vain for %s", patience, what)
+			f.Fatalf("waited %v in vain for %s", waitTimeout, what)
 		}
 	}
 }

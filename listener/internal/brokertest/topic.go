@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 )
 
-// topicScenarios are about the life of the subscribed topic.
+// topicScenarios create, resize, trim and delete the subscribed topic, and check that no message is skipped
+// unreported.
 func topicScenarios(b Broker) []scenario {
 	all := []scenario{
 		{name: "a first start skips old messages, a restart skips none", short: true, trims: true, run: firstStart},
@@ -30,7 +31,8 @@ func topicScenarios(b Broker) []scenario {
 	return all
 }
 
-// createOldTopic creates a topic with two queues that has old messages and has lost still older ones.
+// createOldTopic creates a topic with two queues, deletes its first messages as retention does, and then sends ten
+// more.
 func createOldTopic(f *Fixture) (old []string) {
 	f.Create(Orders, 2)
 	f.SendOrders("deleted", 4, 0, 1)
@@ -70,7 +72,8 @@ func growsUnderConsumer(f *Fixture) {
 	f.WantNoReset()
 }
 
-// In growsWhileDown the group has started but never got a message, so its only offset is 0.
+// growsWhileDown adds queues while the group is stopped. The group has never received a message, so its only offset
+// is 0.
 func growsWhileDown(f *Fixture) {
 	f.Create(Orders, 1)
 	f.Must(f.Consume().Stop())
@@ -151,7 +154,8 @@ func joinAfterRecreation(f *Fixture) {
 	f.AwaitRuns(1, after...)
 }
 
-// In missingAtStart a listener may refuse to start, or wait for the topic and then read all of it.
+// missingAtStart starts a consumer before its topic exists. The listener may refuse to start, or wait for the topic
+// and then read all of it.
 func missingAtStart(f *Fixture) {
 	f.WantProblem(f.Driver.Name(Orders))
 	c, err := f.TryConsume()

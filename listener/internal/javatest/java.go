@@ -1,5 +1,4 @@
-// Package javatest runs the Java client of scripts/javaclient. Use this when a test is to see what
-// a producer or consumer in Java makes of a broker.
+// Package javatest runs the Java client in scripts/javaclient, for tests that need a producer or consumer in Java.
 package javatest
 
 import (
@@ -10,8 +9,8 @@ import (
 	"testing"
 )
 
-// Command is the program with its arguments, which its source explains. Without a Java
-// client t is skipped, or fails where servers are required.
+// Command returns a command that runs the Java client; Client.java explains the arguments. If Java is not
+// configured, the test is skipped, or fails with DEDUP_TEST_STRICT=1.
 func Command(t testing.TB, arguments ...string) *exec.Cmd {
 	t.Helper()
 	java, jars := os.Getenv("DEDUP_TEST_JAVA"), os.Getenv("DEDUP_TEST_JAVA_JARS")

@@ -44,8 +44,8 @@ type Case struct {
 }
 
 const (
-	backlog  = 200             // how many messages have not run yet when a consumer starts
-	patience = 2 * time.Minute // how long a consumer may take to acknowledge one more message
+	backlog     = 200             // how many messages have not run yet when a consumer starts
+	waitTimeout = 2 * time.Minute // how long a consumer may take to acknowledge one more message
 )
 
 // Run kills as many consumers as DEDUP_TEST_KILLS says, and has one more finish the rest. Only one lives at a
@@ -63,10 +63,11 @@ func Run(t *testing.T, c Case) {
 		}
 		var ids []string
 		for ; sent < len(h.ran)+backlog; sent++ {
-			ids = append(ids, fmt.Sprintf("%c-%d", 'a'+sent%26, sent)) // the letter spreads them over partitions
+			ids = append(ids, fmt.Sprintf("%c-%d", 'a'+sent%26, sent)) // the letter spreads the keys over partitions
 		}
 		c.Send(ids...)
-		if h.consume(len(h.acknowledged) + backlog/8 + rand.IntN(backlog/4)) {
+		interrupted := h.consume(len(h.acknowledged) + backlog/8 + rand.IntN(backlog/4))
+		if interrupted {
 			underLoad++
 		}
 	}
@@ -75,7 +76,7 @@ func Run(t *testing.T, c Case) {
 		sent, kills, underLoad, h.unrecorded, h.repeats, h.wrongRepeats)
 }
 
-// history is what the consumers of a case have reported.
+// history collects the runs and acknowledgements that the consumer processes of one test have reported.
 type history struct {
 	Case
 	t                 *testing.T
@@ -85,14 +86,14 @@ type history struct {
 	unrecorded, repeats, wrongRepeats int
 }
 
-// consume starts a consumer, kills it when goal messages are acknowledged in all, and looks for their records.
-// It reports whether the kill interrupted a run.
+// consume starts a consumer process and kills it once the total of acknowledged messages reaches the goal. It then
+// checks that each acknowledged message has a record, and reports whether the kill interrupted a handler.
 func (h *history) consume(goal int) (interrupted bool) {
 	process := exec.Command(os.Args[0])
 	process.Env, process.Stderr = append(os.Environ(), h.Env), os.Stderr
 	out, err := process.StdoutPipe()
 	if err == nil {
-		_, err = process.StdinPipe() // a consumer may end with its standard input
+		_, err = process.StdinPipe() // the consumer exits when its standard input closes, so keep it open
 	}
 	if err == nil {
 		err = process.Start()
@@ -100,7 +101,7 @@ func (h *history) consume(goal int) (interrupted bool) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	kill := time.AfterFunc(patience, func() { _ = process.Process.Kill() })
+	kill := time.AfterFunc(waitTimeout, func() { _ = process.Process.Kill() })
 	defer kill.Stop()
 	var fresh []string
 	running, begun := map[string]bool{}, map[int]bool{}
@@ -110,19 +111,26 @@ func (h *history) consume(goal int) (interrupted bool) {
 		var offset int64
 		if _, err := fmt.Sscan(lines.Text(), &what, &id, &partition, &offset); err != nil {
 			h.t.Errorf("the consumer printed %q: %v", lines.Text(), err)
-		} else if what == "run" {
+			continue
+		}
+		if what == "run" {
 			h.noteRun(id, partition, offset, !begun[partition])
 			running[id], begun[partition] = true, true
-		} else if delete(running, id); !h.acknowledged[id] {
-			h.acknowledged[id], fresh = true, append(fresh, id)
-			if len(h.acknowledged) < goal {
-				kill.Reset(patience)
-			} else if len(h.acknowledged) == goal {
-				kill.Reset(rand.N(5 * time.Millisecond))
-			}
+			continue
+		}
+		delete(running, id)
+		if h.acknowledged[id] {
+			continue
+		}
+		h.acknowledged[id], fresh = true, append(fresh, id)
+		if len(h.acknowledged) < goal {
+			kill.Reset(waitTimeout)
+		} else if len(h.acknowledged) == goal {
+			kill.Reset(rand.N(5 * time.Millisecond))
 		}
 	}
-	if err := process.Wait(); len(h.acknowledged) < goal {
+	err = process.Wait()
+	if len(h.acknowledged) < goal {
 		h.t.Fatalf("the consumer ended (%v) with %d messages acknowledged, want %d", err, len(h.acknowledged), goal)
 	}
 	for _, id := range fresh {
@@ -134,9 +142,10 @@ func (h *history) consume(goal int) (interrupted bool) {
 	return len(running) > 0
 }
 
-// record asks again after an error, because a busy machine can miss the store's short timeouts.
+// record reads the record of a key. It retries after errors, because the store's short timeouts can expire on a busy
+// machine.
 func (h *history) record(id string) (store.Record, error) {
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		r, err := h.Records.Get(h.t.Context(), store.Key{Application: h.Group, Topic: h.Topic, ID: id})
 		if err == nil || errors.Is(err, store.ErrNoRecord) || time.Now().After(end) {
 			return r, err
@@ -144,8 +153,8 @@ func (h *history) record(id string) (store.Record, error) {
 	}
 }
 
-// noteRun checks that a message runs again only if a kill has interrupted it. In an ordered partition that is
-// the newest message, and it is the first that the next consumer runs there.
+// noteRun checks that a message runs again only if a kill has interrupted it. In an ordered partition, only the
+// newest message may run again, as the first message of the next consumer.
 func (h *history) noteRun(id string, partition int, offset int64, first bool) {
 	if h.ran[id] {
 		h.repeats++

@@ -17,31 +17,17 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// The answers that callers tell apart.
-const (
-	Success           = 0
-	NotSupported      = 3
-	FlushDiskTimeout  = 10
-	SlaveNotAvailable = 11
-	FlushSlaveTimeout = 12
-	NoPermission      = 16
-	TopicNotExist     = 17
-	OffsetNotFound    = 22
-	GroupNotExist     = 26
-	NotOnline         = 206
-)
-
 // defaultTimeout is the Timeout of a Caller that has none.
 const defaultTimeout = 3 * time.Second
 
-// CodeError is an answer other than success.
+// CodeError is a response with a code other than Success.
 type CodeError struct {
 	Code   int
-	Remark string // the server's words, first line only
+	Remark string // the first line of the server's error message
 	Fields map[string]string
 }
 
-// Error is code and remark.
+// Error returns the code and the remark.
 func (e *CodeError) Error() string { return fmt.Sprintf("code %d: %s", e.Code, e.Remark) }
 
 // Caller sends requests. The zero Caller sends them unsigned and in the clear.
@@ -64,8 +50,7 @@ func (c Caller) Call(ctx context.Context, addr string, code int, fields map[stri
 	return answer.Body, nil
 }
 
-// Ask is [Caller.Call] with the whole answer, for a request that has a code and may have
-// fields and a body.
+// Ask is like [Caller.Call], but it can send a body and returns the whole response with its header fields.
 func (c Caller) Ask(ctx context.Context, addr string, r *Command) (*Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, defaultTimeout))
 	defer cancel()
@@ -74,7 +59,7 @@ func (c Caller) Ask(ctx context.Context, addr string, r *Command) (*Command, err
 	})
 	if err != nil {
 		if ctx.Err() != nil {
-			err = ctx.Err() // the connection was closed for that
+			err = ctx.Err() // the request failed because the end of the context closed the connection
 		}
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
@@ -99,13 +84,14 @@ func (c Caller) exchange(ctx context.Context, addr string, request *Command) (*C
 	return c.exchangeOn(ctx, addr, conn, request)
 }
 
-// exchangeOn closes conn in the end, unless the pool keeps it.
+// exchangeOn sends one request on a connection and reads its response. It then returns the connection to the pool or
+// closes it.
 func (c Caller) exchangeOn(ctx context.Context, addr string, conn net.Conn, request *Command) (_ *Command, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer func() {
 		open := stop()
 		if !open || err != nil || !c.Pool.put(addr, conn) {
-			_ = conn.Close() // nothing is lost with it
+			_ = conn.Close() // no data is waiting to be written
 		}
 	}()
 	if err := Write(conn, request); err != nil {
@@ -129,8 +115,8 @@ func (c Caller) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 }
 
-// signed adds what RocketMQ's access control checks: an HMAC-SHA1 over the
-// values of all other fields, in the order of their names, and the body.
+// signed returns the header fields with the access key and the signature that RocketMQ's ACL checks. The signature
+// is an HMAC-SHA1 over the field values, sorted by name, and the body.
 func (c Caller) signed(fields map[string]string, body []byte) map[string]string {
 	if c.Credentials.IsEmpty() {
 		return fields

@@ -6,7 +6,7 @@ import (
 	"regexp"
 )
 
-// Broker is one group of a master and its slaves.
+// Broker is a master and its slaves, as a name server lists them.
 type Broker struct {
 	Name      string            `json:"brokerName"`
 	Cluster   string            `json:"cluster"`
@@ -24,7 +24,7 @@ type Queues struct {
 	Perm   int    `json:"perm"` // the sum of 4 for reading and 2 for writing
 }
 
-// Route says where a topic is: the answer to a route request.
+// Route lists the brokers and queues of a topic, as a name server returns them.
 type Route struct {
 	Brokers []Broker `json:"brokerDatas"`
 	Queues  []Queues `json:"queueDatas"`
@@ -60,8 +60,7 @@ func ParseCluster(body []byte) (map[string]Broker, error) {
 	return c.Brokers, nil
 }
 
-// bareNumber is a number as the name of an object's member, which name servers
-// write without quotes: {0:"10.0.0.1:10911"}.
+// bareNumber matches the unquoted numeric keys that name servers write into JSON, as in {0:"10.0.0.1:10911"}.
 var bareNumber = regexp.MustCompile(`([{,]\s*)(-?\d+)(\s*:)`)
 
 func unmarshal(body []byte, into any) error {

@@ -31,3 +31,24 @@ const (
 	SendBatch        = 320
 	LitePullMessage  = 361
 )
+
+// The codes of responses.
+const (
+	Success              = 0
+	SystemError          = 1
+	NotSupported         = 3
+	FlushDiskTimeout     = 10
+	SlaveNotAvailable    = 11
+	FlushSlaveTimeout    = 12
+	MessageIllegal       = 13
+	NoPermission         = 16
+	TopicNotExist        = 17
+	PullNotFound         = 19
+	PullRetryImmediately = 20
+	PullOffsetMoved      = 21
+	OffsetNotFound       = 22
+	SubscriptionNotExist = 24
+	GroupNotExist        = 26
+	InvalidParameter     = 29
+	NotOnline            = 206
+)

@@ -18,8 +18,8 @@ const MaxFrame = 16 << 20
 
 // The bits of Flag.
 const (
-	IsResponse = 1 // an answer
-	IsOneWay   = 2 // a request that wants no answer
+	IsResponse = 1 // the frame is a response
+	IsOneWay   = 2 // the request gets no response
 )
 
 // Command is a request or a response.
@@ -27,7 +27,7 @@ type Command struct {
 	Code      int               `json:"code"`
 	Language  string            `json:"language"`
 	Version   int               `json:"version"`
-	Opaque    int32             `json:"opaque"` // the number that an answer repeats
+	Opaque    int32             `json:"opaque"` // the request ID, which the response repeats
 	Flag      int               `json:"flag"`
 	Remark    string            `json:"remark,omitempty"`
 	ExtFields map[string]string `json:"extFields,omitempty"`

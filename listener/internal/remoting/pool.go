@@ -15,7 +15,7 @@ type Pool struct {
 func (p *Pool) Close() {
 	p.idle.Range(func(addr, _ any) bool {
 		if conn := p.take(addr.(string)); conn != nil {
-			_ = conn.Close() // nothing is lost with it
+			_ = conn.Close() // no data is waiting to be written
 		}
 		return true
 	})
@@ -31,7 +31,8 @@ func (p *Pool) take(addr string) net.Conn {
 	return conn
 }
 
-// put reports whether the pool has kept conn.
+// put offers an idle connection to the pool. It returns false if the pool is nil or already has one for that
+// address.
 func (p *Pool) put(addr string, conn net.Conn) bool {
 	if p == nil {
 		return false

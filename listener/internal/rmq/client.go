@@ -12,33 +12,36 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
+// Client sends requests to name servers and brokers. It is safe for concurrent use.
 type Client struct {
 	remoting.Caller
 	nameServers func() []string
 	preferred   *atomic.Int64 // the index of the name server that answered last
 }
 
-func NewClient(c remoting.Caller, nameServers func() []string) Client {
-	return Client{c, nameServers, new(atomic.Int64)}
+// NewClient returns a Client that calls nameServers for the current addresses before each request to a name server.
+func NewClient(caller remoting.Caller, nameServers func() []string) Client {
+	return Client{caller, nameServers, new(atomic.Int64)}
 }
 
-func (a Client) Route(ctx context.Context, topic string) (remoting.Route, error) {
-	body, err := a.AskNameServer(ctx, remoting.GetRoute, routeRequest(topic))
+// Route returns the brokers and queues of a topic.
+func (c Client) Route(ctx context.Context, topic string) (remoting.Route, error) {
+	body, err := c.AskNameServer(ctx, remoting.GetRoute, routeRequest(topic))
 	if err != nil {
 		return remoting.Route{}, err
 	}
 	return remoting.ParseRoute(body)
 }
 
-// AskNameServer takes the answer of the first name server that gives one.
-func (a Client) AskNameServer(ctx context.Context, code int, fields map[string]string) ([]byte, error) {
+// AskNameServer sends a request to one name server after another, and returns the first successful response.
+func (c Client) AskNameServer(ctx context.Context, code int, fields map[string]string) ([]byte, error) {
 	var errs []error
-	nameServers, first := a.nameServers(), int(a.preferred.Load())
+	nameServers, first := c.nameServers(), int(c.preferred.Load())
 	for i := range nameServers {
 		at := (first + i) % len(nameServers)
-		body, err := a.Call(ctx, nameServers[at], code, fields)
+		body, err := c.Call(ctx, nameServers[at], code, fields)
 		if err == nil {
-			a.preferred.Store(int64(at))
+			c.preferred.Store(int64(at))
 			return body, nil
 		}
 		errs = append(errs, fmt.Errorf("name server %w", err))
@@ -50,11 +53,11 @@ func routeRequest(topic string) map[string]string {
 	return map[string]string{"topic": topic, "acceptStandardJsonOnly": "true"}
 }
 
-// AwaitRoute returns once every name server that answers routes topic to all
-// masters: a client asks any one of them.
-func (a Client) AwaitRoute(ctx context.Context, topic string, masters map[string]string) error {
+// AwaitRoute waits until every reachable name server lists the topic on all the given masters. One name server is
+// not enough, because a client may ask any of them.
+func (c Client) AwaitRoute(ctx context.Context, topic string, masters map[string]string) error {
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
-		err := a.CheckRoute(ctx, topic, masters)
+		err := c.CheckRoute(ctx, topic, masters)
 		if err == nil {
 			return nil
 		}
@@ -66,11 +69,12 @@ func (a Client) AwaitRoute(ctx context.Context, topic string, masters map[string
 	}
 }
 
-func (a Client) CheckRoute(ctx context.Context, topic string, masters map[string]string) error {
+// CheckRoute returns nil if every reachable name server lists the topic on all the given masters.
+func (c Client) CheckRoute(ctx context.Context, topic string, masters map[string]string) error {
 	var unanswered []error
-	nameServers := a.nameServers()
+	nameServers := c.nameServers()
 	for _, addr := range nameServers {
-		body, err := a.Call(ctx, addr, remoting.GetRoute, routeRequest(topic))
+		body, err := c.Call(ctx, addr, remoting.GetRoute, routeRequest(topic))
 		if err != nil && !IsTopicMissing(err) {
 			unanswered = append(unanswered, fmt.Errorf("name server %w", err))
 			continue
@@ -89,8 +93,8 @@ func (a Client) CheckRoute(ctx context.Context, topic string, masters map[string
 	return nil
 }
 
-// covers compares names. A broker whose address was given may be registered
-// under another one, so for those any route has to do.
+// covers reports whether a route has readable queues on all the given masters. A master that is known only by its
+// address may be registered under another address, so any broker matches it.
 func covers(route remoting.Route, masters map[string]string) bool {
 	for name, addr := range masters {
 		given := name == addr
@@ -102,10 +106,10 @@ func covers(route remoting.Route, masters map[string]string) bool {
 	return true
 }
 
-// defaultTimeout bounds a creation whose context has no deadline.
+// defaultTimeout limits the creation or preparation of a topic if the caller has set no deadline.
 const defaultTimeout = 30 * time.Second
 
-// WithDefaultTimeout gives ctx a deadline if it has none.
+// WithDefaultTimeout returns a context that ends after 30 seconds, unless ctx already has a deadline.
 func WithDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}

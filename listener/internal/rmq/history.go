@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// History is what a group has seen of a topic. It is kept in the store, because the brokers forget a topic that
-// is deleted and a master that is down. If the store loses it, such events go unnoticed, and nothing else happens.
+// History is what a consumer group remembers about a topic. It is kept in the store, because brokers forget deleted
+// topics and masters that are down. If the store loses it, such events go unnoticed, but nothing else breaks.
 type History struct {
 	Masters    map[string]string // addresses by broker name; nil before the group's first start
 	StoreTimes map[string]int64  // by queue name: when the broker stored the oldest message seen there, in Unix ms
@@ -24,19 +24,20 @@ type History struct {
 
 const mastersEntry = "masters"
 
-// metadataGroup returns the key under which the store keeps the history of a topic. It includes the name servers, because
-// groups on different clusters may have the same name and use the same store.
+// metadataGroup returns the name under which the store keeps the history of a topic. The name includes the name
+// servers, because groups on different clusters may have the same name and share a store.
 func (g GroupClient) metadataGroup(topic string) string {
 	return fmt.Sprintf("rocketmq topic %q %q %q", slices.Sorted(slices.Values(g.nameServers())), g.Group, topic)
 }
 
-// storeTimeEntry names the note with the store time of a queue.
+// storeTimeEntry returns the name of the metadata entry that holds the store time of a queue's oldest message.
 func storeTimeEntry(queue string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(queue))) }
 
+// LoadHistory reads the group's history of a topic from the store.
 func (g GroupClient) LoadHistory(ctx context.Context, topic string) (History, error) {
 	h := History{StoreTimes: map[string]int64{}}
 	texts, err := g.Health.LoadHistory(ctx, g.metadataGroup(topic))
-	for name, text := range texts { // a damaged note counts as a missing one
+	for name, text := range texts { // a damaged entry counts as a missing one
 		if name == mastersEntry {
 			_ = json.Unmarshal([]byte(text), &h.Masters)
 		} else {
@@ -46,11 +47,11 @@ func (g GroupClient) LoadHistory(ctx context.Context, topic string) (History, er
 	return h, err
 }
 
-// SaveHistory saves the parts that h has, and leaves the others as they are.
+// SaveHistory saves the masters and store times that are set in h, and leaves the other entries unchanged.
 func (g GroupClient) SaveHistory(ctx context.Context, topic string, h History) {
 	texts := map[string]string{}
 	add := func(name string, value any) {
-		text, _ := json.Marshal(value) // strings and numbers never fail
+		text, _ := json.Marshal(value) // maps of strings and numbers always encode
 		texts[name] = string(text)
 	}
 	if h.Masters != nil {
@@ -81,7 +82,8 @@ func (g GroupClient) Recreated(
 	return seen > 0 && oldest > seen, max(oldest, seen), unlessRefused(err)
 }
 
-// oldestStoreTime returns 0 or less if it cannot tell.
+// oldestStoreTime returns when the broker stored the oldest message of a queue, in Unix milliseconds. It returns 0
+// or less if that time cannot be found.
 func (g GroupClient) oldestStoreTime(
 	ctx context.Context, s QueueSet, id int, p health.Position, mayRead bool,
 ) (int64, error) {
@@ -93,7 +95,7 @@ func (g GroupClient) oldestStoreTime(
 		g.behindProxy.Store(HasCode(err, remoting.NotSupported))
 	}
 	if p.Oldest > 0 {
-		return 1, nil // any message at offset 0 would be a later one
+		return 1, nil // a very early time, so that any new message at offset 0 is later
 	}
 	if !mayRead {
 		return 0, nil
@@ -105,8 +107,8 @@ func (g GroupClient) oldestStoreTime(
 	return 0, err
 }
 
-// UnlistedMasters returns a problem for each known master of a topic that the name servers no longer list and that does
-// not answer. It removes the masters that do answer from the map: the topic was deleted there.
+// UnlistedMasters returns a problem for each known master of a topic that the name servers no longer list and that
+// does not answer. An unlisted master that does answer is removed from the map, because the topic was deleted there.
 func (g GroupClient) UnlistedMasters(
 	ctx context.Context, topic string, masters map[string]string, listed []QueueSet,
 ) (all []*Problem) {

@@ -23,12 +23,13 @@ const markerQueue = 1 << 20
 
 // The values of a marker. A greater one means that the group has started, and is the Unix time in milliseconds.
 const (
-	markerUnsupported = -2 // the broker does not keep one
+	markerUnsupported = -2 // the broker refuses to store a marker
 	markerAbsent      = -1
 	markerAbsentV4    = 0 // the answer of RocketMQ 4, which cannot tell an offset of 0 from none
 	MarkerStarting    = 1 // a first start is storing its offsets
 )
 
+// Marker returns the state of the group's first start on one broker; see markerQueue.
 func (g GroupClient) Marker(ctx context.Context, s QueueSet) (int64, error) {
 	marker, found, err := g.committed(ctx, s, markerQueue)
 	switch {
@@ -40,7 +41,7 @@ func (g GroupClient) Marker(ctx context.Context, s QueueSet) (int64, error) {
 	return marker, nil
 }
 
-// SetMarkers sets the marker on those brokers where it does not say yet that the group has started.
+// SetMarkers stores a marker value on each broker whose marker does not yet say that the group has started.
 func (g GroupClient) SetMarkers(ctx context.Context, sets []QueueSet, markers map[string]int64, to int64) error {
 	for _, s := range sets {
 		if marker := markers[s.Broker]; marker == markerUnsupported || marker > MarkerStarting || marker == to {
@@ -53,28 +54,28 @@ func (g GroupClient) SetMarkers(ctx context.Context, sets []QueueSet, markers ma
 	return nil
 }
 
-// QueueState is a queue as a start finds it.
+// QueueState is the state of one queue when a consumer starts.
 type QueueState struct {
 	health.Position
 	Set       QueueSet
 	ID        int
 	committed bool  // the group has an offset
-	seen      int64 // the store time in the history, or 0
-	StoreTime int64 // the one to remember from now on
+	seen      int64 // the store time of the oldest message according to the history, or 0
+	StoreTime int64 // the store time to save in the history
 	recreated bool
 }
 
-// Prepared is the result of prepare.
+// Prepared is the result of PrepareOffsets.
 type Prepared struct {
 	Masters map[string]string // addresses by broker name
 	Resets  []report.Reset
 	Moves   []QueueState // recreated queues whose offsets other members may still overwrite
 }
 
-// PrepareOffsets gives the group a valid offset in every queue of a topic. The result has the offsets that were out of
-// range, also with an error. Brokers that are down are left out, unless a first start needs them.
+// PrepareOffsets gives the group a valid offset in every queue of a topic. The result lists the offsets that were
+// out of range, even if there is an error. Brokers that are down are skipped, unless a first start needs them.
 func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast bool) (done Prepared, _ error) {
-	// The history is read first: if it says that the group has started, the offsets are there, too.
+	// Read the history before the offsets: if it says that the group has started, the offsets are then visible, too.
 	before, errHistory := g.LoadHistory(ctx, topic)
 	sets, down, err := g.reachable(ctx, topic, before.Masters)
 	if err != nil {
@@ -123,8 +124,9 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	return done, nil
 }
 
-// reachable returns the queues of a topic that the group can pull from. down names the brokers that do not
-// answer. It is an error if a broker refuses, or if none answers. known has the masters of earlier starts.
+// reachable returns the queues of a topic that the group can pull from, and an error named down for the brokers that
+// do not answer. It fails if a broker refuses the group or if none answers. The map known has the masters that
+// earlier starts have seen.
 func (g GroupClient) reachable(
 	ctx context.Context, topic string, known map[string]string,
 ) (sets []QueueSet, down, _ error) {
@@ -200,7 +202,8 @@ func (g GroupClient) startingQueues(ctx context.Context, sets []QueueSet, h Hist
 	return all, nil
 }
 
-// storeOffsets stores where the group goes on. After the first start, a queue without an offset is read from 0.
+// storeOffsets commits the offset at which the group continues in each queue. After the group's first start, a queue
+// without an offset is read from its beginning.
 func (g GroupClient) storeOffsets(
 	ctx context.Context, queues []QueueState, first, fromLast bool,
 ) (done Prepared, _ error) {
@@ -230,14 +233,14 @@ func (g GroupClient) storeOffsets(
 	return done, nil
 }
 
-// readsAll reports whether the broker has a new group read the whole queue even with ConsumeFromLastOffset.
-// Brokers do that while nothing was deleted from the queue and its first message is in memory.
+// readsAll reports whether a new group would read the whole queue even with ConsumeFromLastOffset. Brokers make it
+// do so while nothing was deleted from the queue and its first message is still in memory.
 func (g GroupClient) readsAll(ctx context.Context, q QueueState) bool {
 	_, err := g.offset(ctx, remoting.QueryOffset, q.Set, q.ID, nil)
 	return q.Oldest == 0 && !HasCode(err, remoting.OffsetNotFound)
 }
 
-// hasMembers reports whether a consumer of the group is running, or may be.
+// hasMembers reports whether a consumer of the group is running. It also returns true if the broker does not answer.
 func (g GroupClient) hasMembers(ctx context.Context, s QueueSet) bool {
 	answer, err := g.Request(ctx, remoting.ConsumerIDs, s, 0, nil, nil)
 	if err != nil {

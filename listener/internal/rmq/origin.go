@@ -8,14 +8,16 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
+// OriginOf returns a string that identifies the message as it was first stored, and that all its retries share. It
+// is the default business key.
 func OriginOf(m *primitive.MessageExt) (string, error) {
 	first, unique := m.OffsetMsgId, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
 	if IsSentBack(m) {
 		if origin := m.GetProperty(OriginProperty); origin != "" {
 			return origin, nil
 		}
-		// A client that could not have the broker send m back puts UNIQ_KEY here, which
-		// all messages of a batch may share.
+		// If the broker refused to take the message back, the client has put UNIQ_KEY into this property. That is no
+		// origin, because all messages of a batch may share one UNIQ_KEY.
 		if id := m.GetProperty(primitive.PropertyOriginMessageId); id != "" && id != unique {
 			first = id
 		}
@@ -23,20 +25,21 @@ func OriginOf(m *primitive.MessageExt) (string, error) {
 	if first == "" {
 		return "", errors.New("listener: default key: the message has no offset id; every broker sets one")
 	}
-	// A broker that lost its disk gives the same places again; and who sends a message
-	// again with all its properties gives it the place and the id of the old one.
+	// The offset ID alone is not unique: a broker that has lost its disk uses the same offsets again. The birth time
+	// separates a message from one that was sent again with all of its properties.
 	return first + ":" + unique + ":" + strconv.FormatInt(m.BornTimestamp, 36), nil
 }
 
-// SetOrigin has copies of m that a client publishes share the default key of m.
+// SetOrigin saves the origin of m in a property, so that a copy which the client publishes keeps the same default
+// key.
 func SetOrigin(m *primitive.MessageExt) {
 	if origin, err := OriginOf(m); err == nil {
 		m.WithProperty(OriginProperty, origin)
 	}
 }
 
-// IsSentBack reports whether m is a copy that a consumer has sent back. Otherwise its
-// properties tell nothing: a producer may have copied them from what it consumed.
+// IsSentBack reports whether m is a retry or a dead letter. Only then can its retry properties be trusted: a
+// producer may have copied them from a message that it consumed.
 func IsSentBack(m *primitive.MessageExt) bool {
 	return m.ReconsumeTimes > 0 ||
 		m.Queue != nil && (strings.HasPrefix(m.Queue.Topic, RetryPrefix) || strings.HasPrefix(m.Queue.Topic, DeadLetterPrefix))

@@ -29,8 +29,8 @@ const (
 	fixAccount = "check the access key and the secret key, and give the account the rights in docs/brokers.md"
 )
 
-// RouteProblems returns what is wrong with the route of a topic, given the masters that were known before and
-// the result of queueSets. A topic also seems not to exist while all its masters are down.
+// RouteProblems explains what is wrong with the route of a topic, given the masters that were known before and the
+// results of QueueSets. It tells a deleted topic from one whose masters are all down, which looks the same.
 func (g GroupClient) RouteProblems(
 	ctx context.Context, topic string, masters map[string]string, listed []QueueSet, err error,
 ) (all []*Problem) {
@@ -57,7 +57,7 @@ func routeProblem(topic string, err error) *Problem {
 		"no route for %s: %v", topic, err)
 }
 
-// BrokerProblem explains why a request about some queues has failed.
+// BrokerProblem turns the error of a request to a broker into a problem with advice for operators.
 func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 	switch {
 	case HasCode(err, remoting.GroupNotExist):
@@ -74,10 +74,11 @@ func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 		"check its process and the network", "the master of %s does not answer: %v", s.Broker, err)
 }
 
-// emptyQueues is how many empty queues in a row end the search for queues that a topic has lost.
+// emptyQueues is how many empty queues in a row end the search for unread messages beyond a topic's readable queues.
 const emptyQueues = 8
 
-// CheckQueues returns the reason why the group cannot read all messages of some queues, or nil.
+// CheckQueues returns a problem if the group may not pull from a broker, or if unread messages lie in queues that
+// are no longer readable. Otherwise it returns nil.
 func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 	if !s.Readable {
 		s.Read = 0
@@ -89,7 +90,7 @@ func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 	for id, last := s.Read, max(s.Read, s.Write)+emptyQueues; id < last; id++ {
 		p, found, err := g.Position(ctx, s, id)
 		if IsRefused(err) {
-			break // the broker tells nothing about queues that the topic does not have
+			break // this broker refuses requests for queues beyond the topic's current count
 		}
 		if err != nil {
 			return g.BrokerProblem(s, err)
@@ -115,7 +116,8 @@ func IsRefused(err error) bool {
 	return ok
 }
 
-// unlessRefused drops the refusal of a request that a consumer can do without.
+// unlessRefused returns nil if a server has refused the request, and otherwise the error. It is for optional
+// requests.
 func unlessRefused(err error) error {
 	if IsRefused(err) {
 		return nil
@@ -123,8 +125,10 @@ func unlessRefused(err error) error {
 	return err
 }
 
+// IsTopicMissing reports whether a server has answered that the topic does not exist.
 func IsTopicMissing(err error) bool { return HasCode(err, remoting.TopicNotExist) }
 
+// HasCode reports whether a server has answered with this error code.
 func HasCode(err error, code int) bool {
 	answer, ok := errors.AsType[*remoting.CodeError](err)
 	return ok && answer.Code == code

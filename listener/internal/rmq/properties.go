@@ -33,18 +33,18 @@ var DelayProperties = []string{
 	primitive.PropertyDelayTimeLevel, "TIMER_DELIVER_MS", "TIMER_DELAY_MS", "TIMER_DELAY_SEC", "__STARTDELIVERTIME",
 }
 
-// MaxPropertyBytes is the broker's limit in bytes, less what the broker adds to a retry.
+// MaxPropertyBytes is the broker's limit for a message's properties, less room for those that it adds to a retry.
 const MaxPropertyBytes = 32767 - 1024
 
-// fitProperties moves the largest properties of m to the start of its body until the others fit into a retry.
-// The broker accepts properties up to a limit, but then adds its own when the message is sent back.
+// fitProperties moves the largest properties of a message to the start of its body until the rest fit into
+// MaxPropertyBytes. A message that was just within the broker's limit would otherwise be refused as a retry.
 func fitProperties(m *primitive.Message) {
 	size := len(m.MarshallProperties())
 	if size <= MaxPropertyBytes {
 		return
 	}
 	all, overflow := m.GetProperties(), primitive.NewMessage("", nil)
-	delete(all, primitive.PropertyRetryTopic) // the client and the broker need these two
+	delete(all, primitive.PropertyRetryTopic) // this property and the next must not move into the body
 	delete(all, primitive.PropertyDelayTimeLevel)
 	bytesOf := func(name string) int { return len(name) + len(all[name]) + 2 }
 	for _, name := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return bytesOf(b) - bytesOf(a) }) {
@@ -58,7 +58,8 @@ func fitProperties(m *primitive.Message) {
 	m.WithProperty(overflowProperty, strconv.Itoa(len(prefix)))
 }
 
-// RestoreProperties undoes fitProperties.
+// RestoreProperties moves properties back out of the body of a retry, where Send has put them because they were too
+// large.
 func RestoreProperties(m *primitive.MessageExt) {
 	n, err := strconv.Atoi(m.GetProperty(overflowProperty))
 	if err != nil || n < 0 || n > len(m.Body) {

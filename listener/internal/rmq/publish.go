@@ -39,11 +39,12 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.Message {
 	return c
 }
 
-// compressFrom is the size from which a body is compressed, as in the client.
+// compressFrom is the body size in bytes from which a message is compressed, as in the RocketMQ client.
 const compressFrom = 4096
 
-// Send is a sendFunc. It does not use the client's producer, which claims that a message has used up its
-// retries: RocketMQ 4.9 then makes a dead letter of everything that is sent to a retry topic.
+// Send publishes m to the group's retry topic or dead-letter queue, whichever m.Topic names, with the given number
+// of retries already used. It avoids the client's producer, which claims that a message has used up its retries:
+// RocketMQ 4.9 would then turn every message into a dead letter.
 //
 // A dead letter goes to the retry topic, too, as a message without retries left. The broker then creates the
 // dead-letter queue if it is missing, and the rights of a consumer are enough.
@@ -84,14 +85,15 @@ func stored(err error) bool {
 		HasCode(err, remoting.SlaveNotAvailable) || HasCode(err, remoting.FlushSlaveTimeout)
 }
 
-// compress returns the body as it is sent, and the system flag that describes it.
+// compress returns the body to send, compressed with zlib if it is large and that helps, and the matching system
+// flag.
 func compress(body []byte) (_ []byte, sysFlag int) {
 	if len(body) < compressFrom {
 		return body, 0
 	}
 	var packed bytes.Buffer
 	w := zlib.NewWriter(&packed)
-	_, _ = w.Write(body) // a buffer takes everything
+	_, _ = w.Write(body) // writing to a buffer cannot fail
 	_ = w.Close()
 	if packed.Len() >= len(body) {
 		return body, 0

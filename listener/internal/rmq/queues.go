@@ -26,7 +26,7 @@ type GroupClient struct {
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
 }
 
-// requestTimeout lets a start or a large message wait for a busy broker.
+// requestTimeout is long enough for a busy broker to answer during a start or to accept a large message.
 const requestTimeout = 10 * time.Second
 
 // NewGroupClient returns a client for the consumer group of a listener.
@@ -35,7 +35,7 @@ func NewGroupClient(c Client, s Settings) GroupClient {
 	return GroupClient{c, s.QualifiedGroup(), s.Health, new(atomic.Bool)}
 }
 
-// QueueSet is the queues that one broker has of a topic. Their ids count from 0.
+// QueueSet describes the queues of one topic on one broker. Their IDs count from 0.
 type QueueSet struct {
 	Topic, Broker string
 	Master        string // host:port; "" while the broker has only slaves
@@ -43,26 +43,28 @@ type QueueSet struct {
 	Readable      bool   // the topic's permissions let consumers read it
 }
 
+// Queue returns the queue with this ID.
 func (s QueueSet) Queue(id int) primitive.MessageQueue {
 	return primitive.MessageQueue{Topic: s.Topic, BrokerName: s.Broker, QueueId: id}
 }
 
-// QueueName is how logs and findings name a queue of a topic.
+// QueueName returns the name of a queue in logs and findings, such as "broker-a/3".
 func QueueName(q primitive.MessageQueue) string { return q.BrokerName + "/" + strconv.Itoa(q.QueueId) }
 
 var errNoMaster = errors.New("the name servers know no master of this broker")
 
 // QueueSets returns the queues of a topic on each of its brokers.
-func (a Client) QueueSets(ctx context.Context, topic string) (sets []QueueSet, _ error) {
+func (c Client) QueueSets(ctx context.Context, topic string) (sets []QueueSet, _ error) {
 	const permRead = 4
-	route, err := a.Route(ctx, topic)
+	route, err := c.Route(ctx, topic)
 	for _, q := range route.Queues {
 		sets = append(sets, QueueSet{topic, q.Broker, route.Master(q.Broker), q.Read, q.Write, q.Perm&permRead != 0})
 	}
 	return sets, err
 }
 
-// Request sends a request about one queue to its master. A proxy needs the broker's name in it.
+// Request sends a request about one queue to the queue's master. It includes the broker's name, which a RocketMQ
+// proxy needs.
 func (g GroupClient) Request(
 	ctx context.Context, code int, s QueueSet, id int, more map[string]string, body []byte,
 ) (*remoting.Command, error) {
@@ -87,8 +89,8 @@ func (g GroupClient) offset(ctx context.Context, code int, s QueueSet, id int, m
 	return offset, nil
 }
 
-// committed returns the offset that the group has stored, or 0 and false. RocketMQ 4 answers 0 and true for a
-// queue without an offset if nothing was deleted from that queue yet.
+// committed returns the group's committed offset in a queue, or 0 and false if it has none. RocketMQ 4 answers 0 and
+// true for a queue without an offset if nothing was deleted from that queue yet.
 func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64, found bool, _ error) {
 	offset, err := g.offset(ctx, remoting.QueryOffset, s, id, map[string]string{"setZeroIfNotFound": "false"})
 	if HasCode(err, remoting.OffsetNotFound) {
@@ -97,14 +99,15 @@ func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64
 	return offset, err == nil, err
 }
 
+// Commit stores the group's offset in one queue.
 func (g GroupClient) Commit(ctx context.Context, s QueueSet, id int, offset int64) error {
 	fields := map[string]string{"commitOffset": strconv.FormatInt(offset, 10)}
 	_, err := g.Request(ctx, remoting.UpdateOffset, s, id, fields, nil)
 	return err
 }
 
-// Position returns where the group stands in a queue, and whether it has an offset there. The end is read
-// last, so that an offset which advances meanwhile does not seem to lie past it.
+// Position returns the group's offset in a queue with the queue's oldest and end offsets, and whether the group has
+// an offset there. The end is read last, so that an offset which advances meanwhile does not seem to lie past it.
 func (g GroupClient) Position(ctx context.Context, s QueueSet, id int) (p health.Position, found bool, err error) {
 	p = health.Position{Topic: s.Topic, Queue: QueueName(s.Queue(id))}
 	p.Offset, found, err = g.committed(ctx, s, id)
@@ -117,14 +120,14 @@ func (g GroupClient) Position(ctx context.Context, s QueueSet, id int) (p health
 	return p, found, err
 }
 
-// ExactPosition is position with the true oldest offset on RocketMQ 4, too. That version does not raise the oldest
-// offset of a queue from which retention has removed everything, so only a pull shows it.
+// ExactPosition is like Position, but also finds the true oldest offset on RocketMQ 4. That version does not raise
+// the oldest offset of a queue that retention has emptied, so only a pull reveals it.
 func (g GroupClient) ExactPosition(ctx context.Context, s QueueSet, id int) (health.Position, bool, error) {
 	p, found, err := g.Position(ctx, s, id)
 	if err != nil || p.Offset >= p.End {
 		return p, found, err
 	}
-	_, v4, err := g.committed(ctx, s, markerQueue+1) // only RocketMQ 4 finds an offset there
+	_, v4, err := g.committed(ctx, s, markerQueue+1) // only RocketMQ 4 has an offset for a missing queue
 	for from := max(p.Offset, p.Oldest); v4 && from < p.End; from = p.Oldest {
 		body, next, err := g.pull(ctx, s, id, from, 1, consumer.MessageSelector{})
 		if len(body) > 0 {
@@ -160,7 +163,7 @@ func (g GroupClient) pull(
 		"sysFlag": "4", "subVersion": "0", "commitOffset": "0", "suspendTimeoutMillis": "0", // 4: with a subscription
 	}
 	answer, err := g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
-	if err != nil && strings.Contains(err.Error(), "OFFSET_RESET") { // the broker tells of an operator's reset once
+	if err != nil && strings.Contains(err.Error(), "OFFSET_RESET") { // reported once after a manual reset
 		answer, err = g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
 	}
 	if empty, ok := errors.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
@@ -169,23 +172,24 @@ func (g GroupClient) pull(
 	if err != nil {
 		return nil, 0, err
 	}
-	next, _ = strconv.ParseInt(answer.ExtFields["nextBeginOffset"], 10, 64) // 0 means no progress
+	next, _ = strconv.ParseInt(answer.ExtFields["nextBeginOffset"], 10, 64) // after a parse error, 0 means no progress
 	return answer.Body, next, nil
 }
 
-// CheckFilter returns the error with which a broker of the topic refuses an SQL92 filter, or nil. The client would
-// only repeat its pulls.
+// CheckFilter returns an error if a broker of the topic refuses an SQL92 filter. The client would not report that,
+// and would repeat its pulls forever.
 func (g GroupClient) CheckFilter(ctx context.Context, topic string, selector consumer.MessageSelector) error {
 	if selector.Type == consumer.TAG {
 		return nil
 	}
-	sets, _ := g.QueueSets(ctx, topic) // prepare has reported a missing route
+	sets, _ := g.QueueSets(ctx, topic) // PrepareOffsets has already reported a missing route
 	for _, s := range sets {
 		end, err := g.offset(ctx, remoting.MaxOffset, s, 0, nil)
 		if err != nil || !s.Readable || s.Read == 0 {
 			continue
 		}
-		if _, _, err = g.pull(ctx, s, 0, end, 1, selector); IsRefused(err) {
+		_, _, err = g.pull(ctx, s, 0, end, 1, selector)
+		if IsRefused(err) {
 			return fmt.Errorf("%s refuses the filter for %s: correct it, or set enablePropertyFilter=true on the "+
 				"broker: %w", s.Broker, topic, err)
 		}

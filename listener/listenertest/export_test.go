@@ -1,0 +1,4 @@
+package listenertest
+
+// Failure is the error of one failed run.
+type Failure = failure
