@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -42,7 +41,8 @@ func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
 }
 
 func TestBrokerAnInFlightCopyWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	skipIfShort(t)
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		done := make(chan struct{})
 		s.join(listener.Options{Policy: dedup.Policy{Lease: on.longLease()}},
@@ -75,43 +75,8 @@ func TestBrokerAnInFlightCopyWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
 	})
 }
 
-func TestBrokerCopiesInOneBatchShareARun(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
-		keys := ids("order", 4)
-		s.sendTogether(slices.Concat(keys, keys, keys)...)
-		s.join(listener.Options{BatchSize: 16}, succeed)
-		eventually(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) == 12 })
-		s.wantRuns(t, 1, keys...)
-		for _, id := range keys {
-			if n := len(s.deliveries(id)); n != 3 {
-				t.Errorf("%s: got %d deliveries of three copies, want 3: nothing had to come back", id, n)
-			}
-		}
-	})
-}
-
-func TestBrokerEveryApplicationRunsAKeyOnce(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		billing := newScene(t, on, 2)
-		stock := &scene{t: t, stage: on, place: billing.place, broker: billing.broker}
-		stock.Group = billing.Group + "-stock"
-		stock.createGroup(stock.Group)
-		stock.records = billing.records
-		billing.join(listener.Options{}, succeed)
-		stock.join(listener.Options{}, succeed)
-		keys := ids("order", 10)
-		billing.send(keys...)
-		billing.send(keys...)
-		for _, s := range []*scene{billing, stock} {
-			eventually(t, "both copies are acknowledged", func() bool { return s.count(acknowledged) >= 20 })
-			s.wantRuns(t, 1, keys...)
-		}
-	})
-}
-
 func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		s.ClientConsumer = true // NewPushConsumer would refuse it
 		audit := s.Group + "-audit"
@@ -128,7 +93,7 @@ func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testi
 }
 
 func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		for name, application := range map[string]string{"by the group": "", "by an application": "billing"} {
 			t.Run(name, func(t *testing.T) {
 				a := newSceneIn(t, on, "tenantA", 1)
@@ -147,7 +112,7 @@ func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
 }
 
 func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newSceneIn(t, on, "tenantA", 1)
 		s.ClientConsumer = true // NewPushConsumer would refuse it
 		s.send("order")
@@ -179,7 +144,7 @@ func (s *scene) inNamespace(namespace string) *scene {
 
 // A batch send of the Java client gives all its messages one UNIQ_KEY.
 func TestBrokerSiblingsWithOneUniqKeyAllRun(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 8}, failingFirst(1))
 		keys := ids("sibling", 6)

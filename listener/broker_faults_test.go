@@ -52,6 +52,7 @@ var brokerFaults = []struct {
 }
 
 func TestBrokerFaultsUnderLoadLoseNothingAndRunNothingTwice(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, fault := range brokerFaults {
 		t.Run(fault.name, func(t *testing.T) {

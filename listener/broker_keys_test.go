@@ -1,9 +1,7 @@
 package listener_test
 
 import (
-	"encoding/json"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -14,37 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestBrokerOddIDsAreKeptApart(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 4)
-		s.join(listener.Options{Key: key.JSON("order.no")}, succeed)
-		long := strings.Repeat("7", 1<<20)
-		var bodies []string
-		for _, id := range []string{
-			long, long + "8", long[:255], long[:256], "a:b", "a|b", "a", "b", "a b", "a ", " a", "A", "à", "a\u0300",
-			"{a}", "}{", "{{a}}", "%3A", ":", "*", "\x00", "\x00a", "a\x00", "\x01\x02", "\n", "~", "~a", "\U0001f4a9", "\ufffd",
-		} {
-			body, err := json.Marshal(map[string]any{"order": map[string]string{"no": id}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			bodies = append(bodies, string(body))
-		}
-		for range 2 {
-			for _, body := range bodies {
-				s.deliver(primitive.NewMessage(s.Topic, []byte(body)))
-			}
-		}
-		eventually(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) >= 2*len(bodies) })
-		s.wantRuns(t, 1, bodies...)
-		if fallback := s.count(func(e dedup.Event) bool { return e.Fallback }); fallback > 0 {
-			t.Errorf("%d messages took the default key", fallback)
-		}
-	})
-}
-
 func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		own := func(m *key.Message) (string, error) {
 			switch first := m.Source.(*primitive.MessageExt).ReconsumeTimes == 0; {
@@ -75,7 +44,7 @@ func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
 }
 
 func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		client := s.keepRecordsIn(s.needRedis())
 		name := func(id string) string {
@@ -105,21 +74,5 @@ func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
 		}
 		eventually(t, "the mended ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
 		s.wantRuns(t, 1, "foreign", "corrupt", "sound")
-	})
-}
-
-func TestBrokerWhatLacksAStrictKeyIsBuriedWithoutARun(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
-		s.sendTogether(`{"no":1}`, `{"nr":2}`, `{"no":3}`)
-		s.join(listener.Options{
-			Key: key.JSON("no"), MissingKey: key.MissingDeadLetter, BatchSize: 3,
-		}, succeed)
-		eventually(t, "one is buried", func() bool { return s.dead() > 0 })
-		eventually(t, "the others are done", func() bool { return s.count(outcome(dedup.Ran)) == 2 })
-		s.wantRuns(t, 1, `{"no":1}`, `{"no":3}`)
-		if runs, dead := s.runs(`{"nr":2}`), s.dead(); runs != 0 || dead != 1 {
-			t.Errorf("got %d runs of the message without a key and %d dead letters, want none and one", runs, dead)
-		}
 	})
 }

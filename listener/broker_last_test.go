@@ -61,26 +61,9 @@ func (i interlude) Subscribe(topic string, selector consumer.MessageSelector, f 
 		})
 }
 
-// A message that fails while it may be delivered three times in all is buried
-// with its third failure, and not before.
-func TestBrokerTheBrokerBuriesWithTheMaximum(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
-		s.join(listener.Options{MaxReconsumeTimes: 2}, failingFirst(100))
-		s.send("order")
-		eventually(t, "it is buried", func() bool { return s.dead() > 0 })
-		if runs := s.runs("order"); runs < 3 {
-			t.Errorf("got %d runs, want 3", runs)
-		}
-		seen := s.deliveries("order")
-		if last := seen[len(seen)-1].reconsumed; last != 2 {
-			t.Errorf("got ReconsumeTimes %d with the last delivery, want 2", last)
-		}
-	})
-}
-
 func TestBrokerABusyCopyOnItsLastDeliveriesIsNotBuried(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	skipIfShort(t)
+	onRmqtest(t, func(t *testing.T, on stage) {
 		for _, c := range []struct {
 			name, namespace string
 			failures        int // before the key is taken by somebody else

@@ -46,6 +46,9 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on stage) {
 		for name, outage := range outages {
 			for _, policy := range []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected} {
+				if !full && name != "killed" && policy != dedup.WaitForStore {
+					continue // every outage runs with the default action, and every action with one outage
+				}
 				t.Run(name+", "+policy.String(), func(t *testing.T) {
 					t.Parallel()
 					s := newScene(t, on, 4)
@@ -118,7 +121,7 @@ func (s *scene) wantOutage(policy dedup.StoreDownAction) {
 
 // Claims and completes are applied and their replies lost, at random.
 func TestBrokerLostRepliesOfTheStoreCostNoRun(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 4)
 		proxy := testserver.NewProxy(t, s.needRedis())
 		s.keepRecordsIn(proxy.Addr())

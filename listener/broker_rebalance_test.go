@@ -10,6 +10,7 @@ import (
 )
 
 func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
+	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 4)
@@ -45,6 +46,7 @@ func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
 // One consumer joins, and one is stopped in the middle of its callbacks, whose
 // results the client drops.
 func TestBrokerARebalanceUnderLoadLosesNothingAndRunsNothingTwice(t *testing.T) {
+	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 6)

@@ -31,8 +31,9 @@ func (x countedIndex) Claim(ctx context.Context, claims []store.Claim) {
 // The producer sends each order to one queue, so the consumer that has run it gets its
 // duplicates, and answers them from its own memory.
 func TestBrokerRoutedDuplicatesAreAnsweredFromMemory(t *testing.T) {
+	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 6)
 		usual := s.producer
 		s.startProducer(sendTimeout+1, clientproducer.WithQueueSelector(clientproducer.NewHashQueueSelector()))

@@ -26,6 +26,7 @@ func taking(d time.Duration) listener.Handler {
 }
 
 func TestBrokerACallbackLongerThanItsLeaseRunsOnce(t *testing.T) {
+	skipIfShort(t)
 	onBrokers(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		lease := on.longLease()
@@ -45,8 +46,9 @@ func TestBrokerACallbackLongerThanItsLeaseRunsOnce(t *testing.T) {
 // After one to two of these timeouts the client sends a copy back and forgets
 // the message, although its callback is still running.
 func TestBrokerACallbackLongerThanConsumeTimeoutRunsOnce(t *testing.T) {
+	skipIfShort(t)
 	skipRacyClient(t, "cleanExpiredMsg")
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		s := newScene(t, on, 1)
 		timeout := s.brief(5 * time.Second)
 		s.join(listener.Options{

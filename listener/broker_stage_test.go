@@ -1,6 +1,7 @@
 package listener_test
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -17,15 +18,54 @@ const (
 	inProcess  stage = "rmqtest" // always there, with delay levels of milliseconds
 )
 
-// onBrokers has test play its scenes on each broker. What kills processes, or
-// takes minutes to show what it does at RocketMQ's own pace, is for the real one.
+// full selects the long form of the tests: both brokers, whole matrices and more orders.
+var full = os.Getenv("DEDUP_TEST_FULL") == "1"
+
+// sized returns usual, or long if DEDUP_TEST_FULL is 1.
+func sized(usual, long int) int {
+	if full {
+		return long
+	}
+	return usual
+}
+
+func skipUnlessFull(t *testing.T, why string) {
+	t.Helper()
+	if !full {
+		t.Skipf("SKIPPED: %s; set DEDUP_TEST_FULL=1 to run it", why)
+	}
+}
+
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("SKIPPED: it takes several seconds; run it without -short")
+	}
+}
+
+// onBrokers runs a test on the real broker if there is one, and otherwise on rmqtest.
 func onBrokers(t *testing.T, test func(*testing.T, stage)) {
+	if os.Getenv("DEDUP_TEST_NAMESRV") == "" && os.Getenv("DEDUP_TEST_STRICT") != "1" {
+		runOn(t, inProcess, test)
+		return
+	}
+	runOn(t, realBroker, test)
+}
+
+// onRmqtest runs a test on rmqtest. That is enough where the test relies only on broker behaviour that rmqtest's
+// contract tests or the suite in internal/brokertest check on real brokers.
+func onRmqtest(t *testing.T, test func(*testing.T, stage)) { runOn(t, inProcess, test) }
+
+// runOn runs a test on its usual broker, or on both if DEDUP_TEST_FULL is 1.
+func runOn(t *testing.T, usual stage, test func(*testing.T, stage)) {
 	t.Parallel()
 	for _, on := range []stage{realBroker, inProcess} {
-		t.Run(string(on), func(t *testing.T) {
-			t.Parallel()
-			test(t, on)
-		})
+		if on == usual || full {
+			t.Run(string(on), func(t *testing.T) {
+				t.Parallel()
+				test(t, on)
+			})
+		}
 	}
 }
 

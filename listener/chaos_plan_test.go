@@ -130,7 +130,7 @@ func TestAPlanOfChaosIsThatOfItsSeedAndHasWhatChaosNeeds(t *testing.T) {
 
 func TestNoPlanHangsAServerThatIsDead(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(1000) {
+	for seed := range uint64(sized(200, 1000)) {
 		var back time.Duration
 		for _, deed := range newPlan(seed, 10*time.Minute) {
 			switch {

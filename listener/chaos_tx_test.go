@@ -34,7 +34,10 @@ func (s *sailor) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) 
 // its tables has an index that would keep a second booking out.
 func TestTransactionsUnderChaosAreExact(t *testing.T) {
 	d := soakTime(t, "DEDUP_TEST_CHAOS_TX")
-	t.Run("MySQL", func(t *testing.T) { transactUnderChaos(t, d, false) })
+	t.Run("MySQL", func(t *testing.T) {
+		skipUnlessFull(t, "the chaos test of txmsg also runs transactions on MySQL alone")
+		transactUnderChaos(t, d, false)
+	})
 	t.Run("Redis in front of MySQL", func(t *testing.T) { transactUnderChaos(t, d, true) })
 }
 

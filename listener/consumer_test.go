@@ -117,6 +117,7 @@ func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {
 }
 
 func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		failure error

@@ -34,7 +34,7 @@ func failsLate(effect delivery) delivery {
 func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(50)
+		m, all := openMarket(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		m.copies(m.besideThe(failsLate(m.byHand(m.book))), all, 4)
 		m.wantBooked(len(all), 2)
@@ -44,7 +44,7 @@ func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(50)
+		m, all := openMarket(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		callee := m.byHand(func(ctx context.Context, tx *sql.Tx, key string) error {
 			fresh, err := affected(tx.ExecContext(ctx, "INSERT IGNORE INTO "+m.entries+" VALUES (?)", key))

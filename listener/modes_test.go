@@ -178,7 +178,7 @@ func TestEveryModeBooksEachOrderOnceWhateverCopiesCome(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m, all := openMarket(t, address, ""), numbers(200)
+				m, all := openMarket(t, address, ""), numbers(sized(50, 200))
 				m.expect(all...)
 				m.copies(mode(m), all, 8)
 				m.wantBooked(len(all), 1)
@@ -191,7 +191,7 @@ func TestEveryModeBooksEachOrderOnceWhateverCopiesCome(t *testing.T) {
 func TestWithoutAModeEveryCopyIsBooked(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(200)
+		m, all := openMarket(t, address, ""), numbers(sized(50, 200))
 		m.expect(all...)
 		m.copies(m.byHand(m.book), all, 8)
 		m.wantBooked(len(all), 8)

@@ -44,7 +44,7 @@ func TestAStepHandsOverExactlyWhatItHasBooked(t *testing.T) {
 }
 
 func TestAStepMayHandOverSeveralMessagesOrNone(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on stage) {
 		c := newChain(t, on)
 		c.ships()
 		c.books(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {

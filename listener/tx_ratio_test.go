@@ -15,6 +15,7 @@ import (
 // The floor is for machines on which everything else is busy, too. Both sides take
 // turns, so that a busy moment hits them alike.
 func TestARecordInItsTransactionTakesLittleOfTheThroughput(t *testing.T) {
+	skipUnlessFull(t, "it measures throughput and needs the whole machine")
 	s, records := openShop(t)
 	l, err := listener.NewDedupConcurrentListener("shop", records,
 		listener.Options{Key: key.Keys(), Guard: noLog})

@@ -109,6 +109,7 @@ func (c *countedPulses) Heartbeat(ctx context.Context, p store.Heartbeat) ([]sto
 }
 
 func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(testing.TB, ...string) *testserver.SQLServer{
 		"MariaDB": testserver.MariaDB, "MySQL": testserver.NewestMySQL,
 	} {

@@ -22,6 +22,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("SKIPPED: it takes several seconds; run it without -short")
+	}
+}
+
 // timeout bounds what tests wait for, such as the client's second look at its
 // queues, 20 s after the first. It is used up only by a test that fails.
 const timeout = 90 * time.Second

@@ -76,6 +76,7 @@ var differences = []difference{
 // What broker 5.3.3 showed is kept in testdata, so that rmqtest is compared with
 // it where no broker is.
 func TestClientsSeeOfRmqtestWhatTheBrokerShowed(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 // The client consumes 3 seconds after its start, when it asks for locks again.
 func TestOrderlyConsumerGetsMessagesOfAShardInTheirOrder(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	skipRacyClient(t, "orderly consumption")
 	b := rmqtest.Start(t)
@@ -40,6 +41,7 @@ func TestOrderlyConsumerGetsMessagesOfAShardInTheirOrder(t *testing.T) {
 }
 
 func TestOrderlyMessageThatFailsTooOftenIsADeadLetter(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	skipRacyClient(t, "orderly consumption")
 	b := oneQueue(t)
