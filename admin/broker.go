@@ -85,7 +85,8 @@ func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange)
 	if a.options.Broker == nil {
 		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
 	}
-	search, open := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}, map[store.Key]*keyChange{}
+	search := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}
+	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
 	for i := range changes {
 		if s := &changes[i]; s.Err == nil {
 			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s

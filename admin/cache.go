@@ -159,7 +159,9 @@ func (a *Admin) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCach
 	if len(text) > limits.MaxMetadata {
 		text = anyMemory
 	}
-	saved := store.Metadata{Group: report.KeyGroup(k), Name: report.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout}
+	saved := store.Metadata{
+		Group: report.KeyGroup(k), Name: report.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout,
+	}
 	if err := a.monitor.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}

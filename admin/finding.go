@@ -69,7 +69,8 @@ func (s *Stats) Findings() []Finding {
 			"start a consumer; in Go code run l.Watch(ctx) beside it")}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
 		all = append(all, diag.Found("filter", "%.0f %% full", 100*fill).
-			If(fill >= settings.FilterAlarm, diag.Warning, "new keys begin to cost a read in the database; no message is at risk",
+			If(fill >= settings.FilterAlarm, diag.Warning,
+				"new keys begin to cost a read in the database; no message is at risk",
 				fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f",
 					2*s.Gauges["filter_keys"])))
 	}

@@ -89,7 +89,8 @@ func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) 
 		name := int64(len(e.Key.String()))
 		c.Records[e.Status]++
 		c.MemoryBytes, c.DiskBytes = c.MemoryBytes+memoryPerRecord+name, c.DiskBytes+diskPerRecord+name
-		if n++; progress != nil {
+		n++
+		if progress != nil {
 			progress(n)
 		}
 		return true

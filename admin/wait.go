@@ -83,5 +83,7 @@ func (a *Admin) failedSince(ctx context.Context, s *keyChange) bool {
 	}
 	since := time.Since(s.sent)
 	metadata, _ := a.monitor.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
-	return slices.ContainsFunc(metadata, func(n store.Metadata) bool { return n.Name == report.MetaError && n.Age < since })
+	return slices.ContainsFunc(metadata, func(n store.Metadata) bool {
+		return n.Name == report.MetaError && n.Age < since
+	})
 }

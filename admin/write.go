@@ -58,7 +58,8 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
 	_ = a.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
-		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text, Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
+		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
+		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	switch {
 	case c.Action == Replay:
@@ -75,7 +76,9 @@ const lease = callTimeout + 10*time.Second
 // lock stops other operators from changing a key at the same time, by claiming a separate lock record.
 func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
 	one := single.Of(a.database())
-	c := store.Claim{Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
+	c := store.Claim{
+		Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second,
+	}
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State != store.Claimed {
 		err = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
@@ -204,8 +207,8 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
 	case e.Status == Done, e.Status == Corrupt, dead && deadMessage == 0:
 		err = forget(ctx, a.database(), e.Key)
-	case dead:
-		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(deadMessage+1), retention) // only another message may claim a dead key
+	case dead: // only a different message may claim a dead key
+		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(deadMessage+1), retention)
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -222,7 +225,9 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 
 // claimAndRelease claims a key and releases it at once, which leaves the key retrying under the given owner ID. It
 // returns how many runs of the key have failed.
-func (a *Admin) claimAndRelease(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) (runs int, _ error) {
+func (a *Admin) claimAndRelease(
+	ctx context.Context, k store.Key, t store.Owner, retention time.Duration,
+) (runs int, _ error) {
 	one := single.Of(a.database())
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {

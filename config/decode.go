@@ -217,7 +217,8 @@ func toBool(raw any) (any, error) {
 func splitList(text string) []string {
 	var list []string
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ';' }) {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			list = append(list, item)
 		}
 	}

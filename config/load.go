@@ -198,8 +198,8 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 
 // foreignVariable matches DEDUP_ variables that are not settings and need no warning. They are set by this project's
 // tests, by dedupctl for its commands, and by Kubernetes for each service whose name begins with "dedup".
-var foreignVariable = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|RECONSUME_TIMES|ATTEMPT)$` +
-	`|_SERVICE_HOST$|_SERVICE_PORT(_|$)|_PORT$|_PORT_[0-9]`)
+var foreignVariable = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|` +
+	`RECONSUME_TIMES|ATTEMPT)$|_SERVICE_HOST$|_SERVICE_PORT(_|$)|_PORT$|_PORT_[0-9]`)
 
 // behindName matches a value that was written into the name of its variable, as in NAME:secret.
 var behindName = regexp.MustCompile(`(?s)[:\s].*`)
@@ -215,7 +215,8 @@ func warnOfUnknownVariables(r *report) {
 	slices.Sort(entries)
 	for _, entry := range entries {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, "DEDUP_") || value == "" || slices.Contains(known, name) || foreignVariable.MatchString(name) {
+		if !strings.HasPrefix(name, "DEDUP_") || value == "" || slices.Contains(known, name) ||
+			foreignVariable.MatchString(name) {
 			continue
 		}
 		w := Problem{Source: "environment " + behindName.ReplaceAllString(name, "…"), Text: "no such setting"}

@@ -60,7 +60,8 @@ func (p *parser) reportDuplicate(path, where string) {
 	n := schema()
 	for name := range strings.SplitSeq(path, ".") {
 		name, _, inList := strings.Cut(name, "[")
-		if n = n.keys[name]; n != nil && inList {
+		n = n.keys[name]
+		if n != nil && inList {
 			n = n.item
 		}
 		if n == nil {

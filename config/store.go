@@ -50,7 +50,8 @@ func (s Store) needsSweeper() bool { return s.Uses("mysql") || s.Uses("sqlite") 
 // It reports the forgotten type instead of the missing Redis address.
 func (s Store) checkDefaultType(r *report) {
 	for _, section := range s.usedSections() {
-		r.wrong("store.type", shown(s.Type), "%s is set, but store.redis.addrs is not: want %s", section.key, section.storeType)
+		r.wrong("store.type", shown(s.Type), "%s is set, but store.redis.addrs is not: want %s",
+			section.key, section.storeType)
 		r.bad["store.redis.addrs"] = true
 	}
 }

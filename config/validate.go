@@ -210,7 +210,8 @@ func (p Policy) check(path string, r *report) {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())
 	}
 	if p.OnStoreDown != "" {
-		r.oneOf(join(path, "on_store_down"), p.OnStoreDown, storeDownActions[0].String(), storeDownActions[1].String(), storeDownActions[2].String())
+		r.oneOf(join(path, "on_store_down"), p.OnStoreDown,
+			storeDownActions[0].String(), storeDownActions[1].String(), storeDownActions[2].String())
 	}
 }
 

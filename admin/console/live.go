@@ -61,7 +61,8 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *console) counts(ctx context.Context, v *view) update {
-	if v.Stats, v.Err = c.stats.get(ctx); v.Err != nil {
+	v.Stats, v.Err = c.stats.get(ctx)
+	if v.Err != nil {
 		return c.parts(v, "health")
 	}
 	u := c.parts(v, "health", "today", "topics", "state")

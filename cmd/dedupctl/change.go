@@ -40,7 +40,7 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	f.IntVar(&o.Rate, "rate", settings.ChangeRate, "keys a second")
 	switch action {
 	case admin.MarkDone:
-		f.DurationVar(&o.Retention, "retention", 0, "for how long (default: the longest retention of the configuration, or 24h)")
+		f.DurationVar(&o.Retention, "retention", 0, "how long the key stays done (default: the longest in the file, or 24h)")
 	case admin.Replay:
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")

@@ -16,22 +16,21 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// recordTime is how long the end of a killed command may take to be recorded
-// before the program gives up on it.
+// recordTime is how long dedupctl waits, at a stop, for the result of a killed command to reach the store.
 const recordTime = 5 * time.Second
 
 const defaultGrace = 5 * time.Second
 
-// service is the flags of consume.
-type service struct {
+// consumeFlags are the flags of "dedupctl consume".
+type consumeFlags struct {
 	file, line, metrics string
 	grace               time.Duration
 }
 
 func (t *tool) consume() *cobra.Command {
-	var s service
+	var s consumeFlags
 	c := newVerb("consume", "Run a command once for each business key",
-		func(ctx context.Context, _ []string) error { return t.runService(ctx, s) }, "config", "exec")
+		func(ctx context.Context, _ []string) error { return t.runConsume(ctx, s) }, "config", "exec")
 	f := c.Flags()
 	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
 	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`")
@@ -45,7 +44,7 @@ func (t *tool) consume() *cobra.Command {
 	return c
 }
 
-func (t *tool) runService(ctx context.Context, s service) error {
+func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if s.grace < 0 {
 		return usageError("consume: --kill-after is below zero, want a duration such as 5s")
 	}
@@ -72,14 +71,13 @@ func (t *tool) runService(ctx context.Context, s service) error {
 	}
 	err = errors.Join(t.serve(ctx, c, cmd), stopMetrics())
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		return nil // told to stop while it was starting
+		return nil // a signal during the start is not a failure
 	}
 	return err
 }
 
-// graceFor returns how long after SIGTERM a command may go on, by default if asked is
-// 0. Its claim is renewed for one lease more then: afterwards a duplicate would run
-// beside it.
+// graceFor returns the time between SIGTERM and SIGKILL for a command: the value of --kill-after, or a default if
+// that is 0. The time must not exceed any lease, because after that a duplicate could run beside the command.
 func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	grace := asked
 	if asked == 0 {
@@ -91,8 +89,8 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	for i, t := range c.Topics {
 		switch p := c.PolicyOf(t); {
 		case p.MaxConsumeTime <= p.Lease:
-			return 0, usageError(fmt.Sprintf("consume: topics[%d].max_consume_time (%v) must be above lease (%v): a duplicate would "+
-				"run while the command still ends after SIGTERM", i, p.MaxConsumeTime, p.Lease))
+			return 0, usageError(fmt.Sprintf("consume: topics[%d].max_consume_time (%v) must be above lease (%v): "+
+				"a duplicate would run while the command still ends after SIGTERM", i, p.MaxConsumeTime, p.Lease))
 		case grace > p.Lease:
 			return 0, usageError(fmt.Sprintf("consume: --kill-after (%v) must not be above topics[%d].lease (%v): a duplicate "+
 				"would run while the command still ends after SIGTERM", grace, i, p.Lease))
@@ -101,7 +99,7 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	return grace, nil
 }
 
-// serve consumes until ctx ends, then drains.
+// serve opens the store and consumes until ctx ends, then drains.
 func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err error) {
 	records, closeRecords, err := open.Store(ctx, c)
 	if err != nil {
@@ -111,8 +109,8 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 	if c.UsesKafka() {
 		return t.serveKafka(ctx, c, records, cmd)
 	}
-	counts := newTally()
-	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: t.guard(counts)})
+	counts := newCounter()
+	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: t.guardOptions(counts)})
 	if err != nil {
 		return err
 	}
@@ -134,7 +132,7 @@ type anyListener interface {
 // runListener calls run, and logs when the listener starts, drains and stops. If the drain runs out of time, it
 // waits until the killed commands have released their claims, so that other consumers can take over at once.
 func (t *tool) runListener(
-	ctx context.Context, c config.Config, l anyListener, counts *tally, grace time.Duration, run func() error,
+	ctx context.Context, c config.Config, l anyListener, counts *counter, grace time.Duration, run func() error,
 ) error {
 	if t.metrics != nil {
 		if err := t.metrics.Gauges(l); err != nil {
@@ -149,11 +147,7 @@ func (t *tool) runListener(
 	case err := <-ended:
 		return err
 	}
-	var topics []string
-	for _, topic := range c.Topics {
-		topics = append(topics, topic.Name)
-	}
-	t.log.Info("dedupctl: consuming", "group", c.Group(), "topics", strings.Join(topics, ","))
+	t.log.Info("dedupctl: consuming", "group", c.Group(), "topics", strings.Join(topicNames(c), ","))
 	var err error
 	select {
 	case <-ctx.Done():

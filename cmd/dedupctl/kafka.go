@@ -20,10 +20,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// serveKafka is serve for a configuration with Kafka.
+// serveKafka consumes from Kafka until ctx ends, then drains.
 func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.Store, cmd *command) error {
-	counts := newTally()
-	l, kafka, err := kafkaConsumer(c, records, t.guard(counts), func(ctx context.Context, r *kgo.Record) error {
+	counts := newCounter()
+	l, kafka, err := kafkaConsumer(c, records, t.guardOptions(counts), func(ctx context.Context, r *kgo.Record) error {
 		counts.begin()
 		return cmd.handle(ctx, message{id: fmt.Sprintf("%d@%d", r.Partition, r.Offset), body: r.Value})
 	})
@@ -33,7 +33,8 @@ func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.St
 	return t.runListener(ctx, c, l, counts, cmd.grace, func() error { return l.Run(ctx, kafka...) })
 }
 
-// kafkaConsumer returns the subscribed listener of c and the options for its Run. It contacts no server.
+// kafkaConsumer returns a listener that is subscribed to the configured topics, and the client options for its Run.
+// It contacts no server.
 func kafkaConsumer(
 	c config.Config, records store.Store, guard dedup.Options, h kafkalistener.Handler,
 ) (*kafkalistener.Listener, []kgo.Opt, error) {
@@ -49,7 +50,7 @@ func kafkaConsumer(
 	return l, kafka, kgo.ValidateOpts(append(kafka, kgo.ConsumerGroup(c.Kafka.Group))...)
 }
 
-// kafkaClient returns a client that consumes nothing.
+// kafkaClient returns a Kafka client for producing and administration.
 func kafkaClient(c config.Config) (*kgo.Client, error) {
 	o, err := openkafka.Client(c)
 	if err != nil {
@@ -58,7 +59,7 @@ func kafkaClient(c config.Config) (*kgo.Client, error) {
 	return kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
 }
 
-// openKafka is openBroker for a configuration with Kafka.
+// openKafka creates the Kafka administration client that replay and doctor use. records may be nil.
 func (op *operator) openKafka(records store.Store) error {
 	if records == nil {
 		records = struct{ store.Store }{} // the listener then only computes keys
@@ -75,7 +76,7 @@ func (op *operator) openKafka(records store.Store) error {
 	return nil
 }
 
-// sendKafka is send for a configuration with Kafka.
+// sendKafka sends the test messages of "dedupctl produce" to Kafka.
 func (t *tool) sendKafka(ctx context.Context, c config.Config, fl produceFlags) error {
 	if fl.tag != "" {
 		return usageError("produce: Kafka has no tags: leave --tag out")
@@ -92,24 +93,23 @@ func (t *tool) sendKafka(ctx context.Context, c config.Config, fl produceFlags) 
 	if err != nil {
 		return err
 	}
-	if isBusinessKey(keyExpression(c, fl.topic)) {
-		if _, err := kafkaKey(c, first); err != nil {
-			t.log.Warn("dedupctl: " + err.Error() + "; see --body")
-		}
-	}
+	_, err = kafkaKey(c, first)
+	t.warnOfMissingKey(c, fl.topic, err)
 	return t.sendAll(fl, func(key string) error {
 		r, err := fl.record(c, key)
 		if err != nil {
 			return err
 		}
-		if err = p.ProduceSync(ctx, r).FirstErr(); errors.Is(err, kerr.UnknownTopicOrPartition) {
+		err = p.ProduceSync(ctx, r).FirstErr()
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return errors.New("the topic does not exist; create it first, for example with kafka-topics.sh --create")
 		}
 		return err
 	})
 }
 
-// record is a new record with key where the configuration looks for it, as far as that is a header.
+// record builds a Kafka test record. The business key becomes the record's key, and also a header if the topic's key
+// setting names one.
 func (fl produceFlags) record(c config.Config, key string) (*kgo.Record, error) {
 	body, err := fl.bodyFor(key)
 	r := &kgo.Record{Topic: fl.topic, Key: []byte(key), Value: body}
@@ -126,17 +126,8 @@ func headers(properties map[string]string) (all []kgo.RecordHeader) {
 	return all
 }
 
-// testKafkaKey prints the key that r will get.
-func (t *tool) testKafkaKey(c config.Config, r *kgo.Record) error {
-	k, err := kafkaKey(c, r)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(t.stdout, k)
-	return err
-}
-
-// kafkaKey is the key that consumers of c will give to r. An error says why it has no business key.
+// kafkaKey returns the key that the configured consumers would compute for a Kafka record, or an error that says why
+// the record has no business key.
 func kafkaKey(c config.Config, r *kgo.Record) (store.Key, error) {
 	expr := keyExpression(c, r.Topic)
 	if !isBusinessKey(expr) {

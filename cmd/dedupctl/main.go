@@ -1,5 +1,5 @@
 // Command dedupctl runs idempotent consumers of RocketMQ or Kafka from a configuration file,
-// and looks after their records. Use this when you are on call, want to run a command in any
+// and manages their records. Use this when you are on call, want to run a command in any
 // language for each message, or want to check a configuration:
 //
 //	dedupctl get | ls | stuck | stats | doctor | serve   -c FILE
@@ -54,7 +54,7 @@
 // Its exit code says how the message ended:
 //
 //	0    done
-//	65   failed for good: the message goes to the dead-letter queue
+//	65   permanent failure: the message goes to the dead-letter queue
 //	199  done, although told to stop
 //	any other: run it again later
 //
@@ -103,6 +103,6 @@ func main() {
 		os.Exit(code)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal does not wait for the drain
+	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ()))
 }

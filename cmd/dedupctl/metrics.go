@@ -12,17 +12,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 )
 
-// serveMetrics offers the metrics of a consumer at address, until stop is called.
+// serveMetrics serves the consumer's Prometheus metrics at the address until stop is called.
 func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string) (stop func() error, err error) {
 	if address == "" {
 		return func() error { return nil }, nil
 	}
-	var topics []string
-	for _, topic := range c.Topics {
-		topics = append(topics, topic.Name)
-	}
 	registry := prometheus.NewRegistry()
-	if t.metrics, err = prommetrics.New(registry, c.Group(), topics...); err != nil {
+	if t.metrics, err = prommetrics.New(registry, c.Group(), topicNames(c)...); err != nil {
 		return nil, err
 	}
 	at, stop, err := listen(ctx, address, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
@@ -33,8 +29,8 @@ func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string
 	return stop, nil
 }
 
-// guard returns the options of the engine for a consumer.
-func (t *tool) guard(counts *tally) dedup.Options {
+// guardOptions returns the engine options of a consumer: the logger, and observers for the summary and the metrics.
+func (t *tool) guardOptions(counts *counter) dedup.Options {
 	if t.metrics == nil {
 		return dedup.Options{Observer: counts, Logger: t.log}
 	}

@@ -126,9 +126,7 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 	if op.application != everyApplication {
 		o.Application = op.application
 	}
-	for _, topic := range op.config.Topics {
-		o.Topics = append(o.Topics, topic.Name)
-	}
+	o.Topics = topicNames(op.config)
 	if op.auditFile != "" {
 		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 		if err != nil {

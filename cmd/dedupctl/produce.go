@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/spf13/cobra"
 
@@ -66,19 +65,15 @@ func (t *tool) runProduce(ctx context.Context, file string, fl produceFlags) err
 
 func (fl produceFlags) check() error {
 	var wrong []string
-	for _, w := range []struct {
-		when bool
-		text string
-	}{
-		{strings.ContainsAny(fl.key, " \x01\x02"), "--key holds a blank or a control character; KEYS allows neither"},
-		{fl.body != "" && fl.file != "", "--body and --file are both set, want one of the two"},
-		{fl.count < 0, "--count is below zero"},
-		{fl.resend < 0 || fl.resend > 100, "--resend wants a percentage from 0 to 100"},
-	} {
-		if w.when {
-			wrong = append(wrong, w.text)
+	refuse := func(when bool, text string) {
+		if when {
+			wrong = append(wrong, text)
 		}
 	}
+	refuse(strings.ContainsAny(fl.key, " \x01\x02"), "--key holds a blank or a control character; KEYS allows neither")
+	refuse(fl.body != "" && fl.file != "", "--body and --file are both set, want one of the two")
+	refuse(fl.count < 0, "--count is below zero")
+	refuse(fl.resend < 0 || fl.resend > 100, "--resend wants a percentage from 0 to 100")
 	if len(wrong) > 0 {
 		return usageError("produce: " + strings.Join(wrong, ", "))
 	}
@@ -103,18 +98,20 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 	if err := open.NameServers(ctx, c); err != nil {
 		return err
 	}
-	p, err := startProducer(c)
+	p, err := open.Producer(c)
+	if err == nil {
+		err = p.Start()
+	}
 	if err != nil {
-		return err
+		return fmt.Errorf("producer: %w", err)
 	}
 	defer func() { err = errors.Join(err, p.Shutdown()) }()
 	first, err := fl.message(c, fl.keyOf(1))
 	if err != nil {
 		return err
 	}
-	if problem := missingKeyWarning(c, fl.topic, first); problem != "" {
-		t.log.Warn("dedupctl: " + problem)
-	}
+	_, err = keyOf(c, fl.topic, first)
+	t.warnOfMissingKey(c, fl.topic, err)
 	return t.sendAll(fl, func(key string) error {
 		m, err := fl.message(c, key)
 		if err == nil {
@@ -122,17 +119,6 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 		}
 		return err
 	})
-}
-
-func startProducer(c config.Config) (rocketmq.Producer, error) {
-	p, err := open.Producer(c)
-	if err == nil {
-		err = p.Start()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("producer: %w", err)
-	}
-	return p, nil
 }
 
 // sendAll calls one for each message and each duplicate to send. It prints how many were sent, also after an error.
@@ -203,10 +189,7 @@ func keyExpression(c config.Config, topic string) string {
 
 // unknownTopicWarning returns a warning if the topic is not in the configuration, and "" otherwise.
 func unknownTopicWarning(c config.Config, topic string) string {
-	var names []string
-	for _, t := range c.Topics {
-		names = append(names, t.Name)
-	}
+	names := topicNames(c)
 	if slices.Contains(names, topic) {
 		return ""
 	}
@@ -214,13 +197,16 @@ func unknownTopicWarning(c config.Config, topic string) string {
 		topic, strings.Join(names, ", "))
 }
 
-// missingKeyWarning returns a warning if consumers would find no business key in the message, and "" otherwise.
-func missingKeyWarning(c config.Config, topic string, m *primitive.Message) string {
-	if !isBusinessKey(keyExpression(c, topic)) {
-		return "" // the topic uses message IDs, which every message has
+// warnOfMissingKey logs the error from computing a test message's key, if the topic expects a business key.
+func (t *tool) warnOfMissingKey(c config.Config, topic string, err error) {
+	if err != nil && isBusinessKey(keyExpression(c, topic)) {
+		t.log.Warn("dedupctl: " + err.Error() + "; see --body")
 	}
-	if _, err := keyOf(c, topic, m); err != nil {
-		return err.Error() + "; see --body"
+}
+
+func topicNames(c config.Config) (names []string) {
+	for _, t := range c.Topics {
+		names = append(names, t.Name)
 	}
-	return ""
+	return names
 }

@@ -39,7 +39,7 @@ type tool struct {
 }
 
 func (t *tool) root() *cobra.Command {
-	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and look after their records",
+	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and manage their records",
 		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.page(),
 		t.change(admin.Replay, "Send the message of a key again, and let it run"),
 		t.change(admin.Release, "Take a running key from its consumer"),

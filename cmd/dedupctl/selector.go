@@ -58,7 +58,9 @@ func (ks *keySelector) byID() bool {
 }
 
 // selectEntries connects to the store and reads the entries of the selected keys.
-func (op *operator) selectEntries(ctx context.Context, ks *keySelector, args []string) (*admin.Admin, []admin.Entry, error) {
+func (op *operator) selectEntries(
+	ctx context.Context, ks *keySelector, args []string,
+) (*admin.Admin, []admin.Entry, error) {
 	k, err := ks.key(op, args)
 	if err != nil {
 		return nil, nil, err

@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// validate is "config validate".
+// validate implements "dedupctl config validate".
 func (t *tool) validate(_ context.Context, args []string) error {
 	if len(args) != 1 {
 		return usageError("config validate: want one FILE")
@@ -30,7 +30,7 @@ func (t *tool) validate(_ context.Context, args []string) error {
 	if _, err := graceFor(c, 0); err != nil {
 		return err
 	}
-	open.LogTo(slog.New(slog.DiscardHandler)) // the error tells enough
+	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
 	if err := checkConsumer(c); err != nil {
 		return err
 	}
@@ -41,8 +41,8 @@ func (t *tool) validate(_ context.Context, args []string) error {
 	return err
 }
 
-// checkConsumer builds the consumer of c as consume does, but on a store in memory and without starting it. So it
-// finds what the listeners and the clients refuse before they need a server.
+// checkConsumer builds the configured consumer on an in-memory store, without starting it. That finds the settings
+// that the listeners and clients refuse before they contact a server.
 func checkConsumer(c config.Config) error {
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -52,7 +52,8 @@ func checkConsumer(c config.Config) error {
 	if c.UsesKafka() {
 		_, _, err = kafkaConsumer(c, records, guard, func(context.Context, *kgo.Record) error { return nil })
 	} else {
-		// The client looks up host names at once, and keeps the name servers of each instance name for the process.
+		// Use a dummy address and instance name: the client resolves host names at once, and remembers the name
+		// servers of an instance name until the process ends.
 		c.RocketMQ.NameServers, c.RocketMQ.InstanceName = []string{"127.0.0.1:9876"}, ""
 		err = checkPushConsumer(c, records, guard)
 	}
@@ -62,34 +63,27 @@ func checkConsumer(c config.Config) error {
 	return nil
 }
 
-// inKeys puts the keys of a configuration for the options of the Kafka listener.
+// inKeys replaces the names of the Kafka listener's options in an error text by configuration keys.
 var inKeys = strings.NewReplacer("kafkalistener: ", "", "Options.RetryTopic", "kafka.retry_topic",
 	"Options.DeadLetterTopic", "kafka.dead_letter_topic", "DeadLetterTopic", "kafka.dead_letter_topic")
 
-// load reads the configuration and begins to log as it says.
+// load reads the configuration and sets up logging from its log section.
 func (t *tool) load(file string) (config.Config, error) {
 	c, err := config.Load(file)
 	if err != nil {
 		return c, err
 	}
-	level := levelOf(c.Log)
+	var level slog.Level
+	_ = level.UnmarshalText([]byte(c.Log.Level)) // Load has validated the level
 	t.log = logger(t.stderr, c.Log.Format, level)
 	slog.SetDefault(t.log)
-	// The clients tell every few seconds that all is well.
+	// The clients write routine lines at level info every few seconds, so show only their warnings.
 	clients := level
 	if level == slog.LevelInfo {
 		clients = slog.LevelWarn
 	}
 	open.LogTo(logger(t.stderr, c.Log.Format, clients))
 	return c, nil
-}
-
-func levelOf(l config.Log) slog.Level {
-	var level slog.Level
-	if level.UnmarshalText([]byte(l.Level)) != nil {
-		return slog.LevelInfo // validated: cannot happen
-	}
-	return level
 }
 
 func logger(w io.Writer, format string, level slog.Level) *slog.Logger {

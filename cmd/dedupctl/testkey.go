@@ -57,15 +57,23 @@ func (t *tool) printKey(fl testKeyFlags) error {
 			return fmt.Errorf("--body: %w", err)
 		}
 	}
+	k, err := fl.key(c, content)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(t.stdout, k)
+	return err
+}
+
+// key builds the message that the flags describe, and returns the key that consumers would compute for it.
+func (fl testKeyFlags) key(c config.Config, body []byte) (store.Key, error) {
 	if c.UsesKafka() {
 		if fl.tag != "" {
-			return usageError("config test-key: Kafka has no tags: leave --tag out")
+			return store.Key{}, usageError("config test-key: Kafka has no tags: leave --tag out")
 		}
-		return t.testKafkaKey(c, &kgo.Record{
-			Topic: fl.topic, Key: []byte(fl.keys), Value: content, Headers: headers(fl.properties),
-		})
+		return kafkaKey(c, &kgo.Record{Topic: fl.topic, Key: []byte(fl.keys), Value: body, Headers: headers(fl.properties)})
 	}
-	m := open.Message(c, fl.topic, content)
+	m := open.Message(c, fl.topic, body)
 	m.WithProperties(fl.properties)
 	if fl.keys != "" {
 		m.WithKeys([]string{fl.keys})
@@ -73,12 +81,7 @@ func (t *tool) printKey(fl testKeyFlags) error {
 	if fl.tag != "" {
 		m.WithTag(fl.tag)
 	}
-	k, err := keyOf(c, fl.topic, m)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(t.stdout, k)
-	return err
+	return keyOf(c, fl.topic, m)
 }
 
 // isBusinessKey reports whether a key setting reads a business key, as opposed to the message ID.

@@ -28,8 +28,10 @@ type cause struct {
 var redisCauses = slices.Concat([]cause{
 	{both(sentinelsUnreachable, hasText("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
 		"store.redis.sentinel.password", "the sentinels refused the user or the password"},
-	{both(sentinelsUnreachable, is(redis.Nil)), "store.redis.sentinel.master_name", "the sentinels do not know this master"},
-	{redisProblem("maxmemory-policy"), "store.redis.allow_eviction", "the server may drop records when its memory is full"},
+	{both(sentinelsUnreachable, is(redis.Nil)),
+		"store.redis.sentinel.master_name", "the sentinels do not know this master"},
+	{redisProblem("maxmemory-policy"),
+		"store.redis.allow_eviction", "the server may drop records when its memory is full"},
 	{redisProblem("client"), "store.redis.cluster", "the server belongs to a cluster: set this to true"},
 	{hasText("cluster support disabled"), "store.redis.cluster", "the server belongs to no cluster: leave this out"},
 	{hasText("READONLY ", "MASTERDOWN "), "store.redis.addrs", "the server is a replica"},
@@ -43,7 +45,7 @@ var redisCauses = slices.Concat([]cause{
 	{either(is(io.EOF), is(syscall.ECONNRESET)), "store.redis.tls.enabled", "the server hung up; it may expect TLS"},
 	{sentinelsUnreachable, "store.redis.addrs", "no sentinel answers"},
 	{hasText("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
-	{either(is(context.DeadlineExceeded), anyNet), "store.redis.addrs", "no server answers there"},
+	{either(is(context.DeadlineExceeded), as[net.Error]), "store.redis.addrs", "no server answers there"},
 })
 
 // tlsCauses explain TLS errors. path is the TLS section with a final dot, such as "store.redis.tls.".
@@ -109,8 +111,6 @@ func splitErrors(err error) (list []error) {
 func both(a, b func(error) bool) func(error) bool {
 	return func(err error) bool { return a(err) && b(err) }
 }
-
-func anyNet(err error) bool { return as[net.Error](err) }
 
 func either(all ...func(error) bool) func(error) bool {
 	return func(err error) bool {

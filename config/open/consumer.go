@@ -79,7 +79,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 	if m.InstanceName != "" {
 		options = append(options, consumer.WithInstance(m.InstanceName))
 	}
-	if m.TLS { // "false" would turn it off for others
+	if m.TLS { // WithTls(false) would turn TLS off for all clients of the process
 		options = append(options, consumer.WithTls(true))
 	}
 	return options

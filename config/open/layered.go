@@ -96,14 +96,13 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 	return s, closeBoth, nil
 }
 
-// behindMemory is the database of a layered store whose cache is in the consumers' memory, where a tool cannot reach
-// it.
+// behindMemory is the database of a layered store whose cache is in the consumers' memory, out of a tool's reach.
 type behindMemory struct {
 	layeredstore.Index
 	retention time.Duration
 }
 
-// Unwrap returns the index.
+// Unwrap returns the database, for store.As.
 func (b behindMemory) Unwrap() store.Store { return b.Index }
 
 // Forget removes the record from the database. It then returns an error that says to restart the consumers.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -165,14 +166,14 @@ func mysqlCauses(c config.MySQL) []cause {
 		{mysqlProblem("table "), own + "table", "this table cannot be used"},
 		{hasErrorNumber(1044, 1049), database, "the server has no such database, or the user may not use it"},
 		{hasErrorNumber(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
-		{hasErrorNumber(1142, 1143, 1227), username, "the user lacks a right; the comment of package mysqlstore has the list"},
+		{hasErrorNumber(1142, 1143, 1227), username, "the user lacks a right; package mysqlstore lists the rights"},
 		{hasErrorNumber(1040, 1203), own + "max_open", "the server has too many connections"},
 		{hasErrorNumber(1193, 1231), own + "dsn", "the server does not know a parameter, or its value"},
 		{hasErrorNumber(3159, 4031), encryption + "enabled", "the server wants TLS"},
 		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
-		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), anyNet), address, "no server answers there"},
+		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), as[net.Error]), address, "no server answers there"},
 	)...)
 }
 

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+)
+
+// counter counts the outcomes of deliveries for the summary line, and the commands whose result is not recorded yet.
+type counter struct {
+	began time.Time // when the consumer had started
+
+	mu       sync.Mutex // guards what follows
+	outcomes map[dedup.Outcome]int
+	running  int
+	ended    chan struct{} // closed and replaced whenever a run ends
+}
+
+func newCounter() *counter {
+	return &counter{outcomes: map[dedup.Outcome]int{}, ended: make(chan struct{})}
+}
+
+// begin counts a command that has started.
+func (c *counter) begin() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running++
+}
+
+// Observe counts a delivery. The engine calls it after the result was recorded.
+func (c *counter) Observe(_ context.Context, e dedup.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outcomes[e.Outcome]++
+	if e.Outcome == dedup.Ran || e.Outcome == dedup.Failed || dedup.IsNotStarted(e.Err) {
+		c.running--
+		close(c.ended)
+		c.ended = make(chan struct{})
+	}
+}
+
+// wait returns when the result of every started command is recorded, or when ctx ends.
+func (c *counter) wait(ctx context.Context) {
+	for {
+		c.mu.Lock()
+		running, ended := c.running, c.ended
+		c.mu.Unlock()
+		if running <= 0 {
+			return
+		}
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// summary returns the counts and the running time as attributes of a log line.
+func (c *counter) summary() (attrs []any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, o := range []dedup.Outcome{dedup.Ran, dedup.Skipped, dedup.Deferred, dedup.Failed} {
+		attrs = append(attrs, o.String(), c.outcomes[o])
+	}
+	return append(attrs, "seconds", math.Round(time.Since(c.began).Seconds()*1000)/1000)
+}
