@@ -88,13 +88,13 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 	m := member{
 		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: testserver.Shared(t, "DEDUP_TEST_KAFKA"), Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
-		Diary: filepath.Join(t.TempDir(), "handlerLog"),
+		LogFile: filepath.Join(t.TempDir(), "handlerLog"),
 	}
 	if mode == transacted {
 		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 		createTables(t, &m)
 	}
-	if err := os.WriteFile(m.Diary, nil, 0o600); err != nil {
+	if err := os.WriteFile(m.LogFile, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	fleet := []*exec.Cmd{m.start(t), m.start(t), m.start(t)}
@@ -130,7 +130,7 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 			t.Errorf("a consumer ended with %v, want it to end in peace", err)
 		}
 	}
-	got := read(t, m.Diary, all)
+	got := read(t, m.LogFile, all)
 	got.kills, got.copies = kills, copies
 	t.Logf("figure: kafka mode=%q %+v", mode, got)
 	switch mode {

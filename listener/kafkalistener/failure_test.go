@@ -102,7 +102,7 @@ func TestADuplicateWaitsForTheRunningRecord(t *testing.T) {
 
 func TestASlowRecordHoldsUpItsPartitionOnlyWhenTheWindowIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeRig(t, 1), &handlerLog{}, make(chan struct{})
+		r, ran, release := newFakeFixture(t, 1), &handlerLog{}, make(chan struct{})
 		stop := r.start(kafkalistener.Options{Window: 20, Parallel: 4}, func(_ context.Context, m *kgo.Record) error {
 			if string(m.Value) == "a-slow" {
 				<-release
@@ -155,7 +155,7 @@ func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 	}
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
 		synctest.Test(t, func(t *testing.T) {
-			r, ran := newFakeRig(t, 2), &handlerLog{}
+			r, ran := newFakeFixture(t, 2), &handlerLog{}
 			down := &failing{Store: r.store}
 			r.store = down
 			down.down.Store(true)
@@ -176,7 +176,7 @@ func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 
 func TestRunTellsWhichHandlersAreLeftAtItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeRig(t, 1), &handlerLog{}
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
 		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{
 			Key: body, DrainTimeout: time.Minute, Retries: []time.Duration{},
 			Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
@@ -321,7 +321,7 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 		t.Skip("takes several seconds")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeRig(t, 1), &handlerLog{}, fails(1, errTry)
+		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Minute}}
 		stop := r.start(o, func(_ context.Context, m *kgo.Record) error { return fail(string(m.Value)) })
 		r.send("a")
@@ -347,7 +347,7 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 
 func TestAPartitionThatWasPausedGoesOnWhenItComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeRig(t, 2), &handlerLog{}, make(chan struct{})
+		r, ran, release := newFakeFixture(t, 2), &handlerLog{}, make(chan struct{})
 		// A commit that waits for the client's mutex during a hand-over would stop the fake clock.
 		r.kafka = append(r.kafka, kgo.AutoCommitInterval(time.Hour))
 		o := kafkalistener.Options{Window: 3, Order: kafkalistener.OrderPartition}
@@ -373,7 +373,7 @@ func TestAPartitionThatWasPausedGoesOnWhenItComesBack(t *testing.T) {
 
 func TestAPartitionMovesWithItsOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFakeRig(t, 6)
+		r := newFakeFixture(t, 6)
 		handle := func(context.Context, *kgo.Record) error { return nil }
 		r.start(kafkalistener.Options{}, handle)
 		time.Sleep(10 * time.Second)
@@ -390,7 +390,7 @@ func TestAPartitionMovesWithItsOffsets(t *testing.T) {
 
 func TestRetriesOfAnUnknownTopicWaitInABatchAndWithoutAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFakeRig(t, 1)
+		r := newFakeFixture(t, 1)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Parallel: 1, MissingKey: key.MissingDeadLetter}
 		r.start(o, func(context.Context, *kgo.Record) error { return nil })
 		time.Sleep(time.Minute)
@@ -439,7 +439,7 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 
 func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 	var cluster *kfake.Cluster
-	r := newFakeRig(t, 1, func(c *kfake.Cluster) { cluster = c })
+	r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })
 	r.send("a")
 	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
 	if err != nil {
@@ -466,7 +466,7 @@ func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 		t.Skip("takes several seconds")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeRig(t, 1), &handlerLog{}
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
 		records := &noSettlements{Store: r.store}
 		r.store = records
 		records.refuses.Store(true)

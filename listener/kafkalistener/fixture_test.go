@@ -41,7 +41,7 @@ func onEach(t *testing.T, partitions int32, test func(r *fixture)) {
 	t.Parallel()
 	t.Run("kfake", func(t *testing.T) {
 		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { test(newFakeRig(t, partitions)) })
+		synctest.Test(t, func(t *testing.T) { test(newFakeFixture(t, partitions)) })
 	})
 	t.Run("Kafka", func(t *testing.T) {
 		t.Parallel()
@@ -49,8 +49,8 @@ func onEach(t *testing.T, partitions int32, test func(r *fixture)) {
 	})
 }
 
-// newFakeRig is for a bubble of synctest.
-func newFakeRig(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) *fixture {
+// newFakeFixture is for a bubble of synctest.
+func newFakeFixture(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) *fixture {
 	var network kfake.VirtualNetwork
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9092), kfake.ListenFn(network.Listen))
 	if err != nil {

@@ -61,11 +61,11 @@ const (
 
 // member is a process that consumes until it is told to stop, or killed.
 type member struct {
-	Mode                        mode
-	Order                       kafkalistener.Order // if it is reporting
-	Kafka, Redis, MySQL         string
-	Topic, Group, Prefix, Diary string
-	handlerLog                  *os.File
+	Mode                          mode
+	Order                         kafkalistener.Order // if it is reporting
+	Kafka, Redis, MySQL           string
+	Topic, Group, Prefix, LogFile string
+	handlerLog                    *os.File
 }
 
 const (
@@ -77,7 +77,7 @@ func (m *member) consume() (err error) {
 	if m.Mode == reporting {
 		return m.report()
 	}
-	if m.handlerLog, err = os.OpenFile(m.Diary, os.O_APPEND|os.O_WRONLY, 0); err != nil {
+	if m.handlerLog, err = os.OpenFile(m.LogFile, os.O_APPEND|os.O_WRONLY, 0); err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -231,7 +231,7 @@ func (m *member) naive(ctx context.Context, kafka []kgo.Opt) error {
 // dieOnce kills the first process that comes to the first record, which has no copy. Kills at random
 // moments can all miss the hazard: a naive consumer mostly waits for one slow record.
 func (m *member) dieOnce(r *kgo.Record) {
-	if string(r.Value) != "00-0000000" || os.Mkdir(m.Diary+".died", 0o700) != nil {
+	if string(r.Value) != "00-0000000" || os.Mkdir(m.LogFile+".died", 0o700) != nil {
 		return
 	}
 	time.Sleep(time.Second) // for a commit beside the work

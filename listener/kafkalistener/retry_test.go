@@ -19,7 +19,7 @@ import (
 
 func TestARetryIsDueInSpiteOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeRig(t, 1), &handlerLog{}, fails(1, errTry)
+		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{12 * time.Second}}
 		r.send("a")
 		for life, want := range []int{1, 2} {
@@ -54,7 +54,7 @@ func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeRig(t, 1), &handlerLog{}
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
 		records := &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}
 		l, err := kafkalistener.New(r.group, records, kafkalistener.Options{
 			Retries: []time.Duration{}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},

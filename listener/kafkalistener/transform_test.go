@@ -96,7 +96,7 @@ func TestALostAcknowledgementDoublesRecordsWithoutIdempotenceOnly(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var requests int
-				r := newFakeRig(t, 1, func(c *kfake.Cluster) {
+				r := newFakeFixture(t, 1, func(c *kfake.Cluster) {
 					c.Fault(kfake.Fault{
 						Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut,
 						When: func(kmsg.Request) bool { requests++; return requests == 2 },
