@@ -57,9 +57,7 @@ func main() {
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, charge))
-	check(c.Start())
-	<-ctx.Done()
-	check(l.Shutdown(context.Background(), c))
+	check(l.Run(ctx, c))
 }
 
 func check(err error) {

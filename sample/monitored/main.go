@@ -2,7 +2,7 @@
 // service of your own, or to look at them. It needs no server: it makes up its orders, some of them twice and
 // some of them faulty, and keeps the records in a temporary file.
 //
-//	go run -C sample/monitored .
+//	go run ./sample/monitored
 package main
 
 import (
@@ -57,8 +57,9 @@ func run(ctx context.Context, dir string, port net.Listener) {
 
 	observer, err := prommetrics.New(registry, "billing", "orders")
 	check(err)
-	options := dedup.Options{Observer: observer, Gaugers: []dedup.Gauger{sweeper, reconciler}}
-	l := must(dedup.New(records, options)) // with a broker: a listener with Options{Guard: options}
+	options := dedup.Options{Observer: observer, Gaugers: []dedup.Gauger{reconciler}}
+	options.Gaugers = append(options.Gaugers, sweeper) // a listener brings its own sweeper, and its Run also watches
+	l := must(dedup.New(records, options))             // with a broker: a listener with Options{Guard: options}
 	check(observer.Gauges(l))
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 

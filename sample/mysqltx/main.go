@@ -49,9 +49,7 @@ func main() {
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
-	check(c.Start())
-	<-ctx.Done()
-	check(l.Shutdown(context.Background(), c))
+	check(l.Run(ctx, c))
 }
 
 // openDatabase returns the pool that the store and the handlers share.

@@ -62,9 +62,7 @@ func main() {
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
 	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, saveOrder)))
-	check(c.Start())
-	<-ctx.Done()
-	check(l.Shutdown(context.Background(), c))
+	check(l.Run(ctx, c))
 	check(p.Shutdown()) // last, because running handlers need the producer
 }
 

@@ -85,9 +85,7 @@ func main() {
 	check(err)
 	var wg sync.WaitGroup
 	wg.Go(func() { check(r.Run(ctx)) })
-	check(c.Start())
-	<-ctx.Done()
-	check(l.Shutdown(context.Background(), c))
+	check(l.Run(ctx, c))
 	wg.Wait()
 	check(s.producer.Shutdown())
 }
