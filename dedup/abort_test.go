@@ -70,7 +70,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringVerification(t *testing.T) {
 	})
 }
 
-func TestTheContextOfACallbackEndsWithIt(t *testing.T) {
+func TestTheContextOfAHandlerEndsWithIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b")

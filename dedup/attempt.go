@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -10,131 +11,106 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// attempt is one delivery: the machine and what the calls around it need. It
-// lives on the stack until its claim is granted.
+// attempt is one try of a delivery: the protocol state machine, and the data that store calls and events need.
+// It stays on the stack unless its claim is granted.
 type attempt struct {
 	key         store.Key
-	token       store.Owner
+	owner       store.Owner
 	message     uint64
 	redelivered bool
 	fallback    bool
-	machine     protocol.Machine
-	act         protocol.Action // what the machine wants next
-	verifier    Verifier
 	properties  Properties
-	observed    context.Context // from a RunObserver, or nil
+	verifier    Verifier
+	machine     protocol.Machine
+	action      protocol.Action // the next step, as the state machine last returned it
+	observerCtx context.Context // the context that a RunObserver returned for the handler, or nil
 
-	waitTime, claimTime, holdTime, runTime, settleTime time.Duration
+	waitTime, claimTime, storeWaitTime, runTime, settleTime time.Duration
 
-	started time.Duration // when what is measured by runTime began
+	started time.Duration // when the handler or the Verifier was called
 }
 
-// run is an attempt that the scheduler knows, or that belongs to a batch.
+// run is an attempt on the heap, with the state that a running handler needs. Attempts become runs when their
+// claim is granted, when they wait for the store, or when they belong to a batch.
 type run struct {
 	attempt
-	index  int           // in its batch
-	tx     *transaction  // nil for a claim that is kept
-	mu     sync.Mutex    // guards machine while the run is scheduled
-	ctx    runContext    // of what runs under the claim
-	self   [1]*run       // the runs of ctx
-	slot   int           // in the schedule's queue, -1 outside; guarded by schedule.mu
-	wakeAt time.Duration // guarded by schedule.mu
-	since  time.Duration // when it was scheduled; guarded by schedule.mu
-	fence  fence
+	mu       sync.Mutex   // guards the state machine while the lease scheduler can also step it
+	index    int          // the position of the delivery in its batch
+	tx       *transaction // nil unless the handler runs in a transaction
+	ctx      runContext   // the context of the handler and the Verifier
+	self     [1]*run      // the backing array of ctx.runs, which saves an allocation
+	fencing  fencing
+	counter  store.Owner // the owner ID under which this run is counted in the message's attempt record
+	isolated bool        // the run has waited for its turn to run apart from other crash suspects
 
-	counter store.Owner // of the claim that counts the run for its message
-
-	orphaned bool     // counted as such; guarded by schedule.mu
-	renewal  *renewal // on its way, or nil; guarded by schedule.mu
+	// scheduler.mu guards the fields below.
+	heapIndex int           // the position in the scheduler's heap; -1 after removal
+	wakeAt    time.Duration // when the scheduler must tick the state machine next
+	since     time.Duration // when the claim was granted
+	orphaned  bool          // the run is counted in Stats.Orphaned
+	renewal   *renewalCall  // the store call that is renewing this run's lease, or nil
 }
 
-// entered reports whether r is held.
-func (r *run) entered() bool { return r.ctx.parent != nil }
-
-func (r *run) step(in protocol.Input) (act protocol.Action, wake time.Duration) {
+func (r *run) step(in protocol.Input) (action protocol.Action, wakeAt time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.machine.Step(in), r.machine.Wake()
 }
 
-// granted reports whether a has a claim, or runs without one.
-func (a *attempt) granted() bool { return a.act.Kind == protocol.Run || a.act.Kind == protocol.Verify }
-
-// of makes a an attempt of d.
-func (a *attempt) of(d *Delivery) {
+// describe copies the fields that identify the message from a delivery into the attempt.
+func (a *attempt) describe(d *Delivery) {
 	a.key, a.redelivered, a.fallback, a.properties = d.Key, d.Redelivered, d.Fallback, d.Properties
-	a.message, a.waitTime = d.Message, d.waited
+	a.message, a.waitTime = d.Message, d.wait.total
 }
 
-// prepare fills a in and has its machine say whether to claim it at all. outer is what
-// is around ctx.
-func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *attempt, transacts bool) {
-	a.of(d)
+// prepare sets up an attempt for a delivery and starts its state machine. If the delivery must not run, the
+// attempt ends at once as deferred. outer is the context of the handler that makes this delivery, or nil.
+func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *attempt) {
+	a.describe(d)
 	p := d.Policy.WithDefaults()
-	a.machine, a.verifier = protocol.New(p.terms(&g.options, transacts)), p.Verifier
-	if !transacts && p.Mode != Shadow {
-		a.machine.Terms.Grace, a.machine.GraceEnds = g.grace(), d.graceEnds
+	a.machine, a.verifier = protocol.New(p.config(&g.options, d.Tx != nil)), p.Verifier
+	config := &a.machine.Config
+	if d.Tx == nil && p.Mode != Shadow {
+		config.Grace, a.machine.GraceEnds = g.grace, d.wait.graceEnds
 	}
-	if t := &a.machine.Terms; d.MaxWait > 0 {
-		t.Hold = min(t.Hold, max(limits.MinDuration, d.MaxWait-d.since(g.now())))
+	if d.MaxWait > 0 {
+		config.StoreWait = min(config.StoreWait, max(limits.MinDuration, d.MaxWait-d.wait.elapsed(g.now())))
 	}
-	if err := admit(ctx, outer, &a.key, &p); err != nil {
-		a.act = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})
+	if err := g.check(ctx, outer, d, &p); err != nil {
+		a.action = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})
 		return
 	}
-	g.newToken(a)
-	a.act = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
+	a.owner = g.newOwner(a.message)
+	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
 }
 
-// newToken gives a the token of a new claim.
-func (g *Guard) newToken(a *attempt) { a.token = g.node.Plus(g.tokens.Add(1)).For(a.message) }
-
-// admit refuses what no store should see.
-func admit(ctx context.Context, outer *runContext, k *store.Key, p *Policy) error {
-	if err := k.Validate(); err != nil {
-		return err
-	}
-	if !p.sound() {
-		return p.Validate()
-	}
-	if outer.inside(k) {
+// check returns the reason why a delivery must be deferred without a store call, or nil.
+func (g *Guard) check(ctx context.Context, outer *runContext, d *Delivery, p *Policy) error {
+	switch {
+	case d.Err != nil:
+		return d.Err
+	case d.Tx != nil && g.transactor == nil:
+		return ErrTxUnsupported
+	case d.Tx != nil && p.Mode == Shadow:
+		return errShadowTx
+	case !p.valid():
+		return cmp.Or(d.Key.Validate(), p.Validate())
+	case outer != nil && outer.contains(func(r *run) bool { return r.key == d.Key }):
 		return ErrNested
+	}
+	if err := d.Key.Validate(); err != nil {
+		return err
 	}
 	return ctx.Err()
 }
 
-// claimAgain claims as long as the machine wants to.
-func (g *Guard) claimAgain(ctx context.Context, a *attempt) {
-	for a.act.Kind == protocol.Claim {
-		if pause(ctx, a.act.After); !g.barred(ctx, a) {
-			g.claim(ctx, []*attempt{a})
-		}
-	}
+// newOwner returns an unused owner ID that identifies both this guard and the message.
+func (g *Guard) newOwner(message uint64) store.Owner {
+	return g.node.Plus(g.owners.Add(1)).For(message)
 }
 
-// hold puts r under the schedule with a context of its own, and asks the Verifier
-// if the machine wants to.
-func (g *Guard) hold(ctx context.Context, r *run) {
-	g.enter(ctx, r)
-	g.schedule.add(r)
-	g.verify(ctx, r)
-}
-
-// enter gives r a context, out of its caller's, and fences to draw.
-func (g *Guard) enter(ctx context.Context, r *run) {
-	r.self[0] = r
-	r.ctx.parent, r.ctx.runs = ctx, r.self[:]
-	r.started = r.machine.Granted
-	if r.tx == nil && !r.machine.Result.Unprotected {
-		r.fence.guard = g
-	}
-}
-
-// verify asks the Verifier if the machine wants to.
+// verify asks the Verifier whether an earlier attempt has already done the work.
 func (g *Guard) verify(ctx context.Context, r *run) {
-	if r.act.Kind != protocol.Verify {
-		return
-	}
 	r.started = g.now()
 	var finding Finding
 	err := call(&r.ctx, func(ctx context.Context) (err error) {
@@ -143,46 +119,34 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 	})
 	now := g.now()
 	r.runTime, r.started = now-r.started, now
-	r.act, _ = r.step(protocol.Input{Kind: protocol.Verified, Now: now, Finding: finding, Err: err, Aborted: ctx.Err()})
-}
-
-// returned tells the machine how the callback has ended, and counts a failure that was not
-// counted before.
-func (g *Guard) returned(r *run, err error, ending protocol.Ending) {
-	now := g.now()
-	r.runTime += now - r.started
-	r.act, _ = r.step(protocol.Input{
-		Kind: protocol.Returned, Now: now, Err: err, Ending: ending, Aborted: r.ctx.parent.Err(),
+	r.action, _ = r.step(protocol.Input{
+		Kind: protocol.Verified, Now: now, Finding: finding, Err: err, Aborted: ctx.Err(),
 	})
-	if r.act.Kind == protocol.Mark {
-		g.count(context.WithoutCancel(r.ctx.parent), r, false)
+}
+
+// handlerReturned passes the handler's error to the state machine, and counts a failure towards MaxAttempts if
+// the run was not counted before it began. shared says that the handler ran for several messages.
+func (g *Guard) handlerReturned(r *run, err error, shared bool) {
+	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err, Aborted: r.ctx.parent.Err()}
+	if err != nil {
+		in.ErrorKind = errorKind(err, shared)
+	}
+	r.runTime += in.Now - r.started
+	r.action, _ = r.step(in)
+	if r.action.Kind == protocol.CountRun {
+		g.countRun(context.WithoutCancel(r.ctx.parent), r, false)
 	}
 }
 
-// conclude takes r from the schedule and records its end.
+// conclude stops renewing the lease of a run and records its result in the store.
 func (g *Guard) conclude(ctx context.Context, r *run) {
-	if r.entered() {
-		g.schedule.remove(r)
-		r.ctx.cancel(nil)
+	g.scheduler.remove(r)
+	r.ctx.cancel(nil)
+	g.settleWithRetries(ctx, r)
+	if r.isolated {
+		g.isolation.leave(r)
 	}
-	g.settleAgain(ctx, r)
-	g.suspects.leave(r)
-	if r.act.Kind == protocol.Journal {
-		g.redeem(r)
+	if r.action.Kind == protocol.WriteBack {
+		g.awaitWriteBack(r)
 	}
-}
-
-// settleAgain drives r to its end, or to the journal. It is detached from the caller's
-// context: what happened must be recorded although the caller is shutting down.
-func (g *Guard) settleAgain(ctx context.Context, r *run) {
-	if r.act.Kind == protocol.End || r.act.Kind == protocol.Journal {
-		return
-	}
-	began := g.now()
-	ctx = context.WithoutCancel(ctx)
-	for r.act.Kind != protocol.End && r.act.Kind != protocol.Journal {
-		pause(ctx, r.act.After)
-		g.settle(ctx, []*run{r})
-	}
-	r.settleTime += g.now() - began
 }

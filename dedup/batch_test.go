@@ -68,7 +68,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 		}
 		ds := batchOf(t, b, fixedLease(3*time.Second), slow, "a", "b")
 		results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
-			t.Error("the callback ran with less than a third of the lease")
+			t.Error("the handler ran with less than a third of the lease")
 			return nil
 		})
 		for i, r := range results {
@@ -116,7 +116,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 	want(t, results[1], dedup.Ran, nil)
 }
 
-func TestACallbackOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
+func TestAHandlerOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b")
@@ -125,7 +125,7 @@ func TestACallbackOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 				want(t, b.Deliver(ctx, d, mustNotRun(t)), dedup.Deferred, dedup.ErrNested)
 			}
 			if _, ok := dedup.FromContext(ctx); ok {
-				t.Error("a callback for two keys was told of one")
+				t.Error("a handler for two keys was told of one")
 			}
 			if _, err := dedup.FencingToken(ctx); !errors.Is(err, dedup.ErrNoFencingToken) {
 				t.Errorf("fence: got %v, want ErrNoFencingToken", err)
@@ -135,7 +135,7 @@ func TestACallbackOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 	})
 }
 
-func TestALostClaimCancelsTheCallbackOfItsBatch(t *testing.T) {
+func TestALostClaimCancelsTheHandlerOfItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b", "c")

@@ -11,143 +11,181 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// claim sends one claim for each of as, in one call, and tells their machines the answers.
-// Those that then want to take a lapsed claim over go in a second call. It overwrites as. Ask barred before.
-func (g *Guard) claim(ctx context.Context, as []*attempt) {
-	claims := g.claims.Take(len(as))
+// Errors for store calls that the guard does not send. Policy.OnStoreDown treats them like errors of the store.
+var (
+	errBacklogFull = notSent("too many successes wait to be recorded: check the store")
+	errUnrecorded  = notSent("the key has succeeded in this process, but that is not recorded yet")
+	errDown        = notSent("the store is down")
+)
+
+func notSent(reason string) error {
+	return &store.Error{Driver: "dedup", Op: "call", Class: store.NotApplied, Err: errors.New(reason)}
+}
+
+// claimWithRetries sends the claim of one attempt until the state machine stops asking for it.
+func (g *Guard) claimWithRetries(ctx context.Context, a *attempt) {
+	for a.action.Kind == protocol.Claim {
+		pause(ctx, a.action.After)
+		if !g.answerLocally(ctx, a) {
+			g.claim(ctx, []*attempt{a})
+		}
+	}
+}
+
+// claimRuns sends the claims of several runs in one store call, without retries.
+func (g *Guard) claimRuns(ctx context.Context, runs []*run) {
+	attempts := make([]*attempt, 0, len(runs))
+	for _, r := range runs {
+		if !g.answerLocally(ctx, &r.attempt) {
+			attempts = append(attempts, &r.attempt)
+		}
+	}
+	if len(attempts) > 0 {
+		g.claim(ctx, attempts)
+	}
+}
+
+// answerLocally answers a claim without the store, and reports whether it did. It does so if the caller has given
+// up, if the write-back queue has the key or is full, or if shadow mode would wait for a store that is down.
+func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
+	in, config := protocol.Input{Kind: protocol.Claimed}, &a.machine.Config
+	queued, full := g.writeBack.Status(&a.key)
+	queued = queued && !config.Shadow
+	switch {
+	case ctx.Err() != nil:
+		in.Kind, in.Err = protocol.Aborted, ctx.Err()
+	case config.Shadow && g.reachability.IsDown():
+		in.Err = errDown
+	case queued && config.RunUnprotected: // with an error, RunUnprotected would run this duplicate
+		in.ClaimResult.State = store.Done
+	case queued:
+		in.Err = errUnrecorded
+	case full && !config.RunUnprotected: // RunUnprotected does not promise to record successes
+		in.Err = errBacklogFull
+	default:
+		return false
+	}
+	in.Now, in.Jitter = g.now(), rand.Float64()
+	a.action = a.machine.Step(in)
+	return true
+}
+
+// claim sends the claims of the attempts in one store call and passes the answers to their state machines.
+// Attempts that may then take over an expired claim do so in a second call. The slice is overwritten.
+func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
+	claims := g.claims.Take(len(attempts))
 	defer g.claims.Give(claims)
-	for i, a := range as {
-		(*claims)[i] = a.request()
+	for i, a := range attempts {
+		config := &a.machine.Config
+		(*claims)[i] = store.Claim{
+			Key: a.key, Owner: a.owner, Lease: config.Lease, AttemptRetention: config.AttemptRetention,
+			NoTakeOver: a.machine.NoTakeOver(), Err: protocol.ErrNoResult,
+		}
 	}
-	if delay := g.options.Linger; len(as) == 1 && delay > 0 && g.schedule.running() {
-		c := &(*claims)[0] // which must not look slow
-		c.Linger = min(delay, c.Lease/20, g.options.CallTimeout/20)
+	if linger := g.options.Linger; len(attempts) == 1 && linger > 0 && g.scheduler.stats().Running > 0 {
+		c := &(*claims)[0]
+		c.Linger = min(linger, c.Lease/20, g.options.CallTimeout/20) // a longer wait would make the store look slow
 	}
-	call, done := g.deadline(ctx)
+	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	sent := g.now()
 	g.store.Claim(call, *claims)
-	now := g.now()
-	takeOvers := 0
-	for i, a := range as {
+	now, takeOvers := g.now(), 0
+	for i, a := range attempts {
 		c := &(*claims)[i]
 		in := protocol.Input{
-			Kind: protocol.Claimed, Now: now, Sent: sent, Verdict: c.Result, Err: c.Err, Jitter: jitter(c.Err),
-			Aborted: ctx.Err(), Down: c.Err != nil && g.circuit.isDown(), Doubted: g.doubted(&a.machine.Terms),
+			Kind: protocol.Claimed, Now: now, Sent: sent, ClaimResult: c.Result, Err: c.Err, Aborted: ctx.Err(),
+			LossSuspected: a.verifier != nil && g.mayHaveLost(&a.machine.Config),
 		}
-		if !g.instant {
-			in.StoreReturned = g.reach.noteClaim(in, c.Lease)
+		if c.Err != nil {
+			in.Jitter, in.StoreDown = rand.Float64(), g.breaker.IsOpen()
 		}
-		a.claimTime, a.act = now-a.machine.Began, a.machine.Step(in)
+		if g.grace > 0 {
+			g.reachability.ObserveClaim(&in, c.Lease)
+		}
+		a.claimTime, a.action = now-a.machine.Began, a.machine.Step(in)
 		if c.NoTakeOver && !a.machine.NoTakeOver() {
-			as[takeOvers] = as[i]
+			attempts[takeOvers] = attempts[i]
 			takeOvers++
 		}
 	}
 	if takeOvers > 0 {
-		g.claim(ctx, as[:takeOvers])
+		g.claim(ctx, attempts[:takeOvers])
 	}
 }
 
-// Errors of calls that are not sent. The outage policy decides about them as about an error of the store.
-var (
-	errFull    = notSent(errBacklogFull)
-	errPending = notSent(errUnrecorded)
-	errDown    = notSent(errors.New("the store is down"))
-)
-
-func notSent(why error) error {
-	return &store.Error{Driver: "dedup", Op: "call", Class: store.NotApplied, Err: why}
-}
-
-// barred answers a claim that must not be sent, and reports whether it did: the caller has gone, the
-// journal has the key or is full, or shadow mode would wait for a store that is down.
-func (g *Guard) barred(ctx context.Context, a *attempt) bool {
-	in, terms := protocol.Input{Kind: protocol.Claimed}, &a.machine.Terms
-	unrecorded := !terms.Shadow && g.journal.has(&a.key)
-	switch {
-	case ctx.Err() != nil:
-		in.Kind, in.Err = protocol.Aborted, ctx.Err()
-	case terms.Shadow && g.reach.isDown():
-		in.Err = errDown
-	case unrecorded && terms.Bare: // an error would let the duplicate run
-		in.Verdict.State = store.Done
-	case unrecorded:
-		in.Err = errPending
-	case g.journal.full() && !terms.Bare: // RunUnprotected promises no record
-		in.Err = errFull
-	default:
-		return false
+// settleWithRetries records the result of a run until it has ended or must go to the write-back queue. It ignores
+// the cancellation of ctx, because the result must be recorded even while the caller shuts down.
+func (g *Guard) settleWithRetries(ctx context.Context, r *run) {
+	if r.action.Kind == protocol.End || r.action.Kind == protocol.WriteBack {
+		return
 	}
-	in.Now, in.Jitter = g.now(), jitter(in.Err)
-	a.act = a.machine.Step(in)
-	return true
-}
-
-func (a *attempt) request() store.Claim {
-	t := &a.machine.Terms
-	return store.Claim{
-		Key: a.key, Owner: a.token, Lease: t.Lease, AttemptRetention: t.AttemptRetention, NoTakeOver: a.machine.NoTakeOver(),
-		Err: protocol.ErrNoVerdict,
+	began := g.now()
+	ctx = context.WithoutCancel(ctx)
+	for r.action.Kind != protocol.End && r.action.Kind != protocol.WriteBack {
+		pause(ctx, r.action.After)
+		g.settle(ctx, []*run{r})
 	}
+	r.settleTime += g.now() - began
 }
 
-// ends are what settling actions ask of the store.
-var ends = [...]store.End{
+// storeEnds maps the protocol's actions that end a claim to the store operations that perform them.
+var storeEnds = [...]store.End{
 	protocol.Complete: store.Complete, protocol.Release: store.Release,
 	protocol.Abandon: store.Release, protocol.DeadLetter: store.DeadLetter,
 }
 
-// settle makes one try to end each of rs as its machine wants, in one call, and tells the
-// machines the answers.
-func (g *Guard) settle(ctx context.Context, rs []*run) {
-	if rs = g.skipShadow(rs); len(rs) == 0 {
+// settle completes, releases or dead-letters the claims of the runs in one store call, and passes the answers to
+// their state machines. The same call settles the attempt record of each counted run that did not succeed.
+func (g *Guard) settle(ctx context.Context, runs []*run) {
+	if slices.ContainsFunc(runs, func(r *run) bool { return r.machine.Config.Shadow }) && g.reachability.IsDown() {
+		runs = g.skipShadow(runs)
+	}
+	if len(runs) == 0 {
 		return
 	}
-	settlements := g.settlements.Take(len(rs))
+	settlements := g.settlements.Take(len(runs))
 	defer g.settlements.Give(settlements)
-	for i, r := range rs {
+	for i, r := range runs {
 		s := store.Settlement{
-			Key: r.key, Owner: r.token, End: ends[r.act.Kind], Retention: r.machine.Terms.Retention, Ran: r.machine.HasRun,
-			Err: protocol.ErrNoVerdict, // unless the store answers
+			Key: r.key, Owner: r.owner, End: storeEnds[r.action.Kind], Retention: r.machine.Config.Retention,
+			Ran: r.machine.HasRun, Err: protocol.ErrNoResult,
 		}
 		(*settlements)[i] = s
 		if r.machine.Counted && s.End != store.Complete {
-			s.Key, s.Owner, s.Ran = r.key.OfMessage(r.message), r.counter, r.machine.Blames()
+			s.Key, s.Owner, s.Ran = r.key.OfMessage(r.message), r.counter, r.machine.CountsAsAttempt()
 			*settlements = append(*settlements, s)
 		}
 	}
-	call, done := g.deadline(ctx)
+	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	g.store.Settle(call, *settlements)
-	now, counts := g.now(), (*settlements)[len(rs):]
-	for i, r := range rs {
+	now, counts := g.now(), (*settlements)[len(runs):]
+	for i, r := range runs {
 		s := &(*settlements)[i]
 		if s.Err != nil {
-			g.reach.note(now, r.machine.Terms.Lease, s.Err)
+			g.reachability.Observe(now, r.machine.Config.Lease, s.Err)
 		}
 		if r.machine.Counted && s.End != store.Complete {
-			if s.Err == nil && !r.machine.Blames() && !errors.Is(counts[0].Err, store.ErrNotOwner) {
-				s.Err = counts[0].Err // or what is to be given back would count
+			if s.Err == nil && !r.machine.CountsAsAttempt() && !errors.Is(counts[0].Err, store.ErrNotOwner) {
+				s.Err = counts[0].Err // retry until the count is undone, or the run would use up an attempt
 			}
 			counts = counts[1:]
 		}
-		r.act, _ = r.step(protocol.Input{
-			Kind: protocol.Settled, Now: now, Completion: s.Result, Err: s.Err, Jitter: jitter(s.Err),
-			Down: s.Err != nil && g.journal.fails(),
-		})
+		in := protocol.Input{Kind: protocol.Settled, Now: now, CompleteResult: s.Result, Err: s.Err}
+		if s.Err != nil {
+			in.Jitter, in.StoreDown = rand.Float64(), g.writeBack.Failing()
+		}
+		r.action, _ = r.step(in)
 	}
 }
 
-// skipShadow keeps runs in shadow mode from waiting for a store that is down, and returns the others. Their
-// successes go to the journal, whose calls find out when the store is back.
-func (g *Guard) skipShadow(rs []*run) (others []*run) {
-	if !slices.ContainsFunc(rs, func(r *run) bool { return r.machine.Terms.Shadow }) || !g.reach.isDown() {
-		return rs
-	}
-	for _, r := range rs {
-		if r.machine.Terms.Shadow {
-			r.act, _ = r.step(protocol.Input{Kind: protocol.Settled, Now: g.now(), Err: errDown})
+// skipShadow fails the settlement of runs in shadow mode without calling a store that is down, and returns the
+// other runs. Their successes go to the write-back queue, whose retries find out when the store is back.
+func (g *Guard) skipShadow(runs []*run) (others []*run) {
+	for _, r := range runs {
+		if r.machine.Config.Shadow {
+			r.action, _ = r.step(protocol.Input{Kind: protocol.Settled, Now: g.now(), Err: errDown})
 		} else {
 			others = append(others, r)
 		}
@@ -155,7 +193,7 @@ func (g *Guard) skipShadow(rs []*run) (others []*run) {
 	return others
 }
 
-// pause waits for d or until ctx ends.
+// pause sleeps for the given time, or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return
@@ -166,12 +204,4 @@ func pause(ctx context.Context, d time.Duration) {
 	case <-t.C:
 	case <-ctx.Done():
 	}
-}
-
-// jitter draws only where it is used: after a failure.
-func jitter(err error) float64 {
-	if err == nil {
-		return 0
-	}
-	return rand.Float64()
 }

@@ -15,7 +15,7 @@ type classedError struct {
 
 func (e *classedError) Unwrap() error { return e.error }
 
-// WithClass gives the error of a callback a class, such as "currency is empty". dedupctl and the live
+// WithClass gives the error of a handler a class, such as "currency is empty". dedupctl and the live
 // page group failed keys by it. The class is saved in the store, the text of err is not: use a fixed
 // text without data of the message. It is cut after 80 characters. WithClass of a nil err is nil.
 func WithClass(class string, err error) error {
@@ -50,7 +50,7 @@ func ClassOf(err error) string {
 	for ; err != nil; err = errors.Unwrap(err) {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
 		switch from, _, _ := strings.Cut(name, "."); from {
-		case "errors", "fmt", "dedup", "listener": // their types only wrap, or hold a text
+		case "errors", "fmt", "dedup", "listener": // the error types of these packages say nothing about the cause
 		default:
 			return name
 		}

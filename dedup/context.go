@@ -11,98 +11,99 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// runContext is a callback's context: that of its caller, ended also by cancel,
-// which knows the runs that the callback is for. What it takes to end a context
-// is made when somebody asks for it, which most callbacks never do.
+// runContext is the context of a handler. It ends with the caller's context or when the claim ends, and it carries
+// the runs that the handler is called for. The cancellable context behind it is created only when needed, because
+// most handlers never look at Done.
 type runContext struct {
 	parent context.Context
 	runs   []*run
 
-	mu    sync.Mutex      // guards what follows
-	real  context.Context // nil until somebody needs it
-	end   context.CancelCauseFunc
-	over  bool
-	cause error
-	wider *runContext // of a callback for several runs, which ends with each of them
+	mu          sync.Mutex      // guards the fields below
+	inner       context.Context // the cancellable context; nil until it is needed
+	cancelInner context.CancelCauseFunc
+	cancelled   bool
+	cause       error
+	batch       *runContext // the context of the batch handler, which is cancelled with any of its runs; or nil
 }
 
 type runKey struct{}
 
-// cancel ends the context with cause; only the first call counts.
+// cancel ends the context with the given cause. Only the first call has an effect.
 func (c *runContext) cancel(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
+	if c.cancelled {
 		return
 	}
-	c.over, c.cause = true, cause
-	if c.end != nil {
-		c.end(cause)
+	c.cancelled, c.cause = true, cause
+	if c.cancelInner != nil {
+		c.cancelInner(cause)
 	}
-	if c.wider != nil {
-		c.wider.cancel(cause)
+	if c.batch != nil {
+		c.batch.cancel(cause)
 	}
 }
 
-// widen has w end with c, even if c has ended already.
-func (c *runContext) widen(w *runContext) {
+// propagateTo makes the context of a batch handler end when this context is cancelled, or at once if it already is.
+func (c *runContext) propagateTo(batch *runContext) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
-		w.cancel(c.cause)
+	if c.cancelled {
+		batch.cancel(c.cause)
 		return
 	}
-	c.wider = w
+	c.batch = batch
 }
 
-// need makes the real context. The caller holds mu.
-func (c *runContext) need() context.Context {
-	if c.real == nil {
-		c.real, c.end = context.WithCancelCause(c.parent)
-		if c.over {
-			c.end(c.cause)
+// cancellable returns the cancellable context, and creates it on first use. The caller holds mu.
+func (c *runContext) cancellable() context.Context {
+	if c.inner == nil {
+		c.inner, c.cancelInner = context.WithCancelCause(c.parent)
+		if c.cancelled {
+			c.cancelInner(c.cause)
 		}
 	}
-	return c.real
+	return c.inner
 }
 
-// Deadline is the caller's.
+// Deadline returns the deadline of the caller's context.
 func (c *runContext) Deadline() (time.Time, bool) { return c.parent.Deadline() }
 
-// Done is closed when the caller's context has ended or cancel was called.
+// Done is closed when the caller's context or the claim has ended.
 func (c *runContext) Done() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.need().Done()
+	return c.cancellable().Done()
 }
 
-// Err tells whether Done is closed.
+// Err returns nil until Done is closed. It does not create the cancellable context for a handler that still
+// runs.
 func (c *runContext) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.real != nil || c.over {
-		return c.need().Err()
+	if c.inner != nil || c.cancelled {
+		return c.cancellable().Err()
 	}
 	return c.parent.Err()
 }
 
-// Value finds the runs and otherwise asks the caller's context; the real one has
-// the cause, too.
+// Value returns the runContext itself for runKey, and otherwise the caller's value. It goes through the
+// cancellable context if there is one, because context.Cause finds the cause that way.
 func (c *runContext) Value(key any) any {
 	if key == (runKey{}) {
 		return c
 	}
 	c.mu.Lock()
 	ctx := c.parent
-	if c.real != nil || c.over {
-		ctx = c.need()
+	if c.inner != nil || c.cancelled {
+		ctx = c.cancellable()
 	}
 	c.mu.Unlock()
 	return ctx.Value(key)
 }
 
-// call runs fn in its own goroutine and returns its error, its panic or its
-// runtime.Goexit as an error.
+// call runs a function in its own goroutine and waits for it. A panic or runtime.Goexit is returned as an
+// error.
 func call(ctx context.Context, fn func(context.Context) error) error {
 	var end struct {
 		sync.WaitGroup
@@ -111,15 +112,15 @@ func call(ctx context.Context, fn func(context.Context) error) error {
 	end.Add(1)
 	go func() {
 		defer end.Done()
-		perform(func() error { return fn(ctx) }, func(err error) { end.err = err })
+		protect(func() error { return fn(ctx) }, func(err error) { end.err = err })
 	}()
 	end.Wait()
 	return end.err
 }
 
-// perform calls fn and tells done how it ended. After a runtime.Goexit it does
-// not return.
-func perform(fn func() error, done func(error)) {
+// protect calls fn and passes its error to done. A panic or runtime.Goexit becomes an error too; after Goexit
+// the goroutine still ends.
+func protect(fn func() error, done func(error)) {
 	err := ErrGoexit // stays when fn neither returns nor panics
 	defer func() {
 		if v := recover(); v != nil {
@@ -130,33 +131,33 @@ func perform(fn func() error, done func(error)) {
 	err = fn()
 }
 
-// around is the context of the innermost callback that ctx belongs to, or nil.
-func around(ctx context.Context) *runContext {
+// enclosing returns the context of the innermost handler that ctx is derived from, or nil outside a handler.
+func enclosing(ctx context.Context) *runContext {
 	c, _ := ctx.Value(runKey{}).(*runContext)
 	return c
 }
 
-// inside reports whether c, or a callback around it, runs k.
-func (c *runContext) inside(k *store.Key) bool {
-	for ; c != nil; c = around(c.parent) {
-		if slices.ContainsFunc(c.runs, func(r *run) bool { return r.key == *k }) {
+// contains reports whether this handler, or any handler that encloses it, has a run that matches.
+func (c *runContext) contains(match func(*run) bool) bool {
+	for ; c != nil; c = enclosing(c.parent) {
+		if slices.ContainsFunc(c.runs, match) {
 			return true
 		}
 	}
 	return false
 }
 
-// Running describes the claim under which a callback runs.
+// Running describes the claim under which a handler runs.
 type Running struct {
 	Key         store.Key
 	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish
 	Unprotected bool // there is no claim, because of RunUnprotected
 }
 
-// FromContext returns the claim of the callback that ctx was passed to. It returns false
-// outside a callback, and in a callback that runs for several keys.
+// FromContext returns the claim of the handler that ctx was passed to. It returns false
+// outside a handler, and in a handler that runs for several keys.
 func FromContext(ctx context.Context) (Running, bool) {
-	r := only(ctx)
+	r := currentRun(ctx)
 	if r == nil {
 		return Running{}, false
 	}
@@ -165,49 +166,47 @@ func FromContext(ctx context.Context) (Running, bool) {
 	return Running{r.key, r.machine.Result.Attempt, r.machine.Result.Unprotected}, true
 }
 
-func only(ctx context.Context) *run {
-	c := around(ctx)
+// currentRun returns the run of the handler that ctx belongs to. It returns nil outside a handler, and in a
+// handler for several messages.
+func currentRun(ctx context.Context) *run {
+	c := enclosing(ctx)
 	if c == nil || len(c.runs) != 1 {
 		return nil
 	}
 	return c.runs[0]
 }
 
-// errNoFencingToken says that [FencingToken] has no number to return: ctx is not the context of a callback
-// for one key, or the callback runs without a claim.
-var errNoFencingToken = errors.New("dedup: no fence: want the context of a callback for one claimed key")
+var errNoFencingToken = errors.New("dedup: no fencing token: want the context of a handler for one claimed key")
 
-type fence struct {
-	guard *Guard     // nil if there is nothing to draw from
-	mu    sync.Mutex // held while drawing
-	value int64
+// fencing caches the fencing token of a run.
+type fencing struct {
+	guard *Guard     // nil if the run cannot have a fencing token: it is unprotected or in a transaction
+	mu    sync.Mutex // held while the token is fetched from the store
+	token int64      // 0 until it is fetched
 }
 
-// FencingToken returns a number that rises with every run of the callback's key. Send it with your
+// FencingToken returns a number that rises with every run of the handler's key. Send it with your
 // writes and let your database refuse a lower one: it comes from an earlier run that was
 // frozen or cut off. All calls in one run return the same number. Safe for concurrent use.
-// If the claim is lost, it fails with [store.ErrNotOwner].
+// If the claim is lost, it fails with [store.ErrNotOwner]. It also fails outside a handler for
+// one key, in a transaction, and in a run without a claim.
 func FencingToken(ctx context.Context) (int64, error) {
-	r := only(ctx)
-	if r == nil || r.fence.guard == nil {
+	r := currentRun(ctx)
+	if r == nil || r.fencing.guard == nil {
 		return 0, errNoFencingToken
 	}
-	r.fence.mu.Lock()
-	defer r.fence.mu.Unlock()
-	if r.fence.value != 0 {
-		return r.fence.value, nil
+	f := &r.fencing
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.token != 0 {
+		return f.token, nil
 	}
-	v, err := r.fence.guard.draw(ctx, r)
+	call, done := f.guard.deadlines.Limit(ctx)
+	defer done()
+	token, err := f.guard.store.FencingToken(call, r.key, r.owner)
 	if err != nil {
 		return 0, err
 	}
-	r.fence.value = v
-	return v, nil
-}
-
-// draw draws a fence. Repeating that is safe: fences may have gaps.
-func (g *Guard) draw(ctx context.Context, r *run) (int64, error) {
-	ctx, done := g.deadline(ctx)
-	defer done()
-	return g.store.FencingToken(ctx, r.key, r.token)
+	f.token = token
+	return token, nil
 }

@@ -66,14 +66,14 @@ func TestAChildOfARunContextEndsWithIt(t *testing.T) {
 
 func TestAWiderContextEndsWithTheFirstOfItsMembers(t *testing.T) {
 	before, after, wide := newRunContext(t.Context()), newRunContext(t.Context()), newRunContext(t.Context())
-	after.widen(wide)
+	after.propagateTo(wide)
 	after.cancel(ErrMaxConsumeTime)
 	if got := context.Cause(wide); got != ErrMaxConsumeTime {
 		t.Errorf("cause: got %v, want %v", got, ErrMaxConsumeTime)
 	}
 	late := newRunContext(t.Context())
 	before.cancel(ErrLeaseLost)
-	before.widen(late)
+	before.propagateTo(late)
 	if got := context.Cause(late); got != ErrLeaseLost {
 		t.Errorf("cause: got %v, want %v", got, ErrLeaseLost)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// quickly makes the guard expect quick callbacks.
+// quickly makes the guard expect quick handlers.
 func quickly(t *testing.T, b *bench) {
 	t.Helper()
 	results := deliverEach(t.Context(), b, ofKeys("q1", "q2"), 2, func(context.Context, int) error { return nil })
@@ -29,12 +29,12 @@ func TestASlowBatchAfterAQuickOneStillRunsInParallel(t *testing.T) {
 			return nil
 		})
 		if took := time.Since(began); took > time.Second+10*time.Millisecond {
-			t.Errorf("six callbacks of 1s, six at once, took %v", took)
+			t.Errorf("six handlers of 1s, six at once, took %v", took)
 		}
 	})
 }
 
-func TestCallbacksOfABatchMayWaitForEachOther(t *testing.T) {
+func TestHandlersOfABatchMayWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		quickly(t, b)
@@ -49,7 +49,7 @@ func TestCallbacksOfABatchMayWaitForEachOther(t *testing.T) {
 	})
 }
 
-func TestACallbackThatExitsItsGoroutineStopsNoOther(t *testing.T) {
+func TestAHandlerThatExitsItsGoroutineStopsNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		quickly(t, b)
@@ -67,7 +67,7 @@ func TestACallbackThatExitsItsGoroutineStopsNoOther(t *testing.T) {
 	})
 }
 
-func TestRunTimeIsThatOfTheCallbackAlone(t *testing.T) {
+func TestRunTimeIsThatOfTheHandlerAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var most atomic.Int64
 		g := guardWith(t, dedup.Options{Observer: dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {

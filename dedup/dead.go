@@ -14,12 +14,12 @@ import (
 // markPause is the time between two tries to mark a dead letter.
 const markPause = 200 * time.Millisecond
 
-// MarkDead has dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until the key
-// is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
+// MarkDead makes dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until
+// the key is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
 //
 // The mark keeps no message from running. MarkDead does nothing if the delivery never claimed the key or lost
-// its lease, or if the key is done or has another owner by now. It takes up to [Options].ClaimTimeout, and only
-// logs a failure.
+// its lease, or if the key is done or has another owner by now. It takes up to [Options].ClaimTimeout, and
+// only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	if r.Outcome.Finished() || r.Attempt == 0 || errors.Is(r.Err, ErrLeaseLost) {
 		return
@@ -28,28 +28,24 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	defer cancel()
 	p := d.Policy.WithDefaults()
 	claim := store.Claim{
-		Key: d.Key, Owner: g.node.Plus(g.tokens.Add(1)).For(d.Message).AsDead(),
+		Key: d.Key, Owner: g.newOwner(d.Message).AsDead(),
 		Lease: limits.MinDuration, AttemptRetention: max(p.Retention, p.AttemptRetention), NoTakeOver: true,
 	}
-	err := g.markDead(ctx, claim)
+	err := writeDeadMark(ctx, g.store, claim)
 	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
 		pause(ctx, markPause)
-		err = g.markDead(ctx, claim)
+		err = writeDeadMark(ctx, g.store, claim)
 	}
 	if err != nil {
-		g.log(ctx, slog.LevelWarn, func() (string, []slog.Attr) {
-			return "dedup: a dead letter could not be marked, so dedupctl may not show it", []slog.Attr{
-				slog.String("key", d.Key.String()), slog.Any("error", err),
-				slog.String("remedy", "to run it again: dedupctl replay "+d.Key.String()),
-			}
-		})
+		g.logger.log(ctx, slog.LevelWarn, "dedup: a dead letter could not be marked, so dedupctl may not show it",
+			slog.String("key", d.Key.String()), slog.Any("error", err), replayRemedy(d.Key))
 	}
 }
 
-// markDead claims a key and gives it back, which leaves the token in its record. The lease is over at once, so
-// the key is free even if the release fails.
-func (g *Guard) markDead(ctx context.Context, c store.Claim) error {
-	one := single.Of(g.store)
+// writeDeadMark claims the key with an owner ID that is marked as dead, and releases it, which leaves that ID
+// in the record. The lease is so short that the key is free even if the release fails.
+func writeDeadMark(ctx context.Context, s store.Store, c store.Claim) error {
+	one := single.Of(s)
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State == store.Claimed {
 		err = one.Release(ctx, c.Key, c.Owner, false)

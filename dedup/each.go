@@ -8,199 +8,184 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
-// gatherTime is how long the end of a callback waits for others of its batch,
-// so that they are recorded in one call. A crash in between repeats the effect.
-const gatherTime = 5 * time.Millisecond
+const (
+	// gatherTime is how long the result of a handler waits for others of its batch, so that one store call records
+	// them all. A crash in this time makes the handler run again.
+	gatherTime = 5 * time.Millisecond
+	// quickBatchTime is the total handler time below which a batch counts as quick. After a quick batch, the next
+	// one starts with a single worker and gets more only if it has not ended after this time.
+	quickBatchTime = 100 * time.Microsecond
+)
 
 // deliverEach calls the handler separately for each message whose key it can claim.
 func (b *batch) deliverEach(ctx context.Context, indices []int) {
 	began := b.guard.now()
-	b.runEach(ctx, b.acquire(ctx, indices))
+	b.runEach(ctx, b.claim(ctx, indices))
 	b.deliverWaiting(ctx, began, indices, b.Parallel)
 }
 
 func (b *batch) runEach(ctx context.Context, runs []*run) {
 	g := b.guard
-	c := crew{
-		guard: g, ctx: ctx, batch: b, limit: b.Parallel, left: len(runs),
-		begun: make(chan struct{}, 1), over: make(chan struct{}),
+	w := workers{
+		batch: b, ctx: ctx, unfinished: len(runs), singleWorker: g.quickBatch.Load(),
+		firstEnded: make(chan struct{}, 1), allEnded: make(chan struct{}),
+		queued: make([]*run, 0, len(runs)), ended: make([]*run, 0, len(runs)),
 	}
-	held := wanting(runs, protocol.Hold) // before any of them can run
-	c.admit(runs)
-	var working sync.WaitGroup
-	defer working.Wait() // also if the store panics: the caller may use ds again
-	if len(held) > 0 {
-		working.Go(func() {
-			g.waitOut(ctx, held, g.claimRuns, func(answered []*run) {
-				g.schedule.addAll(ctx, answered)
-				working.Go(func() {
-					g.verifyAll(ctx, answered)
-					c.join(answered)
+	waiting := withAction(runs, protocol.WaitForStore) // read the actions before any worker can change them
+	if w.singleWorker {
+		w.submit(runs, 1)
+	} else {
+		w.submit(runs, b.Parallel)
+	}
+	var background sync.WaitGroup
+	defer background.Wait() // even if the store panics, the caller may reuse its deliveries afterwards
+	if len(waiting) > 0 {
+		background.Go(func() {
+			g.waitForStore(ctx, waiting, g.claimRuns, func(resumed []*run) {
+				g.scheduler.add(ctx, resumed...)
+				background.Go(func() {
+					b.verify(ctx, resumed)
+					w.submit(resumed, b.Parallel)
 				})
 			})
 		})
 	}
 	for {
-		group, over := c.gather()
-		if over {
-			b.finish(ctx, group)
+		ended, last := w.gather()
+		if last {
+			b.finish(ctx, ended)
 			return
 		}
-		working.Go(func() { b.finish(ctx, group) })
+		background.Go(func() { b.finish(ctx, ended) })
 	}
 }
 
-// patience is how long one worker is left alone with the callbacks of a batch
-// when those of the batch before were quick.
-const patience = 100 * time.Microsecond
+// workers is the pool of goroutines that run the handlers of one batch. Starting a goroutine costs more than a
+// quick handler does, so after a quick batch the pool begins with a single worker.
+type workers struct {
+	batch        *batch
+	ctx          context.Context
+	singleWorker bool // the pool is still limited to one worker; only the batch's own goroutine uses this field
 
-// crew runs the callbacks of one batch. To start a goroutine for each would cost
-// more than a quick callback does, so after a quick batch one worker begins and
-// the others come only if it is not through soon.
-type crew struct {
-	guard *Guard
-	ctx   context.Context
-	batch *batch
-	limit int  // of workers
-	alone bool // one worker is left alone for now
+	firstEnded chan struct{} // receives a value when the list of ended runs stops being empty
+	allEnded   chan struct{} // closed when every run of the batch has ended
 
-	begun chan struct{} // filled when a run is there to be gathered
-	over  chan struct{} // closed when all runs are
-
-	mu      sync.Mutex // guards what follows
-	waiting []*run     // for a worker
-	ended   []*run     // to be gathered
-	left    int        // not ended
-	working int
-	busy    time.Duration // the time in callbacks
+	mu          sync.Mutex // guards the fields below
+	queued      []*run     // runs that wait for a worker
+	ended       []*run     // runs whose results wait to be recorded
+	unfinished  int        // how many runs of the batch have not ended
+	active      int        // how many workers are running
+	handlerTime time.Duration
 }
 
-// admit gives the crew its runs, but for those that are held.
-func (c *crew) admit(runs []*run) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.waiting, c.ended = make([]*run, 0, len(runs)), make([]*run, 0, len(runs))
+// submit queues the runs that need their handler, marks the others as ended, and grows the pool to the given size.
+// It ignores runs that still wait for the store.
+func (w *workers) submit(runs []*run, size int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, r := range runs {
-		if r.act.Kind != protocol.Hold {
-			c.take(r)
+		switch r.action.Kind {
+		case protocol.WaitForStore:
+		case protocol.Run:
+			w.queued = append(w.queued, r)
+		default:
+			w.markEnded(r)
 		}
 	}
-	if c.alone = c.guard.quick.Load(); c.alone {
-		c.hire(1)
-	} else {
-		c.hire(c.limit)
+	w.grow(size)
+}
+
+// grow starts workers until the pool has the given size, but no more than there are queued runs. The caller holds mu.
+func (w *workers) grow(size int) {
+	for range min(size-w.active, len(w.queued)) {
+		w.active++
+		go w.work()
 	}
 }
 
-// join gives the crew runs that were held.
-func (c *crew) join(runs []*run) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, r := range runs {
-		c.take(r)
-	}
-	c.hire(c.limit)
-}
-
-// take has r run, or end if it needs no callback. The caller holds mu, and hires.
-func (c *crew) take(r *run) {
-	if r.act.Kind == protocol.Run {
-		c.waiting = append(c.waiting, r)
-	} else {
-		c.end(r)
-	}
-}
-
-// hire brings the crew to n workers, but no more than there is work for. The
-// caller holds mu.
-func (c *crew) hire(n int) {
-	for range min(n-c.working, len(c.waiting)) {
-		c.working++
-		go c.work()
-	}
-}
-
-// work runs callbacks until none waits. When a callback ends the goroutine, by
-// runtime.Goexit, another worker goes on.
-func (c *crew) work() {
+// work runs handlers until the queue is empty. If a handler calls runtime.Goexit, a new worker replaces this one.
+func (w *workers) work() {
 	var r *run
 	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.working--; r != nil {
-			c.end(r)
-			c.hire(c.working + 1)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.active--
+		if r != nil {
+			w.markEnded(r)
+			w.grow(w.active + 1)
 		}
 	}()
-	for r = c.next(nil); r != nil; r = c.next(r) {
-		c.guard.begin(c.ctx, r)
-		if c.guard.queue(c.ctx, r); r.act.Kind == protocol.Run {
-			ctx := c.guard.announce(r)
-			perform(func() error { return c.batch.handle(ctx, r.index) }, func(err error) { c.guard.returned(r, err, endingOf(err)) })
+	g := w.batch.guard
+	for r = w.next(nil); r != nil; r = w.next(r) {
+		g.begin(w.ctx, r)
+		g.isolate(w.ctx, r)
+		if r.action.Kind == protocol.Run {
+			ctx := g.observeRun(r)
+			protect(func() error { return w.batch.handle(ctx, r.index) }, func(err error) { g.handlerReturned(r, err, false) })
 		}
 	}
 }
 
-// next ends r, if there is one, and returns the next run that waits, or nil.
-func (c *crew) next(r *run) *run {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if r != nil {
-		c.end(r)
+// next marks the worker's previous run as ended, if it had one, and returns the next queued run or nil.
+func (w *workers) next(previous *run) (r *run) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if previous != nil {
+		w.markEnded(previous)
 	}
-	if len(c.waiting) == 0 {
-		return nil
+	if len(w.queued) > 0 {
+		r, w.queued = w.queued[0], w.queued[1:]
 	}
-	r, c.waiting = c.waiting[0], c.waiting[1:]
 	return r
 }
 
-// end hands r over to be gathered. The caller holds mu.
-func (c *crew) end(r *run) {
-	c.ended = append(c.ended, r)
-	c.busy += r.runTime
-	if c.left--; c.left == 0 {
-		close(c.over)
-	} else if len(c.ended) == 1 {
+// markEnded adds a run to those whose results wait to be recorded. The caller holds mu.
+func (w *workers) markEnded(r *run) {
+	w.ended = append(w.ended, r)
+	w.handlerTime += r.runTime
+	w.unfinished--
+	if w.unfinished == 0 {
+		close(w.allEnded)
+	} else if len(w.ended) == 1 {
 		select {
-		case c.begun <- struct{}{}:
-		default: // it is still filled
+		case w.firstEnded <- struct{}{}:
+		default: // the previous signal has not been received yet
 		}
 	}
 }
 
-// gather waits for a run that has ended, and for a moment for more of them.
-// over tells that these are the last.
-func (c *crew) gather() (group []*run, over bool) {
-	var gathered, lonely <-chan time.Time
-	begun, wait := c.begun, gatherTime
-	if c.alone { // the worker will be through in a moment, and need not wake anybody before
-		begun, lonely, wait = nil, time.After(patience), gatherTime-patience
+// gather waits until a run has ended, then up to gatherTime for more, and returns them. last says that the whole
+// batch has ended. If a single worker is not through after quickBatchTime, gather starts the other workers.
+func (w *workers) gather() (ended []*run, last bool) {
+	var gathered, tooSlow <-chan time.Time
+	firstEnded, wait := w.firstEnded, gatherTime
+	if w.singleWorker { // the batch will probably end in a moment, so do not wake up for its first result
+		firstEnded, tooSlow, wait = nil, time.After(quickBatchTime), gatherTime-quickBatchTime
 	}
 	for {
 		select {
-		case <-c.over:
-			return c.collect(), true
-		case <-begun:
+		case <-w.allEnded:
+			return w.takeEnded(), true
+		case <-firstEnded:
 			gathered = time.After(wait)
 		case <-gathered:
-			return c.collect(), false
-		case <-lonely:
-			c.alone, begun = false, c.begun
-			c.mu.Lock()
-			c.hire(c.limit)
-			c.mu.Unlock()
+			return w.takeEnded(), false
+		case <-tooSlow:
+			w.singleWorker, firstEnded = false, w.firstEnded
+			w.submit(nil, w.batch.Parallel)
 		}
 	}
 }
 
-func (c *crew) collect() []*run {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.left == 0 && c.guard.quick.Load() != (c.busy < patience) {
-		c.guard.quick.Store(c.busy < patience)
+// takeEnded returns and clears the list of ended runs. At the end of the batch it also saves whether that was quick.
+func (w *workers) takeEnded() []*run {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	quickBatch, quick := &w.batch.guard.quickBatch, w.handlerTime < quickBatchTime
+	if w.unfinished == 0 && quickBatch.Load() != quick {
+		quickBatch.Store(quick)
 	}
-	group := c.ended
-	c.ended = nil
-	return group
+	ended := w.ended
+	w.ended = nil
+	return ended
 }

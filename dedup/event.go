@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Event describes one delivery after its end. It never holds the message's body.
+// Event describes one delivery that has ended. It never holds the message's body.
 type Event struct {
 	Key         store.Key
 	Redelivered bool // the broker said that it had delivered this message before
@@ -16,7 +16,7 @@ type Event struct {
 	WaitTime      time.Duration // waiting for another run of the key in this process, see BusyWait
 	ClaimTime     time.Duration // claiming the key, retries and StoreWaitTime included
 	StoreWaitTime time.Duration // waiting for a store that did not answer
-	RunTime       time.Duration // in the callback and the Verifier
+	RunTime       time.Duration // in the handler and the Verifier
 	SettleTime    time.Duration // recording the end, retries included
 
 	// Prevented says that the delivery was skipped because its key was done; in shadow mode, that it would
@@ -50,11 +50,11 @@ type Observer interface {
 	Observe(ctx context.Context, e Event)
 }
 
-// RunObserver is an [Observer] that also learns when a callback begins, as a tracer must.
+// RunObserver is an [Observer] that also learns when a handler begins, as a tracer must.
 type RunObserver interface {
 	Observer
-	// ObserveRun is called before a callback for one message, with an event that has no result yet. It
-	// returns ctx or a context derived from it. The callback gets that, and so does Observe.
+	// ObserveRun is called before a handler for one message, with an event that has no result yet. It
+	// returns ctx or a context derived from it. The handler gets that, and so does Observe.
 	ObserveRun(ctx context.Context, e Event) context.Context
 }
 

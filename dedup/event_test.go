@@ -67,7 +67,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 		"skipped": {dedup.Result{Outcome: dedup.Skipped}, "DEBUG skipped"},
 		"busy": {
 			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), RetryAfter: time.Second},
-			"DEBUG deferred left=1s error=…",
+			"DEBUG deferred retry_after=1s error=…",
 		},
 		"parked":      {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered}, "WARN deferred error=… remedy=…"},
 		"corrupt":     {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, "ERROR deferred error=… remedy=…"},
@@ -79,7 +79,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 		"unrecorded": {
 			dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: errBoom}, "ERROR ran unrecorded=true error=…",
 		},
-		"rearmed": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped rearmed=true"},
+		"rearmed": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped expiry_restored=true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -30,7 +30,7 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 			})
 		}
 		if _, err := dedup.FencingToken(t.Context()); !errors.Is(err, dedup.ErrNoFencingToken) {
-			t.Errorf("outside a callback: got %v, want ErrNoFencingToken", err)
+			t.Errorf("outside a handler: got %v, want ErrNoFencingToken", err)
 		}
 	})
 }

@@ -97,7 +97,7 @@ func fail(context.Context) error    { return errBoom }
 
 func mustNotRun(t *testing.T) func(context.Context) error {
 	return func(context.Context) error {
-		t.Error("the callback ran")
+		t.Error("the handler ran")
 		return nil
 	}
 }
@@ -135,7 +135,7 @@ func TestACopyOfRunningWorkIsDeferredWithTheRemainingLease(t *testing.T) {
 	})
 }
 
-func TestAFailedCallbackRunsAgainAtOnceAsTheNextAttempt(t *testing.T) {
+func TestAFailedHandlerRunsAgainAtOnceAsTheNextAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
@@ -159,7 +159,7 @@ func TestPanicsAndGoexitBecomeErrorsAndReleaseTheKey(t *testing.T) {
 		want(t, r, dedup.Failed, errBoom)
 		var p *dedup.PanicError
 		if !errors.As(r.Err, &p) || !strings.Contains(string(p.Stack), "TestPanicsAndGoexit") {
-			t.Fatalf("got %v, want a PanicError with the callback's stack", r.Err)
+			t.Fatalf("got %v, want a PanicError with the handler's stack", r.Err)
 		}
 		r = b.Deliver(t.Context(), d, func(context.Context) error { runtime.Goexit(); return nil })
 		want(t, r, dedup.Failed, dedup.ErrGoexit)
@@ -167,7 +167,7 @@ func TestPanicsAndGoexitBecomeErrorsAndReleaseTheKey(t *testing.T) {
 	})
 }
 
-func TestACallbackLongerThanItsLeaseIsRenewedAndRunsOnce(t *testing.T) {
+func TestAHandlerLongerThanItsLeaseIsRenewedAndRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
@@ -236,7 +236,7 @@ func TestALateFailureReleasesNothing(t *testing.T) {
 	})
 }
 
-func TestALostLeaseCancelsTheCallback(t *testing.T) {
+func TestALostLeaseCancelsTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
@@ -350,7 +350,7 @@ func TestADeferredTakeOverGivesItsAttemptBack(t *testing.T) {
 	})
 }
 
-func TestACallbackCannotDeliverItsOwnKey(t *testing.T) {
+func TestAHandlerCannotDeliverItsOwnKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
@@ -398,7 +398,7 @@ func TestABatchRunsOnceForTheAcquiredMessages(t *testing.T) {
 			want(t, results[i], outcome, nil)
 		}
 		deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
-			t.Error("the callback ran without an acquired message")
+			t.Error("the handler ran without an acquired message")
 			return nil
 		})
 		if calls.Load() != 1 {
@@ -411,7 +411,7 @@ func TestABatchRunsOnceForTheAcquiredMessages(t *testing.T) {
 type noRenewals struct{ store.Store }
 
 // Libraries for graphics and devices do so.
-func TestACallbackMayLeaveItsThreadLocked(t *testing.T) {
+func TestAHandlerMayLeaveItsThreadLocked(t *testing.T) {
 	b := newBench(t, nil)
 	want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, func(context.Context) error {
 		runtime.LockOSThread()

@@ -121,7 +121,7 @@ func TestOutageRunRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			if running, _ := dedup.FromContext(ctx); !running.Unprotected {
-				t.Error("the callback is not told that it runs unprotected")
+				t.Error("the handler is not told that it runs unprotected")
 			}
 			if _, err := dedup.FencingToken(ctx); !errors.Is(err, dedup.ErrNoFencingToken) {
 				t.Errorf("fence: got %v, want ErrNoFencingToken", err)
@@ -151,7 +151,7 @@ func TestALeaseIsKeptThroughAShortOutage(t *testing.T) {
 		})
 		want(t, r, dedup.Ran, nil)
 		if r.Cancelled {
-			t.Error("the callback was cancelled")
+			t.Error("the handler was cancelled")
 		}
 	})
 }

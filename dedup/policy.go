@@ -23,11 +23,11 @@ const (
 	// up one retry.
 	RetryLater
 	// RunUnprotected runs messages without protection and tries to record them afterwards. Only
-	// for callbacks that may run twice.
+	// for handlers that may run twice.
 	RunUnprotected
 )
 
-// String is the policy's name in configuration files.
+// String is the action's name in configuration files.
 func (o StoreDownAction) String() string {
 	switch o {
 	case WaitForStore:
@@ -47,7 +47,7 @@ const (
 	// Enforce skips duplicates.
 	Enforce Mode = iota + 1
 	// Shadow is for a first deployment: every message runs, and [Stats].Duplicates counts
-	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsumeTime, Keep and
+	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsumeTime, Retention and
 	// AttemptRetention count. When the store fails, the calls that are under way wait for CallTimeout.
 	// Later messages do not ask it until it is back. Transactions are not supported.
 	Shadow
@@ -77,22 +77,28 @@ type Finding = store.Finding
 const (
 	Unknown     = store.FindingUnknown // cannot tell; the message is deferred
 	Happened    = store.Happened       // the work is done; the key is recorded as done without a run
-	NotHappened = store.NotHappened    // the work is not done; the callback runs
+	NotHappened = store.NotHappened    // the work is not done; the handler runs
 )
 
-// Policy says how the messages of one topic are treated. Zero fields take the
-// Default constants.
+// Policy says how the messages of one topic are treated. Zero fields take their defaults.
 type Policy struct {
-	Lease            time.Duration // how long a key stays blocked when its consumer dies; renewed every third of it
-	MaxConsumeTime   time.Duration // longest time from the claim to the callback's end; then its context is cancelled
-	Retention        time.Duration // how long a finished key is remembered
-	AttemptRetention time.Duration // how long attempts of an unfinished key are remembered; ≥ longest delay + lease
+	// Lease is how long a key stays blocked when its consumer dies: by default 30 s, at least 10 ms. It is renewed
+	// every third of that time. A Lease equal to MaxConsumeTime is never renewed, as in the Java library.
+	Lease time.Duration
+	// MaxConsumeTime is the longest time from the claim to the end of the handler; then the handler's context
+	// is cancelled. The default is 10 minutes.
+	MaxConsumeTime time.Duration
+	// Retention is how long a done key is remembered. The default is 24 hours.
+	Retention time.Duration
+	// AttemptRetention is how long the attempts of a key that is not done are remembered. The default is 3 hours;
+	// it should exceed the longest retry delay plus Lease.
+	AttemptRetention time.Duration
 
-	MaxAttempts int             // runs before an unfinished message goes to the dead-letter queue; 0: no limit
+	MaxAttempts int             // runs before a message goes to the dead-letter queue; 0: no limit
 	Mode        Mode            // whether duplicates are skipped or only counted
 	OnStoreDown StoreDownAction // what happens to messages while the store is down
-	StoreWait   time.Duration   // how long a success waits for the store, and with WaitForStore a new message
-	BusyWait    time.Duration   // how long a message waits while another consumer has its key; 0: it is deferred at once
+	StoreWait   time.Duration   // how long a success, and with WaitForStore a claim, waits for the store; default 100 s
+	BusyWait    time.Duration   // how long a message waits while another consumer has its key; 0: deferred at once
 	Verifier    Verifier        // optional: asked before an interrupted key runs again, and after a Loss before any run
 }
 
@@ -105,21 +111,11 @@ func (p Policy) WithDefaults() Policy {
 	if p.Lease == 0 {
 		p.Lease = min(settings.Lease, p.MaxConsumeTime)
 	}
-	if p.Retention == 0 {
-		p.Retention = settings.Retention
-	}
-	if p.AttemptRetention == 0 {
-		p.AttemptRetention = max(settings.AttemptRetention, p.Lease)
-	}
-	if p.Mode == 0 {
-		p.Mode = Enforce
-	}
-	if p.OnStoreDown == 0 {
-		p.OnStoreDown = WaitForStore
-	}
-	if p.StoreWait == 0 {
-		p.StoreWait = settings.StoreWait
-	}
+	p.Retention = cmp.Or(p.Retention, settings.Retention)
+	p.AttemptRetention = cmp.Or(p.AttemptRetention, max(settings.AttemptRetention, p.Lease))
+	p.Mode = cmp.Or(p.Mode, Enforce)
+	p.OnStoreDown = cmp.Or(p.OnStoreDown, WaitForStore)
+	p.StoreWait = cmp.Or(p.StoreWait, settings.StoreWait)
 	return p
 }
 
@@ -145,12 +141,13 @@ func (p Policy) Over(base Policy) Policy {
 // allowed. Its errors wrap [store.ErrInvalid].
 func (p Policy) Validate() error {
 	p = p.WithDefaults()
-	if p.sound() {
+	if p.valid() {
 		return nil
 	}
 	var errs []error
 	bad := func(field string, value any, format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: Policy.%w", store.ErrInvalid, settings.Invalid(field, value, format, args...)))
+		invalid := settings.Invalid(field, value, format, args...)
+		errs = append(errs, fmt.Errorf("%w: Policy.%w", store.ErrInvalid, invalid))
 	}
 	for _, f := range []struct {
 		name string
@@ -180,34 +177,35 @@ func (p Policy) Validate() error {
 	return errors.Join(errs...)
 }
 
-// sound is Validate without its messages, for the path of every message.
-func (p *Policy) sound() bool {
+// valid makes the same checks as Validate without building error messages, so that every delivery can afford
+// it.
+func (p *Policy) valid() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
 	return within(p.Lease, settings.MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
 		within(p.Retention, limits.MinDuration) && within(p.AttemptRetention, limits.MinDuration) &&
-		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) && p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected &&
-		p.Mode >= Enforce && p.Mode <= Shadow
+		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) &&
+		p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected && p.Mode >= Enforce && p.Mode <= Shadow
 }
 
-// terms are what the protocol needs of p and o.
-func (p *Policy) terms(o *Options, transacts bool) protocol.Terms {
-	t := protocol.Terms{
+// config translates the policy and the guard's options into the settings of the protocol state machine.
+func (p *Policy) config(o *Options, inTx bool) protocol.Config {
+	c := protocol.Config{
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, AttemptRetention: p.AttemptRetention, Retention: p.Retention,
-		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordLimit: p.StoreWait,
-		Bare: p.OnStoreDown == RunUnprotected, MaxAttempts: p.MaxAttempts, Verifies: p.Verifier != nil, Transacts: transacts,
+		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordWait: p.StoreWait,
+		MaxAttempts: p.MaxAttempts, HasVerifier: p.Verifier != nil, InTx: inTx,
 	}
 	switch p.OnStoreDown {
 	case WaitForStore:
-		t.Hold = p.StoreWait
+		c.StoreWait = p.StoreWait
 	case RunUnprotected:
-		t.RecordLimit = o.SettleTimeout
+		c.RunUnprotected, c.RecordWait = true, o.SettleTimeout
 	}
-	if transacts { // its lease is a row lock, and a rollback leaves no attempt behind
-		t.Lease, t.Bare, t.MaxAttempts = p.MaxConsumeTime, false, 0
+	if inTx { // a transaction holds a row lock instead of a lease, and its rollback leaves no attempt to count
+		c.Lease, c.RunUnprotected, c.MaxAttempts = p.MaxConsumeTime, false, 0
 	}
 	if p.Mode == Shadow {
-		t.Shadow, t.Bare, t.Hold, t.MaxAttempts, t.Verifies, t.ClaimTimeout = true, true, 0, 0, false, 0
-		t.SettleTimeout, t.RecordLimit = 0, 0
+		c.Shadow, c.RunUnprotected, c.HasVerifier, c.MaxAttempts = true, true, false, 0
+		c.StoreWait, c.ClaimTimeout, c.SettleTimeout, c.RecordWait = 0, 0, 0, 0
 	}
-	return t
+	return c
 }

@@ -70,7 +70,7 @@ func TestARenewalThatFailsIsRepeatedATwelfthOfTheLeaseLater(t *testing.T) {
 	})
 }
 
-func TestThousandsOfCallbacksShareTheirRenewals(t *testing.T) {
+func TestThousandsOfHandlersShareTheirRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counted := &slowRenewals{delay: time.Millisecond}
 		b := newBench(t, func(s store.Store) store.Store { counted.Store = s.(*memstore.Store); return counted })
@@ -86,12 +86,12 @@ func TestThousandsOfCallbacksShareTheirRenewals(t *testing.T) {
 		}
 		all.Wait()
 		if calls := counted.calls.Load(); calls > 30 {
-			t.Errorf("renewals: got %d calls for 3000 callbacks of 4 s, want a few each second", calls)
+			t.Errorf("renewals: got %d calls for 3000 handlers of 4 s, want a few each second", calls)
 		}
 	})
 }
 
-// holdFor is a callback that takes d or ends with its context.
+// holdFor is a handler that takes d or ends with its context.
 func holdFor(d time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {

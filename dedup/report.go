@@ -4,41 +4,78 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
+	"runtime/debug"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Gauges returns the numbers of [Guard.Stats] for metrics and tools, with those of the store and of
-// [Options].Gaugers. Of two with one name the first counts.
-func (g *Guard) Gauges() []store.Gauge {
-	s, longest := g.Stats(), time.Duration(0)
-	for _, d := range g.schedule.longest(1) {
-		longest = d
+// report passes an ended attempt to the counters, the observer and the log, wakes the deliveries that wait for its
+// key, and returns its result.
+func (g *Guard) report(ctx context.Context, a *attempt) Result {
+	e := Event{
+		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: Result(a.machine.Result),
+		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
+		SettleTime: a.settleTime, properties: a.properties,
 	}
-	all := []store.Gauge{
-		{Name: "running", Help: "Handlers that are running.", Value: float64(s.Running)},
-		{Name: "longest_run_seconds", Help: "How long the oldest handler has been running.", Value: longest.Seconds()},
-		{Name: "orphaned", Help: "Handlers that ignore their cancelled context.", Value: float64(s.Orphaned)},
-		{Name: "waiting_for_store", Help: "Messages that wait for the store.", Value: float64(s.WaitingForStore)},
-		{Name: "waiting", Help: "Messages that wait for their key.", Value: float64(s.Waiting)},
-		{Name: "pending_writes", Help: "Successes that are not recorded yet.", Value: float64(s.PendingWrites)},
-		{Name: "losses_total", Help: "Times the store may have lost records.", Value: float64(g.losses.count.Load())},
+	e.Prevented = e.Duplicate()
+	if e.Prevented {
+		g.duplicates.Add(1)
 	}
-	for _, part := range g.options.Gaugers {
-		for _, gauge := range part.Gauges() {
-			if !slices.ContainsFunc(all, func(other store.Gauge) bool { return other.Name == gauge.Name }) {
-				all = append(all, gauge)
-			}
+	if w := g.reports.Load(); w != nil {
+		countEvent(w, &e, a.machine.Config.Retention)
+	}
+	if g.options.Observer != nil {
+		observerCtx := ctx
+		if a.observerCtx != nil {
+			observerCtx = context.WithoutCancel(a.observerCtx)
 		}
+		g.callObserver(ctx, func() { g.options.Observer.Observe(observerCtx, e) })
 	}
-	return all
+	g.waiters.Notify(&a.key)
+	g.logEvent(ctx, &e)
+	return e.Result
 }
 
-// tally adds a delivery to the next report. A note about its error lasts for keep.
-func tally(w *report.Writer, e *Event, keep time.Duration) {
+// reportUnclaimed reports a delivery of a batch whose result was decided without a claim of its own.
+func (g *Guard) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
+	var a attempt
+	a.describe(d)
+	a.machine.Result = protocol.Result(r)
+	return g.report(ctx, &a)
+}
+
+// observeRun tells a RunObserver that the run's handler is about to start, and returns the handler's context.
+func (g *Guard) observeRun(r *run) context.Context {
+	var ctx context.Context = &r.ctx
+	if g.runObserver == nil {
+		return ctx
+	}
+	g.callObserver(ctx, func() {
+		e := Event{Key: r.key, Redelivered: r.redelivered, Fallback: r.fallback, properties: r.properties}
+		if derived := g.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
+			ctx, r.observerCtx = derived, derived
+		}
+	})
+	return ctx
+}
+
+// callObserver calls the user's observer. A panic is logged and does not affect the delivery.
+func (g *Guard) callObserver(ctx context.Context, observe func()) {
+	defer func() {
+		if v := recover(); v != nil {
+			g.logger.log(ctx, slog.LevelError, "dedup: observer panicked",
+				slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+		}
+	}()
+	observe()
+}
+
+// countEvent adds a delivery to the counts that Watch saves for dedupctl. If the delivery failed, it also saves the
+// class of the error for the given retention.
+func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	var c report.Counts
 	switch e.Outcome {
 	case Ran:
@@ -55,36 +92,44 @@ func tally(w *report.Writer, e *Event, keep time.Duration) {
 	}
 	w.Count(e.Key, c)
 	switch {
-	case keep == 0 || e.Err == nil:
+	case retention == 0 || e.Err == nil:
 	case e.Outcome == Failed:
-		w.AddMetadata(e.Key, report.MetaError, ClassOf(e.Err), keep)
+		w.AddMetadata(e.Key, report.MetaError, ClassOf(e.Err), retention)
 	case e.Attempt > 0 && errors.Is(e.Err, ErrDeadLettered):
-		w.AddMetadata(e.Key, report.MetaDead, "crashed too often", keep)
+		w.AddMetadata(e.Key, report.MetaDead, "crashed too often", retention)
 	}
 }
 
-// longRuns is how many running keys a report names.
-const longRuns = 10
-
-// sendReport leaves the counts in the store, if Watch was called.
-func (g *Guard) sendReport(ctx context.Context) {
-	w := g.reports.Load()
-	if w == nil {
+// logEvent logs an ended delivery. Lines that only say that the store is down are rate-limited.
+func (g *Guard) logEvent(ctx context.Context, e *Event) {
+	defer func() { _ = recover() }() // a panic of the log handler cannot be logged
+	level := e.level()
+	if !g.options.Logger.Enabled(ctx, level) {
 		return
 	}
-	s := report.State{Gauges: map[string]float64{}, Longest: g.schedule.longest(longRuns), Ended: !g.watching.Load()}
-	for _, gauge := range g.Gauges() {
-		s.Gauges[gauge.Name] = gauge.Value
+	text := "dedup: delivery " + e.Outcome.String()
+	if kind, ok := e.outageKind(); ok {
+		g.logger.logLimited(ctx, level, kind, text, e.attrs()...)
+		return
 	}
-	if layers, ok := store.As[report.Cacher](g.store); ok {
-		s.Cache = layers.Cache()
+	g.logger.log(ctx, level, text, e.attrs()...)
+}
+
+// level returns the log level of an event: error if an operator must act, warning if the delivery failed or was
+// disturbed, info for a duplicate in shadow mode, and debug otherwise.
+func (e *Event) level() slog.Level {
+	switch {
+	case e.Outcome == Deferred && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
+		return slog.LevelError
+	case e.Shadow && e.Duplicate():
+		return slog.LevelInfo
+	case e.Shadow && e.Outcome == Ran && !e.Unrecorded:
+		return slog.LevelDebug
+	case e.Unrecorded && !e.Unprotected, e.ExpiryRestored, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
+		return slog.LevelError
+	case e.Outcome == Failed, e.Unprotected, e.Cancelled,
+		e.Outcome == Deferred && !errors.Is(e.Err, ErrBusy):
+		return slog.LevelWarn
 	}
-	call, done := g.deadline(ctx)
-	defer done()
-	if err := w.Send(call, s); err != nil && ctx.Err() == nil {
-		g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ErrorClassOf(err)}, func() (string, []slog.Attr) {
-			return "dedup: the counts for dedupctl could not be saved; messages are not affected",
-				[]slog.Attr{slog.Any("error", err)}
-		})
-	}
+	return slog.LevelDebug
 }

@@ -9,25 +9,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Outcome is what became of one delivery. Acknowledge the message only if its method
+// Outcome is how one delivery ended. Acknowledge the message only if its method
 // Finished returns true. The zero Outcome is invalid and must be treated like Deferred.
 type Outcome = protocol.Outcome
 
 // The outcomes of a delivery.
 const (
-	Ran      = protocol.Ran      // the callback ran and succeeded: acknowledge
+	Ran      = protocol.Ran      // the handler ran and succeeded: acknowledge
 	Skipped  = protocol.Skipped  // the work was done before: acknowledge
 	Deferred = protocol.Deferred // nothing ran, or nothing is recorded: try again later, do not acknowledge
-	Failed   = protocol.Failed   // the callback ran and failed: do not acknowledge
+	Failed   = protocol.Failed   // the handler ran and failed: do not acknowledge
 )
 
 // Result describes how one delivery ended.
 type Result struct {
 	Outcome        Outcome
-	Err            error                // why it was deferred or failed; with Ran, why it could not be recorded
+	Err            error                // why it was deferred or failed; with Ran, why the success is not recorded
 	RetryAfter     time.Duration        // Deferred: how long another consumer may keep the key; 0: unknown
 	Attempt        int                  // number of this attempt, from 1; 0: the key was not claimed
-	CompleteResult store.CompleteResult // what Complete found; zero if nothing was recorded
+	CompleteResult store.CompleteResult // what the store found when it recorded the success; else zero
 
 	Unprotected bool // ran without a claim, because of RunUnprotected or shadow mode
 	Shadow      bool // in shadow mode, which skips nothing
@@ -35,9 +35,9 @@ type Result struct {
 	// Shadow mode and unprotected runs do not wait that long. This process goes on recording it,
 	// and does not run its duplicates. Acknowledge the message if the Outcome says so: it is
 	// Deferred with a Verifier and after [Guard.StopWaiting]. If the message comes again, let that
-	// be after Left.
+	// be after RetryAfter.
 	Unrecorded     bool
-	Cancelled      bool // the callback's context was cancelled because its claim had ended
+	Cancelled      bool // the handler's context was cancelled because its claim had ended
 	ExpiryRestored bool // the record had lost its expiry and was given a new one
 }
 
@@ -50,12 +50,12 @@ func (r *Result) Duplicate() bool {
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
 func (r *Result) Dead() bool { return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) }
 
-// Causes with which the context of a running callback is cancelled.
+// Causes with which the context of a running handler is cancelled.
 var (
-	// ErrLeaseLost says that another consumer may run the key now. If the callback then fails,
+	// ErrLeaseLost says that another consumer may run the key now. If the handler then fails,
 	// [Result].Err wraps it, too: the failure is not the message's fault.
 	ErrLeaseLost = protocol.ErrLeaseLost
-	// ErrMaxConsumeTime says that the callback took longer than [Policy].MaxConsumeTime.
+	// ErrMaxConsumeTime says that the handler took longer than [Policy].MaxConsumeTime.
 	ErrMaxConsumeTime = protocol.ErrMaxConsumeTime
 )
 
@@ -68,20 +68,20 @@ var (
 	// ErrCorrupt says that the record of the key is damaged.
 	ErrCorrupt = protocol.ErrCorrupt
 	// ErrDraining is wrapped when a delivery would have to wait after [Guard.StopWaiting].
-	ErrDraining = errors.New("dedup: draining")
-	// ErrNested says that a callback delivered its own key again.
-	ErrNested = errors.New("dedup: key is already claimed by the surrounding callback")
+	ErrDraining = protocol.ErrDraining
+	// ErrNested says that a handler delivered its own key again.
+	ErrNested = errors.New("dedup: key is already claimed by the surrounding handler")
 	// ErrExhausted is wrapped when a message has used up its retries without failing and
 	// goes to the dead-letter queue.
 	ErrExhausted = errors.New("dedup: no retries left: the message goes to the dead-letter queue")
-	// ErrGoexit says that the callback ended its goroutine instead of returning.
-	ErrGoexit = errors.New("dedup: callback called runtime.Goexit")
+	// ErrGoexit says that the handler ended its goroutine instead of returning.
+	ErrGoexit = errors.New("dedup: handler called runtime.Goexit")
 )
 
-// PanicError is the error of a callback that panicked.
+// PanicError is the error of a handler that panicked.
 type PanicError struct {
-	Value any    // what the callback panicked with
-	Stack []byte // where
+	Value any    // the value that the handler passed to panic
+	Stack []byte // the handler's stack at the panic
 }
 
 // Error shows the value, cut after 200 bytes, without the stack.
@@ -90,7 +90,7 @@ func (e *PanicError) Error() string {
 	if len(s) > 200 {
 		s = s[:200] + "…"
 	}
-	return "dedup: callback panicked: " + s
+	return "dedup: handler panicked: " + s
 }
 
 // Unwrap returns the value if it is an error.
@@ -99,79 +99,62 @@ func (e *PanicError) Unwrap() error {
 	return err
 }
 
-type permanentError struct{ err error }
+// marked is a handler's error with a mark that changes how the guard treats it. The type parameter is the mark.
+type marked[Mark any] struct{ error }
 
-// Permanent marks the error of a callback if a retry cannot help. The message goes to the
-// dead-letter queue at once. Permanent(nil) is nil.
-func Permanent(err error) error {
+func (e *marked[Mark]) Unwrap() error { return e.error }
+
+type (
+	permanent   struct{}
+	notStarted  struct{}
+	alreadyDone struct{}
+)
+
+func mark[Mark any](err error) error {
 	if err == nil {
 		return nil
 	}
-	return &permanentError{err}
+	return &marked[Mark]{err}
 }
 
-func (e *permanentError) Error() string { return e.err.Error() }
-func (e *permanentError) Unwrap() error { return e.err }
+func hasMark[Mark any](err error) bool {
+	_, ok := errors.AsType[*marked[Mark]](err)
+	return ok
+}
+
+// Permanent marks the error of a handler if a retry cannot help. The message goes to the
+// dead-letter queue at once. Permanent(nil) is nil.
+func Permanent(err error) error { return mark[permanent](err) }
 
 // IsPermanent reports whether err, or an error it wraps, came from [Permanent].
-func IsPermanent(err error) bool {
-	var p *permanentError
-	return errors.As(err, &p)
-}
+func IsPermanent(err error) bool { return hasMark[permanent](err) }
 
-type notStartedError struct{ err error }
-
-// NotStarted marks the error of a callback that has not begun its work. The message comes
+// NotStarted marks the error of a handler that has not begun its work. The message comes
 // again, and the attempt does not count. NotStarted(nil) is nil.
-func NotStarted(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &notStartedError{err}
-}
-
-func (e *notStartedError) Error() string { return e.err.Error() }
-func (e *notStartedError) Unwrap() error { return e.err }
+func NotStarted(err error) error { return mark[notStarted](err) }
 
 // IsNotStarted reports whether err, or an error it wraps, came from [NotStarted].
-func IsNotStarted(err error) bool {
-	var n *notStartedError
-	return errors.As(err, &n)
-}
+func IsNotStarted(err error) bool { return hasMark[notStarted](err) }
 
-type alreadyDoneError struct{ err error }
-
-// AlreadyDone marks the error of a callback that found its work done, such as the
+// AlreadyDone marks the error of a handler that found its work done, such as the
 // duplicate-key error of a unique index in your own table. The key is recorded as done and
 // the message does not come again. AlreadyDone(nil) is nil.
-func AlreadyDone(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &alreadyDoneError{err}
-}
+func AlreadyDone(err error) error { return mark[alreadyDone](err) }
 
-func (e *alreadyDoneError) Error() string { return e.err.Error() }
-func (e *alreadyDoneError) Unwrap() error { return e.err }
+// IsAlreadyDone reports whether err, or an error it wraps, came from [AlreadyDone].
+func IsAlreadyDone(err error) bool { return hasMark[alreadyDone](err) }
 
-// IsAlreadyDone reports whether err, or an error it wraps, came from
-// [AlreadyDone].
-func IsAlreadyDone(err error) bool {
-	var a *alreadyDoneError
-	return errors.As(err, &a)
-}
-
-// endingOf tells the protocol what the error of a callback is marked with.
-func endingOf(err error) protocol.Ending {
+// errorKind classifies a handler's error for the state machine. shared says that the handler ran for several messages.
+func errorKind(err error, shared bool) protocol.ErrorKind {
 	switch {
-	case err == nil:
-		return 0
 	case IsAlreadyDone(err):
-		return protocol.FoundDone
+		return protocol.AlreadyDone
 	case IsNotStarted(err):
-		return protocol.NeverBegan
+		return protocol.NotStarted
 	case IsPermanent(err):
-		return protocol.Hopeless
+		return protocol.PermanentError
+	case shared:
+		return protocol.BatchError
 	}
 	return 0
 }

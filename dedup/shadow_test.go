@@ -16,7 +16,7 @@ import (
 )
 
 // traffic delivers copies of keys until each is acknowledged, as a broker does, and
-// returns how many callbacks succeeded. Some fail at first.
+// returns how many handlers succeeded. Some fail at first.
 func traffic(t *testing.T, b *bench, mode dedup.Mode, deliver deliverAll) (effects int) {
 	t.Helper()
 	var succeeded atomic.Int32
@@ -107,7 +107,7 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
 		})
 	})
-	t.Run("a callback over its limits", func(t *testing.T) {
+	t.Run("a handler over its limits", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, nil)
 			want(t, b.Deliver(t.Context(), shadow(), func(ctx context.Context) error {

@@ -24,11 +24,11 @@ type crowd struct {
 
 	mu    sync.Mutex // guards what follows
 	live  map[store.Key]context.Context
-	ended map[store.Key]bool // a callback succeeded
+	ended map[store.Key]bool // a handler succeeded
 	runs  int
 }
 
-// enter is called by a callback when it starts, with the keys that it runs.
+// enter is called by a handler when it starts, with the keys that it runs.
 func (c *crowd) enter(ctx context.Context, keys []store.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,11 +58,11 @@ func (c *crowd) finished(k store.Key) bool {
 	return c.ended[k]
 }
 
-// callback behaves at random.
-func (c *crowd) callback(ctx context.Context, r *rand.Rand, keys []store.Key) (err error) {
+// handler behaves at random.
+func (c *crowd) handler(ctx context.Context, r *rand.Rand, keys []store.Key) (err error) {
 	c.enter(ctx, keys)
 	defer func() { c.leave(ctx, keys, err) }()
-	err = errBoom // stays when the callback panics or ends its goroutine
+	err = errBoom // stays when the handler panics or ends its goroutine
 	switch r.IntN(10) {
 	case 0:
 		panic("boom")
@@ -81,7 +81,7 @@ func (c *crowd) callback(ctx context.Context, r *rand.Rand, keys []store.Key) (e
 // check holds for every result of every delivery.
 func (c *crowd) check(k store.Key, r dedup.Result) (finished bool) {
 	if r.Outcome.Finished() && !c.finished(k) {
-		c.t.Errorf("%s: %v without a callback that succeeded", k, r.Outcome)
+		c.t.Errorf("%s: %v without a handler that succeeded", k, r.Outcome)
 	}
 	if !r.Outcome.Finished() && r.Err == nil {
 		c.t.Errorf("%s: %v without a reason", k, r.Outcome)
@@ -96,7 +96,7 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 		var results []dedup.Result
 		if len(ds) == 1 {
 			results = append(results, c.b.Deliver(c.t.Context(), ds[0], func(ctx context.Context) error {
-				return c.callback(ctx, r, []store.Key{ds[0].Key})
+				return c.handler(ctx, r, []store.Key{ds[0].Key})
 			}))
 		} else {
 			results = deliverTogether(c.t.Context(), c.b, ds, func(ctx context.Context, acquired []int) error {
@@ -104,7 +104,7 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 				for _, i := range acquired {
 					keys = append(keys, ds[i].Key)
 				}
-				return c.callback(ctx, r, keys)
+				return c.handler(ctx, r, keys)
 			})
 		}
 		var open []dedup.Delivery

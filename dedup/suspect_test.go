@@ -48,7 +48,7 @@ var ways = map[string]deliverAll{
 }
 
 // abandon claims the keys and never says what became of that, as a process does
-// that another message of the batch has killed, maybe when their own callbacks had
+// that another message of the batch has killed, maybe when their own handlers had
 // begun. It returns when the leases are over.
 func abandon(t *testing.T, s store.Store, ds []dedup.Delivery, begun bool) {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -15,21 +16,19 @@ import (
 // ErrTxUnsupported says that the store is no [store.Transactor].
 var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore or sqlitestore")
 
-// errShadowTx refuses to run a transaction twice: the record, which is part of it,
-// keeps copies out by itself.
-var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a callback without one, or Enforce")
+// errShadowTx refuses transactions in shadow mode. Shadow mode must run duplicates, but the record in the
+// transaction would keep them out.
+var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a handler without one, or Enforce")
 
-// errRolledBack is what a transaction is rolled back with whose callback must not
-// run, or has not run.
+// errRolledBack makes the store roll back a transaction whose handler was not called.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
-// transaction is what a delivery runs whose record is committed with its effect.
+// transaction is the state of a delivery whose handler runs in a database transaction.
 type transaction struct {
-	run *run // the attempt is part of it
-	fn  func(context.Context, *sql.Tx) error
+	handler func(context.Context, *sql.Tx) error
 
-	mu    sync.Mutex    // guards what follows
-	ends  []func(TxEnd) // who wants to know the end
+	mu    sync.Mutex    // guards the fields below
+	hooks []func(TxEnd) // the functions that the handler has passed to AfterTx
 	ended bool
 }
 
@@ -53,134 +52,113 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 func (g *Guard) DoTx(
 	ctx context.Context, k store.Key, p Policy, fn func(context.Context, *sql.Tx) error,
 ) (Outcome, error) {
-	r := g.deliverTx(ctx, &Delivery{Key: k, Policy: p, Tx: fn})
+	r := g.Deliver(ctx, Delivery{Key: k, Policy: p, Tx: fn}, nil)
 	return r.Outcome, r.Err
 }
 
-func (g *Guard) deliverTx(ctx context.Context, d *Delivery) Result {
-	if g.transactor == nil {
-		return g.reportUnclaimed(ctx, d, Result{Outcome: Deferred, Err: ErrTxUnsupported})
-	}
-	if d.Policy.Mode == Shadow {
-		return g.reportUnclaimed(ctx, d, Result{Outcome: Deferred, Err: errShadowTx})
-	}
-	for {
-		if r, again := g.tryTx(ctx, d); !again {
-			return r
-		}
-	}
-}
-
-// tryTx is try for a delivery with a transaction.
-func (g *Guard) tryTx(ctx context.Context, d *Delivery) (_ Result, again bool) {
-	r := &run{tx: &transaction{fn: d.Tx}}
-	r.tx.run = r
-	g.prepare(ctx, around(ctx), d, &r.attempt, true)
-	for r.act.Kind == protocol.Claim {
-		pause(ctx, r.act.After)
+// tryTx runs a prepared attempt whose claim, handler and record share one transaction, and returns the ended attempt.
+func (g *Guard) tryTx(ctx context.Context, a *attempt, handler func(context.Context, *sql.Tx) error) *attempt {
+	r := &run{attempt: *a, tx: &transaction{handler: handler}}
+	for r.action.Kind == protocol.Claim {
+		pause(ctx, r.action.After)
 		g.transact(ctx, r)
 	}
-	if r.act.Kind == protocol.Hold {
-		g.waitOut(ctx, []*run{r}, func(ctx context.Context, runs []*run) {
+	if r.action.Kind == protocol.WaitForStore {
+		g.waitForStore(ctx, []*run{r}, func(ctx context.Context, runs []*run) {
 			for _, r := range runs {
 				g.transact(ctx, r)
 			}
 		}, func([]*run) {})
 	}
 	g.conclude(ctx, r)
-	return g.ended(ctx, d, &r.attempt)
+	return &r.attempt
 }
 
-// transact makes one try of a delivery with a transaction: its claim, and if that
-// is granted its callback and its end. Until the callback begins it takes no
-// longer than ClaimTimeout: the claim may wait for a row.
+// transact makes one transaction: it claims the key and, if the claim is granted, runs the handler and commits. The
+// claim may have to wait for a row lock, so the time until the handler starts is limited to ClaimTimeout.
 func (g *Guard) transact(ctx context.Context, r *run) {
-	if g.barred(ctx, &r.attempt) {
+	if g.answerLocally(ctx, &r.attempt) {
 		return
 	}
-	patient, cancel := context.WithCancel(ctx)
+	txCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	patience := time.AfterFunc(g.options.ClaimTimeout, cancel)
-	defer patience.Stop()
-	begun, failure := false, error(nil)
-	request := store.TxRequest{Key: r.key, Owner: r.token, Retention: r.machine.Terms.Retention}
-	verdict, err := g.transactor.Transact(patient, request,
-		func(ctx context.Context, tx *sql.Tx, number int) error {
-			if !patience.Stop() {
-				return context.DeadlineExceeded
-			}
-			begun = true
-			failure = g.runTx(ctx, r, tx, number)
-			return failure
-		})
-	if begun {
-		g.tellEnd(ctx, r.tx, failure, err)
+	claimTimer := time.AfterFunc(g.options.ClaimTimeout, cancel)
+	defer claimTimer.Stop()
+	granted, failure := false, error(nil)
+	request := store.TxRequest{Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention}
+	result, err := g.transactor.Transact(txCtx, request, func(ctx context.Context, tx *sql.Tx, number int) error {
+		if !claimTimer.Stop() {
+			return context.DeadlineExceeded
+		}
+		granted = true
+		failure = g.runTx(ctx, r, tx, number)
+		return failure
+	})
+	if granted {
+		g.runTxHooks(ctx, r, failure, err)
 	}
 	switch {
-	case begun && failure != nil:
-		if r.act.Kind == protocol.Complete { // what is recorded then is not this transaction
-			g.newToken(&r.attempt)
+	case granted && failure != nil:
+		if r.action.Kind == protocol.Complete { // a done record with the old owner ID would suggest a commit
+			r.owner = g.newOwner(r.message)
 		}
 		return
-	case begun:
-		r.act, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
+	case granted:
+		r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
 		return
-	case err == nil && verdict.State == store.Claimed:
-		err = protocol.ErrNoVerdict // what did not run cannot be committed
+	case err == nil && result.State == store.Claimed:
+		err = protocol.ErrNoResult // the store claims success without having called the handler
 	}
 	now := g.now()
 	r.claimTime = now - r.machine.Began
-	r.act = r.machine.Step(protocol.Input{
-		Kind: protocol.Claimed, Now: now, Verdict: verdict, Err: err, Jitter: jitter(err),
-		Aborted: ctx.Err(), Down: err != nil && g.circuit.isDown(),
+	r.action = r.machine.Step(protocol.Input{
+		Kind: protocol.Claimed, Now: now, ClaimResult: result, Err: err, Jitter: rand.Float64(),
+		Aborted: ctx.Err(), StoreDown: err != nil && g.breaker.IsOpen(),
 	})
 }
 
-// runTx runs the callback of a claim that has just been granted. An error rolls the
-// transaction back, and the machine of r says what to do then. Without one the
-// transaction decides.
+// runTx runs the handler inside a transaction whose claim has just been granted. The store commits if runTx returns
+// nil. Otherwise it rolls back, and the run's next action says what remains to be done.
 func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
 	now := g.now()
-	r.act = r.machine.Step(protocol.Input{
-		Kind: protocol.Claimed, Now: now, Sent: now, Verdict: store.ClaimResult{State: store.Claimed, Attempt: number},
-		Aborted: ctx.Err(), Doubted: g.doubted(&r.machine.Terms),
+	r.action = r.machine.Step(protocol.Input{
+		Kind: protocol.Claimed, Now: now, Sent: now, Aborted: ctx.Err(), LossSuspected: g.mayHaveLost(&r.machine.Config),
+		ClaimResult: store.ClaimResult{State: store.Claimed, Attempt: number},
 	})
 	r.claimTime = now - r.machine.Began
-	if r.granted() {
-		g.hold(ctx, r)
+	g.scheduler.add(ctx, r)
+	if r.action.Kind == protocol.Verify {
+		g.verify(ctx, r)
 	}
-	switch r.act.Kind {
-	case protocol.Complete: // the Verifier has found the effect: the record alone is committed
+	if r.action.Kind == protocol.Complete { // the Verifier found the work done, so only the record is committed
 		return nil
-	case protocol.Run:
-	default:
+	}
+	if r.action.Kind != protocol.Run {
 		return errRolledBack
 	}
-	if err := call(g.announce(r), func(ctx context.Context) error { return r.tx.fn(ctx, tx) }); err != nil {
-		g.returned(r, err, endingOf(err))
+	if err := call(g.observeRun(r), func(ctx context.Context) error { return r.tx.handler(ctx, tx) }); err != nil {
+		g.handlerReturned(r, err, false)
 		return err
 	}
 	r.runTime += g.now() - r.started
 	return nil
 }
 
-// errNotInTx says that a context does not belong to a callback in a transaction, or
-// that the transaction has ended.
 var errNotInTx = errors.New("dedup: the context belongs to no running transaction")
 
-// TxEnd is how the transaction of a callback ended. The zero TxEnd is TxUnknown.
+// TxEnd is how the transaction of a handler ended. The zero TxEnd is TxUnknown.
 type TxEnd uint8
 
 // The ends of a transaction.
 const (
 	TxUnknown    TxEnd = iota // cannot tell yet: look at the record when the store answers again
-	TxCommitted               // the callback's changes and the record are saved
+	TxCommitted               // the handler's changes and the record are saved
 	TxRolledBack              // neither is saved
 )
 
 var txEndNames = [...]string{"unknown", "committed", "rolled back"}
 
-// String is the end in words.
+// String returns "unknown", "committed" or "rolled back".
 func (e TxEnd) String() string {
 	if int(e) < len(txEndNames) {
 		return txEndNames[e]
@@ -188,58 +166,45 @@ func (e TxEnd) String() string {
 	return "invalid"
 }
 
-// AfterTx calls f once when the transaction of the current callback has ended. The delivery
+// AfterTx calls f once when the transaction of the current handler has ended. The delivery
 // waits for f; a panic of f is logged and changes nothing. Several functions are called in
 // the order of the calls of AfterTx. If the process dies, f is not called.
 //
-// Use the returned token to find out later how the transaction ended: it is committed if
-// the record is done by this token, and only then. A key that [AlreadyDone] completes has
-// another token. Outside a callback of [Guard.DoTx] the error is [errNotInTx].
+// Use the returned owner ID to find out later how the transaction ended: it was committed if, and
+// only if, the key's done record has this owner. A key that [AlreadyDone] completes has another owner.
+// AfterTx fails outside a handler that runs in a transaction, and after the transaction has ended.
 func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
-	r := only(ctx)
-	if r == nil || r.tx == nil || !r.tx.after(f) {
+	r := currentRun(ctx)
+	if r == nil || r.tx == nil {
 		return store.Owner{}, errNotInTx
 	}
-	return r.token, nil
-}
-
-// after adds f, unless the transaction has ended.
-func (t *transaction) after(f func(TxEnd)) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.ended {
-		return false
+	r.tx.mu.Lock()
+	defer r.tx.mu.Unlock()
+	if r.tx.ended {
+		return store.Owner{}, errNotInTx
 	}
-	t.ends = append(t.ends, f)
-	return true
+	r.tx.hooks = append(r.tx.hooks, f)
+	return r.owner, nil
 }
 
-func (t *transaction) end() []func(TxEnd) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.ended = true
-	return t.ends
-}
-
-// tellEnd tells those who wait for it how the transaction ended. failure is the
-// error of the callback, err what the store made of the transaction.
-func (g *Guard) tellEnd(ctx context.Context, t *transaction, failure, err error) {
+// runTxHooks tells the functions passed to AfterTx how the transaction ended.
+func (g *Guard) runTxHooks(ctx context.Context, r *run, handlerErr, storeErr error) {
 	end := TxUnknown
 	switch {
-	case failure != nil:
+	case handlerErr != nil:
 		end = TxRolledBack
-	case err == nil:
+	case storeErr == nil:
 		end = TxCommitted
-	case store.ErrorClassOf(err) == store.NotApplied:
+	case store.ErrorClassOf(storeErr) == store.NotApplied:
 		end = TxRolledBack
 	}
-	for _, f := range t.end() {
-		if err := call(ctx, func(context.Context) error { f(end); return nil }); err != nil {
-			g.log(ctx, slog.LevelError, func() (string, []slog.Attr) {
-				return "dedup: a function passed to AfterTx panicked", []slog.Attr{
-					slog.Any("error", err), slog.String("key", t.run.key.String()), slog.String("end", end.String()),
-				}
-			})
+	r.tx.mu.Lock()
+	r.tx.ended = true
+	r.tx.mu.Unlock()
+	for _, hook := range r.tx.hooks {
+		if err := call(ctx, func(context.Context) error { hook(end); return nil }); err != nil {
+			g.logger.log(ctx, slog.LevelError, "dedup: a function passed to AfterTx panicked",
+				slog.Any("error", err), slog.String("key", r.key.String()), slog.String("end", end.String()))
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// database is a store whose transactions are kept in memory: what a callback
+// database is a store whose transactions are kept in memory: what a handler
 // does is its effect only if the record is committed. The stores in real
 // databases have tests of their own.
 type database struct {
@@ -75,7 +75,7 @@ func TestATransactionIsCommittedOnceAndItsCopiesAreSkipped(t *testing.T) {
 		r := l.deliver(t, short(), func(ctx context.Context) error {
 			time.Sleep(time.Second)
 			if at, ok := dedup.FromContext(ctx); !ok || at.Attempt != 1 || at.Key != key("1") {
-				t.Errorf("inside the callback: got %+v, %v", at, ok)
+				t.Errorf("inside the handler: got %+v, %v", at, ok)
 			}
 			return nil
 		})
@@ -90,7 +90,7 @@ func TestATransactionIsCommittedOnceAndItsCopiesAreSkipped(t *testing.T) {
 	})
 }
 
-func TestACallbackThatFailsInATransactionLeavesNothing(t *testing.T) {
+func TestAHandlerThatFailsInATransactionLeavesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)

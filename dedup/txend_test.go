@@ -13,19 +13,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestACallbackLearnsHowItsTransactionEnded(t *testing.T) {
+func TestAHandlerLearnsHowItsTransactionEnded(t *testing.T) {
 	t.Parallel()
 	failed := func(class store.ErrorClass) error {
 		return &store.Error{Driver: "test", Op: "transact", Class: class, Err: errBoom}
 	}
 	for name, c := range map[string]struct {
-		callback func(context.Context) error
-		commit   error
-		want     dedup.TxEnd
+		handler func(context.Context) error
+		commit  error
+		want    dedup.TxEnd
 	}{
 		"committed":                        {succeed, nil, dedup.TxCommitted},
-		"the callback failed":              {fail, nil, dedup.TxRolledBack},
-		"the callback panicked":            {func(context.Context) error { panic("out") }, nil, dedup.TxRolledBack},
+		"the handler failed":               {fail, nil, dedup.TxRolledBack},
+		"the handler panicked":             {func(context.Context) error { panic("out") }, nil, dedup.TxRolledBack},
 		"the effect was there":             {alreadyDone, nil, dedup.TxRolledBack},
 		"the commit failed":                {succeed, failed(store.NotApplied), dedup.TxRolledBack},
 		"the commit's answer was lost":     {succeed, failed(store.MaybeApplied), dedup.TxUnknown},
@@ -44,7 +44,7 @@ func TestACallbackLearnsHowItsTransactionEnded(t *testing.T) {
 							t.Error(err)
 						}
 					}
-					return c.callback(ctx)
+					return c.handler(ctx)
 				})
 				if len(ends) != 2 || ends[0] != c.want || ends[1] != c.want {
 					t.Errorf("got %v, want %v twice", ends, c.want)
@@ -109,7 +109,7 @@ func TestOnlyARunningTransactionHasAnEnd(t *testing.T) {
 				t.Errorf("%s: got %v, %v, want %v", where, token, err, dedup.ErrNotInTx)
 			}
 		}
-		refused("outside of a callback", t.Context())
+		refused("outside of a handler", t.Context())
 		var late context.Context
 		l.deliver(t, short(), func(ctx context.Context) error {
 			late = ctx
@@ -118,7 +118,7 @@ func TestOnlyARunningTransactionHasAnEnd(t *testing.T) {
 		})
 		refused("after the end", late)
 		_, err := l.Do(t.Context(), key("2"), short(), func(ctx context.Context) error {
-			refused("in a callback with a claim", ctx)
+			refused("in a handler with a claim", ctx)
 			return nil
 		})
 		if err != nil {
@@ -147,7 +147,7 @@ func TestAPanicAfterATransactionChangesNothing(t *testing.T) {
 		if !told {
 			t.Error("the second was not told")
 		}
-		if !strings.Contains(log.String(), "dedup: callback panicked: out") {
+		if !strings.Contains(log.String(), "dedup: handler panicked: out") {
 			t.Errorf("got the log %s, want the panic", log.String())
 		}
 	})

@@ -119,7 +119,7 @@ func TestAParkIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	})
 }
 
-func TestACallbackIsAnOrphanOnlyAfterItsGrace(t *testing.T) {
+func TestAHandlerIsAnOrphanOnlyAfterItsGrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}

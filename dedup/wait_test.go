@@ -134,7 +134,7 @@ func TestACopyWaitsForAnotherProcess(t *testing.T) {
 	})
 }
 
-func TestACallbackCannotWaitForItself(t *testing.T) {
+func TestAHandlerCannotWaitForItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
 		began := time.Now()

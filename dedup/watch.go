@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/lossdetector"
@@ -19,23 +18,19 @@ import (
 // Loss says that a part of the store has lost records, or may have. [Guard.Watch] finds it
 // and [Guard.Healthy] returns it as an error.
 type Loss struct {
-	Part   string // of the store, see [store.HeartbeatReply]
+	Part   string // the part of the store, such as one master of a cluster; see [store.HeartbeatReply]
 	Server string // address of the server that has the part now
 
-	Missing  int64         // lost pulses; Watch writes one each second, ten in an outage
+	Missing  int64         // lost heartbeats; Watch writes one each second, ten in an outage
 	Replaced bool          // the server was restarted or replaced
-	Evicted  int64         // keys that it has dropped since the last pulse, because its memory was full
-	Jump     time.Duration // how far its clock was set forward; below zero: back
+	Evicted  int64         // keys that the server has dropped since the last heartbeat because its memory was full
+	Jump     time.Duration // how far the server's clock was set forward; negative if it was set back
 }
 
 // Certain reports whether records are lost for certain. Otherwise those of the last second
 // may be lost, evicted keys may have been records, or a changed clock may have ended some
 // records early.
 func (l Loss) Certain() bool { return l.Missing > 0 }
-
-// harmless reports whether no record can be lost: a clock that is set back keeps
-// records for longer.
-func (l Loss) harmless() bool { return l.Missing == 0 && !l.Replaced && l.Evicted == 0 && l.Jump < 0 }
 
 // Error says what happened, and what it means for records.
 func (l Loss) Error() string {
@@ -45,7 +40,7 @@ func (l Loss) Error() string {
 			found = append(found, fmt.Sprintf(format, args...))
 		}
 	}
-	note(l.Missing > 0, "the last %d pulses of Watch are gone", l.Missing)
+	note(l.Missing > 0, "the last %d heartbeats of Watch are gone", l.Missing)
 	note(l.Replaced, "the server was restarted or replaced")
 	note(l.Evicted > 0, "the server dropped %d keys because its memory was full", l.Evicted)
 	note(l.Jump != 0, "the server's clock was changed by %v", l.Jump.Round(time.Millisecond))
@@ -53,7 +48,7 @@ func (l Loss) Error() string {
 	switch {
 	case l.Certain():
 		means = "records are lost"
-	case l.harmless():
+	case lossdetector.Loss(l).Harmless():
 		means = "records last longer than they should"
 	}
 	return "dedup: " + means + ": " + strings.Join(found, ", ")
@@ -67,7 +62,7 @@ type LossObserver interface {
 	ObserveLoss(ctx context.Context, l Loss)
 }
 
-// ObserveLoss calls every LossObserver in l.
+// ObserveLoss passes the loss to each observer in the list that is a LossObserver.
 func (l observers) ObserveLoss(ctx context.Context, loss Loss) {
 	for _, o := range l {
 		if o, ok := o.(LossObserver); ok {
@@ -76,92 +71,20 @@ func (l observers) ObserveLoss(ctx context.Context, loss Loss) {
 	}
 }
 
-// unhealthyFor is how long Healthy tells of a loss.
-const unhealthyFor = time.Minute
-
-// losses are what a guard knows of them.
-type losses struct {
-	count  atomic.Int64
-	latest atomic.Pointer[seenLoss]
-	doubt  atomic.Pointer[time.Duration] // since when records are in doubt; nil: they are not
-}
-
-type seenLoss struct {
-	Loss
-	at time.Duration
-}
+const (
+	unhealthyFor  = time.Minute            // how long Healthy returns a loss
+	watchInterval = time.Second            // the pause between two heartbeats
+	watchRetry    = 100 * time.Millisecond // the pause in an outage: a loss should be known before waiting messages run
+)
 
 // Healthy returns the [Loss] that [Guard.Watch] saw within the last minute, or nil. It
 // returns nil while the store is down.
 func (g *Guard) Healthy() error {
-	if l := g.losses.latest.Load(); l != nil && g.now()-l.at < unhealthyFor {
-		return l.Loss
+	if l, ok := g.losses.Latest(unhealthyFor); ok {
+		return Loss(l)
 	}
 	return nil
 }
-
-// doubt notes that records which were written before at may be lost.
-func (g *Guard) doubt(ctx context.Context, at time.Duration) {
-	since := g.losses.doubt.Load()
-	if since == nil {
-		g.log(ctx, slog.LevelInfo, func() (string, []slog.Attr) {
-			return "dedup: records may be lost: the Verifier is now asked before every run",
-				[]slog.Attr{slog.Duration("ago", g.now()-at)}
-		})
-	}
-	if since == nil || *since < at {
-		g.losses.doubt.Store(&at)
-	}
-}
-
-// doubted reports whether a first attempt under t may be a later one, because
-// the record of the key may be lost: until the latest record of before the loss
-// would have ended.
-func (g *Guard) doubted(t *protocol.Terms) bool {
-	since := g.losses.doubt.Load()
-	return since != nil && g.now()-*since < max(t.Retention, t.Lease+t.AttemptRetention)
-}
-
-// alarm notes a loss, and tells the observer and the log.
-func (g *Guard) alarm(ctx context.Context, l Loss) {
-	g.losses.latest.Store(&seenLoss{l, g.now()})
-	if o, ok := g.options.Observer.(LossObserver); ok {
-		g.tell(ctx, func() { o.ObserveLoss(ctx, l) })
-	}
-	level := slog.LevelWarn
-	if l.Certain() {
-		level = slog.LevelError
-	}
-	if l.Certain() || l.Replaced {
-		g.log(ctx, level, l.line)
-		return
-	}
-	g.logSometimes(ctx, level, outage{}, l.line) // evictions may go on and on
-}
-
-func (l Loss) line() (string, []slog.Attr) {
-	attrs := []slog.Attr{slog.String("server", l.Server)}
-	if l.Part != "" {
-		attrs = append(attrs, slog.String("part", l.Part))
-	}
-	return l.Error(), attrs
-}
-
-// ill is the line about a pulse that was not answered.
-func ill(err error) func() (string, []slog.Attr) {
-	return func() (string, []slog.Attr) {
-		return "dedup: cannot check now whether the store has lost records", []slog.Attr{
-			slog.Any("error", err), slog.String("class", store.ErrorClassOf(err).String()),
-		}
-	}
-}
-
-// How often the store is asked: sooner again when it did not answer, because
-// everybody who waits for it claims as soon as it does.
-const (
-	watchEvery = time.Second
-	watchAgain = 100 * time.Millisecond
-)
 
 // Watch checks every second whether the store has lost records, and leaves the counts of this
 // process and the classes of its errors there, for dedupctl and the live page. Run it once, beside
@@ -187,14 +110,17 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	}
 	g.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.node))
 	g.watching.Store(true)
-	w := watch{g: g, pulser: monitor, pulse: store.Heartbeat{Application: application, Node: store.NewOwner()}}
+	probe := g.losses.NewProbe(monitor, application)
 	for ctx.Err() == nil {
-		wait := watchEvery
-		if err := w.look(ctx); err == nil {
+		wait := watchInterval
+		if err := g.checkForLoss(ctx, probe); err == nil {
 			g.sendReport(ctx)
 		} else if ctx.Err() == nil {
-			g.logSometimes(ctx, slog.LevelWarn, outage{class: store.ErrorClassOf(err)}, ill(err))
-			wait = watchAgain
+			class := store.ErrorClassOf(err)
+			g.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, class},
+				"dedup: cannot check now whether the store has lost records",
+				slog.Any("error", err), slog.String("class", class.String()))
+			wait = watchRetry
 		}
 		pause(ctx, wait)
 	}
@@ -203,44 +129,49 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	return nil
 }
 
-type watch struct {
-	g      *Guard
-	pulser store.Monitor
-	pulse  store.Heartbeat
-	known  lossdetector.Vitals
-}
-
-// look sends one pulse and raises the alarm about every loss that it reveals.
-func (w *watch) look(ctx context.Context) error {
-	call, done := w.g.deadline(ctx)
+// checkForLoss sends one heartbeat and reports every loss that it reveals.
+func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) error {
+	call, done := g.deadlines.Limit(ctx)
 	defer done()
-	w.pulse.Number++
-	sent := w.g.now()
-	beats, err := w.pulser.Heartbeat(call, w.pulse)
-	if err == nil && len(beats) == 0 {
-		return nil // the store has no heartbeats, so the call proves neither a loss nor that the store is up
+	_, suspectedBefore := g.losses.SinceSuspected()
+	losses, err := probe.Check(call)
+	if errors.Is(err, lossdetector.ErrNoHeartbeats) {
+		return nil
 	}
-	now := w.g.now()
 	if ctx.Err() == nil {
-		w.g.reach.note(now, settings.Lease, err)
+		g.reachability.Observe(g.now(), settings.Lease, err)
 	}
-	if err == nil {
-		w.pulse.LossSuspected = false // all parts know
+	for _, l := range losses {
+		g.reportLoss(ctx, Loss(l))
 	}
-	for _, b := range beats {
-		if b.SinceLossSuspected >= 0 {
-			w.g.doubt(ctx, now-b.SinceLossSuspected)
-		}
-	}
-	for _, l := range w.known.Judge(lossdetector.Checkup{
-		Number: w.pulse.Number, Beats: beats, Complete: err == nil, Sent: sent, Answered: now,
-	}) {
-		w.g.alarm(ctx, Loss(l))
-		if !Loss(l).harmless() {
-			w.g.losses.count.Add(1)
-			w.g.doubt(ctx, now)
-			w.pulse.LossSuspected = true
-		}
+	if ago, suspected := g.losses.SinceSuspected(); suspected && !suspectedBefore {
+		g.logger.log(ctx, slog.LevelInfo, "dedup: records may be lost: the Verifier is now asked before every run",
+			slog.Duration("ago", ago))
 	}
 	return err
+}
+
+func (g *Guard) reportLoss(ctx context.Context, l Loss) {
+	if o, ok := g.options.Observer.(LossObserver); ok {
+		g.callObserver(ctx, func() { o.ObserveLoss(ctx, l) })
+	}
+	attrs := []slog.Attr{slog.String("server", l.Server)}
+	if l.Part != "" {
+		attrs = append(attrs, slog.String("part", l.Part))
+	}
+	switch {
+	case l.Certain():
+		g.logger.log(ctx, slog.LevelError, l.Error(), attrs...)
+	case l.Replaced:
+		g.logger.log(ctx, slog.LevelWarn, l.Error(), attrs...)
+	default: // a server that is full may evict keys every second
+		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: watchProblem}, l.Error(), attrs...)
+	}
+}
+
+// mayHaveLost reports whether the store may have lost a record that would still exist under the given retentions.
+// A key that looks new may then have run before.
+func (g *Guard) mayHaveLost(c *protocol.Config) bool {
+	since, suspected := g.losses.SinceSuspected()
+	return suspected && since < max(c.Retention, c.Lease+c.AttemptRetention)
 }

@@ -289,7 +289,7 @@ func TestACommandThatTakesTooLongIsKilled(t *testing.T) {
 	for _, pid := range s.ids(t, 1) {
 		gone(t, pid)
 	}
-	p.says(t, "max consume exceeded")
+	p.says(t, "max consume time exceeded")
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 }

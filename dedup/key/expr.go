@@ -33,7 +33,8 @@ func parseExpr(expr string, standard Func) (Func, error) {
 	named := hasArgument && (kind == "property" || kind == "json")
 	switch braces := strings.ContainsAny(expr, "{}"); {
 	case named && braces:
-		return nil, fmt.Errorf("braces after %s: are not allowed; a template has them around it, as in {%s:NAME}", kind, kind)
+		return nil, fmt.Errorf("braces after %s: are not allowed; a template has them around it, as in {%s:NAME}",
+			kind, kind)
 	case named:
 		return parsePiece(expr)
 	case braces:
@@ -50,7 +51,7 @@ func parseExpr(expr string, standard Func) (Func, error) {
 	return key, nil
 }
 
-// parsePiece reads what may stand between the braces of a template.
+// parsePiece parses one piece of a key template, such as json:order.no, without its braces.
 func parsePiece(piece string) (Func, error) {
 	kind, argument, hasArgument := strings.Cut(piece, ":")
 	switch {
@@ -90,14 +91,15 @@ func Template(template string) (Func, error) {
 	return key, nil
 }
 
-// compiled alternates: text[0] piece[0] text[1] piece[1] … text[len(piece)].
+// compiled is a parsed key template. A key is texts[0], pieces[0], texts[1], pieces[1] and so on, and ends
+// with the last text.
 type compiled struct {
 	texts  []string
 	pieces []Func
 }
 
 func parseTemplate(template string) (Func, error) {
-	t, text, telling := &compiled{}, strings.Builder{}, false
+	t, text, identifying := &compiled{}, strings.Builder{}, false
 	for rest := template; rest != ""; {
 		switch {
 		case strings.HasPrefix(rest, "{{"), strings.HasPrefix(rest, "}}"):
@@ -116,17 +118,17 @@ func parseTemplate(template string) (Func, error) {
 			if err := t.add(text.String(), name); err != nil {
 				return nil, err
 			}
-			telling = telling || name != "topic" && name != "tag"
+			identifying = identifying || name != "topic" && name != "tag"
 			text.Reset()
 			rest = after
 		}
 	}
-	if !telling {
+	if !identifying {
 		return nil, errors.New("all messages would have the same key: " +
 			"add {keys}, {property:NAME}, {json:PATH} or {message_id}")
 	}
 	t.texts = append(t.texts, text.String())
-	return builtin{template, t.key}.of, nil
+	return builtin{template, t.key}.extract, nil
 }
 
 func (t *compiled) add(text, name string) error {
@@ -142,7 +144,8 @@ func (t *compiled) add(text, name string) error {
 	return nil
 }
 
-// separates tells the bytes that cannot be part of an escape.
+// separates reports whether a byte can separate two pieces of a template: printable ASCII that cannot be part
+// of a %XX escape.
 func separates(c byte) bool {
 	letterOrDigit := '0' <= c && c <= '9' || 'A' <= c && c <= 'Z' || 'a' <= c && c <= 'z'
 	return c >= ' ' && c < 0x7f && c != '%' && !letterOrDigit

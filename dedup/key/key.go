@@ -15,7 +15,7 @@ import (
 // record. A message without one has no key. Several KEYS are an error: the client joins them
 // with blanks, so the keys A and B look like the one key "A B". Use [Property]("KEYS") to
 // take the whole list as one key.
-func Keys() Func { return builtin{"keys", keysKey}.of }
+func Keys() Func { return builtin{"keys", keysKey}.extract }
 
 func keysKey(m *Message) (string, error) {
 	if !m.WholeKeys && strings.Contains(m.Keys, " ") {
@@ -29,9 +29,9 @@ func keysKey(m *Message) (string, error) {
 // key. The listener refuses an empty name.
 func Property(name string) Func {
 	if name == "" {
-		return unusable("key.Property: the name is empty, want the name of a message property")
+		return invalid("key.Property: the name is empty, want the name of a message property")
 	}
-	return builtin{"property:" + name, func(m *Message) (string, error) { return m.Property(name), nil }}.of
+	return builtin{"property:" + name, func(m *Message) (string, error) { return m.Property(name), nil }}.extract
 }
 
 // JSON takes the string, number or boolean at path from a JSON body. The path has
@@ -44,14 +44,14 @@ func Property(name string) Func {
 // first one counts.
 func JSON(path string) Func {
 	if path == "" {
-		return unusable("key.JSON: the path is empty, want one such as order.no")
+		return invalid("key.JSON: the path is empty, want one such as order.no")
 	}
 	return builtin{"json:" + path, func(m *Message) (string, error) {
 		if len(m.Body) > 0 && !validJSON(m.Body) {
 			return "", fmt.Errorf("key.JSON %s: the body is not JSON", path)
 		}
-		return scalar(path, gjson.GetBytes(m.Body, path)) // GetBytes copies what it returns
-	}}.of
+		return scalar(path, gjson.GetBytes(m.Body, path)) // the result does not point into the body
+	}}.extract
 }
 
 func scalar(path string, r gjson.Result) (string, error) {
@@ -61,7 +61,7 @@ func scalar(path string, r gjson.Result) (string, error) {
 			return r.Raw, nil
 		}
 	case gjson.String:
-		const unknown = "\uFFFD" // stands for every half of a surrogate pair: \ud800, \ud801
+		const unknown = "\uFFFD" // gjson decodes all lone surrogates to this, which would merge different keys
 		if strings.Count(r.Str, unknown) > strings.Count(r.Raw, unknown) {
 			return r.Raw, nil
 		}
@@ -71,16 +71,15 @@ func scalar(path string, r gjson.Result) (string, error) {
 	return r.String(), nil // "" for null and for a path that leads nowhere
 }
 
-// maxOpeners is how many brackets a body may hold to be checked by gjson, which
-// is fast but recursive: a body of four million of them needs a gigabyte of
-// stack and ends the process.
+// maxOpeners is the most opening brackets that a body may have to be validated by gjson. gjson is fast but
+// recursive: four million brackets would need a gigabyte of stack and crash the process.
 const maxOpeners = 10_000
 
 func validJSON(body []byte) bool {
 	if bytes.Count(body, []byte{'['})+bytes.Count(body, []byte{'{'}) <= maxOpeners {
 		return gjson.ValidBytes(body)
 	}
-	return json.Valid(body) // slower, and bounded in depth
+	return json.Valid(body) // encoding/json is slower, but limits the nesting depth
 }
 
 // MessageID takes the message id of the client. Use it only to share records with the Java
@@ -88,17 +87,17 @@ func validJSON(body []byte) bool {
 // broker 5.3.3 all messages of a batch have the same id, so one runs and the others are
 // skipped. A message without UNIQ_KEY gets a new id with every retry.
 func MessageID() Func {
-	return builtin{"message_id", func(m *Message) (string, error) { return m.ID, nil }}.of
+	return builtin{"message_id", func(m *Message) (string, error) { return m.ID, nil }}.extract
 }
 
-// builtin is a key function of this package. Asked about no message it tells its
-// expression, or why it can work for none.
+// builtin is a key function of this package together with its expression. Called with a nil message, it
+// returns that expression, which is how Func.Expression finds it.
 type builtin struct {
 	expression string
-	key        Func // nil: the expression says what is wrong
+	key        Func // nil if the function is invalid; expression then holds the error text
 }
 
-func (b builtin) of(m *Message) (string, error) {
+func (b builtin) extract(m *Message) (string, error) {
 	switch {
 	case b.key == nil:
 		return "", errors.New(b.expression)
@@ -108,13 +107,13 @@ func (b builtin) of(m *Message) (string, error) {
 	return b.key(m)
 }
 
-func unusable(wrong string) Func { return builtin{expression: wrong}.of }
+func invalid(reason string) Func { return builtin{expression: reason}.extract }
 
-// Expression returns the expression that [Parse] makes f of, or "" for a function of your
+// Expression returns the key expression from which [Parse] builds f, or "" for a function of your
 // own, which is not called. It fails if f was made with an empty name or path.
 func (f Func) Expression() (string, error) {
-	// All method values of of share their code.
-	if f == nil || reflect.ValueOf(f).Pointer() != reflect.ValueOf(builtin{}.of).Pointer() {
+	// All built-in functions are method values of builtin.extract, so they have the same code pointer.
+	if f == nil || reflect.ValueOf(f).Pointer() != reflect.ValueOf(builtin{}.extract).Pointer() {
 		return "", nil
 	}
 	return f(nil)

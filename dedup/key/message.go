@@ -28,7 +28,7 @@ func (m *Message) Property(name string) string {
 }
 
 // Func returns the business key of a message. Messages with the same key are duplicates.
-// It is called once per delivery, before the callback, and from many goroutines at once.
+// It is called once per delivery, before the handler, and from many goroutines at once.
 //
 // The tag of the message is part of its key, unless KeyWithoutTag is set for the topic.
 // Return "" for a message without a key; the listener's MissingKey says what happens then,

@@ -22,19 +22,19 @@ const (
 	MissingDeadLetter
 )
 
-var missings = [...]string{"", "default", "retry", "dead_letter"}
+var missingNames = [...]string{"", "default", "retry", "dead_letter"}
 
 // String is the choice's name in configuration files.
 func (m Missing) String() string {
-	if m > 0 && int(m) < len(missings) {
-		return missings[m]
+	if m > 0 && int(m) < len(missingNames) {
+		return missingNames[m]
 	}
 	return fmt.Sprintf("Missing(%d)", uint8(m))
 }
 
 // ParseMissing is the opposite of [Missing.String]. "" gives the zero Missing.
 func ParseMissing(name string) (Missing, error) {
-	for m, known := range missings {
+	for m, known := range missingNames {
 		if name == known {
 			return Missing(m), nil
 		}

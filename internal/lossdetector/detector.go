@@ -1,20 +1,22 @@
-// Package lossdetector finds out from the answers to pulses whether a store has lost records. Use
-// this when you change that. It has no clock, no goroutine and no I/O.
+// Package lossdetector finds out whether a store has lost records. Use this when you change how that is done:
+// a [Probe] sends numbered heartbeats and compares each reply with the one before, and the [Detector] remembers
+// what its probes have found. It starts no goroutine.
 package lossdetector
 
 import (
-	"slices"
+	"context"
+	"errors"
+	"sync/atomic"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Vitals are the latest answers of each part of a store. The zero Vitals has none.
-type Vitals map[string]*vital
+// ErrNoHeartbeats says that the store does not support heartbeats, so a check proves nothing.
+var ErrNoHeartbeats = errors.New("lossdetector: the store has no heartbeats")
 
-// Loss is what a part of the store has lost, or may have. Its fields are those of dedup.Loss,
-// where they are explained.
+// Loss says that a part of the store has lost records, or may have. It has the same fields as dedup.Loss, which
+// documents them.
 type Loss struct {
 	Part     string
 	Server   string
@@ -24,109 +26,86 @@ type Loss struct {
 	Jump     time.Duration
 }
 
-type vital struct {
-	store.HeartbeatReply
-	number         int64 // of the pulse that was answered
-	sent, answered time.Duration
-	open           []int64 // numbers without an answer, which may arrive late
+// Harmless reports whether the only finding is a server clock that was set back. Records then live longer than
+// they should, but none is lost.
+func (l Loss) Harmless() bool { return l.Missing == 0 && !l.Replaced && l.Evicted == 0 && l.Jump < 0 }
+
+// Detector remembers the losses of one store. The zero value knows of none. It is safe for concurrent use.
+type Detector struct {
+	count       atomic.Int64
+	latest      atomic.Pointer[timedLoss]
+	suspectedAt atomic.Pointer[time.Time] // records written before this time may be lost; nil if none may be
 }
 
-// Checkup is one pulse and its answers.
-type Checkup struct {
-	Number         int64
-	Beats          []store.HeartbeatReply
-	Complete       bool          // all parts have answered
-	Sent, Answered time.Duration // by the caller's monotonic clock
+type timedLoss struct {
+	Loss
+	at time.Time
 }
 
-const (
-	// clockTolerance is what a clock may be off between two pulses. A server's
-	// own is corrected in smaller steps.
-	clockTolerance = time.Second
-	// maxOpen is how many pulses may be on their way for longer than a call.
-	maxOpen = 1000
-)
+// Count returns how many losses this process has found, without the harmless ones.
+func (d *Detector) Count() int64 { return d.count.Load() }
 
-// Judge compares the answers with those before, which they replace. A part that
-// answers for the first time has nothing to be compared with.
-func (v *Vitals) Judge(c Checkup) (found []Loss) {
-	before, now := *v, Vitals{}
-	for _, b := range c.Beats {
-		was := before[b.Part]
-		next := &vital{HeartbeatReply: b, number: c.Number, sent: c.Sent, answered: c.Answered}
-		if was != nil {
-			next.open = was.open
-			if l, lost := was.compare(b, c, before.moved(was, b, c)); lost {
-				found = append(found, l)
-			}
+// Latest returns the latest loss if this process found it within the given time.
+func (d *Detector) Latest(within time.Duration) (Loss, bool) {
+	if l := d.latest.Load(); l != nil && time.Since(l.at) < within {
+		return l.Loss, true
+	}
+	return Loss{}, false
+}
+
+// SinceSuspected returns how long ago any process of the application last found a loss, and false if none has.
+func (d *Detector) SinceSuspected() (time.Duration, bool) {
+	if at := d.suspectedAt.Load(); at != nil {
+		return time.Since(*at), true
+	}
+	return 0, false
+}
+
+func (d *Detector) suspect(at time.Time) {
+	if before := d.suspectedAt.Load(); before == nil || before.Before(at) {
+		d.suspectedAt.Store(&at)
+	}
+}
+
+// Probe sends the heartbeats of one process. It is not safe for concurrent use.
+type Probe struct {
+	detector  *Detector
+	monitor   store.Monitor
+	heartbeat store.Heartbeat
+	history   history
+}
+
+// NewProbe returns a probe that sends heartbeats to m and reports its findings to d.
+func (d *Detector) NewProbe(m store.Monitor, application string) *Probe {
+	return &Probe{detector: d, monitor: m, heartbeat: store.Heartbeat{Application: application, Node: store.NewOwner()}}
+}
+
+// Check sends one heartbeat and returns the losses that the replies reveal. If only some parts of the store
+// answer, it returns their losses together with the error.
+func (p *Probe) Check(ctx context.Context) ([]Loss, error) {
+	p.heartbeat.Number++
+	sent := time.Now()
+	replies, err := p.monitor.Heartbeat(ctx, p.heartbeat)
+	now := time.Now()
+	if err == nil && len(replies) == 0 {
+		return nil, ErrNoHeartbeats
+	}
+	if err == nil {
+		p.heartbeat.LossSuspected = false // every part of the store has saved the flag now
+	}
+	for _, reply := range replies {
+		if reply.SinceLossSuspected >= 0 {
+			p.detector.suspect(now.Add(-reply.SinceLossSuspected))
 		}
-		now[b.Part] = next
 	}
-	for part, was := range before {
-		if now[part] == nil && !c.Complete {
-			was.open = append(was.open, c.Number)
-			was.open = was.open[max(0, len(was.open)-maxOpen):]
-			now[part] = was
+	losses := p.history.update(round{p.heartbeat.Number, sent, now}, replies, err == nil)
+	for _, l := range losses {
+		p.detector.latest.Store(&timedLoss{l, now})
+		if !l.Harmless() {
+			p.detector.count.Add(1)
+			p.detector.suspect(now)
+			p.heartbeat.LossSuspected = true
 		}
 	}
-	*v = now
-	return found
-}
-
-// moved reports whether the part went to another server of a cluster with all
-// that it had: the old one is still there, or the new one was there before.
-func (v Vitals) moved(was *vital, b store.HeartbeatReply, c Checkup) bool {
-	for _, other := range c.Beats {
-		if other.Run == was.Run {
-			return true
-		}
-	}
-	for _, other := range v {
-		if other.Run == b.Run {
-			return true
-		}
-	}
-	return false
-}
-
-// compare tells what a part has lost since it answered last.
-func (was *vital) compare(b store.HeartbeatReply, c Checkup, moved bool) (l Loss, lost bool) {
-	l = Loss{Part: b.Part, Server: b.Server}
-	same := b.Run == was.Run
-	if b.Before < was.number && !was.late(b.Before) && !was.outlived(b, c) {
-		l.Missing = was.number - b.Before
-	}
-	l.Replaced = !same && !moved
-	if same && b.Evicted > was.Evicted {
-		l.Evicted = b.Evicted - was.Evicted
-	}
-	if same || !moved {
-		l.Jump = was.jump(b, c)
-	}
-	return l, l.Missing > 0 || l.Replaced || l.Evicted > 0 || l.Jump != 0
-}
-
-// late reports whether number is that of a pulse that was given up and arrived
-// behind a later one.
-func (was *vital) late(number int64) bool {
-	return slices.Contains(was.open, number)
-}
-
-// outlived reports whether the store may have forgotten the number by itself: by
-// its own clock or by ours. They differ when one was set, or a machine slept.
-func (was *vital) outlived(b store.HeartbeatReply, c Checkup) bool {
-	return max(c.Answered-was.sent, b.Time.Sub(was.Time)) >= limits.HeartbeatRetention
-}
-
-// jump is by how much the store's clock went on beyond what it can have, or fell
-// short of what it must, between two of its answers; 0 within the tolerance.
-func (was *vital) jump(b store.HeartbeatReply, c Checkup) time.Duration {
-	passed, least, most := b.Time.Sub(was.Time), c.Sent-was.answered, c.Answered-was.sent
-	switch {
-	case passed > most+clockTolerance:
-		return passed - most
-	case passed < least-clockTolerance:
-		return passed - least
-	}
-	return 0
+	return losses, err
 }

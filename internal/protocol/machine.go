@@ -1,6 +1,7 @@
-// Package protocol decides what a delivery does next: claim, run, record, or give up. Use
-// this when you change that. It has no clock, no goroutine and no I/O: package dedup tells a
-// [Machine] what has happened and does what it says, and so does the simulation in the tests.
+// Package protocol decides what a delivery does next: claim its key, run the handler, record the result, or
+// give up. Use this when you change those rules. It has no clock, no goroutine and no I/O: package dedup tells
+// a [Machine] what has happened and performs the action that it returns. The simulation in the tests drives
+// the same machine.
 package protocol
 
 import (
@@ -10,193 +11,191 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Machine is one delivery. Make it with [New]. Its only entrance is Step. Times are offsets
-// on one monotonic clock. It is not safe for concurrent use.
+// Machine is the state machine of one delivery. Create it with [New] and advance it with Step. All times are
+// offsets on one monotonic clock. It is not safe for concurrent use.
 type Machine struct {
-	Terms   Terms
-	Result  Result        // final after [End]
-	Began   time.Duration // when the first claim was sent; 0: none was
+	Config  Config
+	Result  Result        // final once Step has returned [End]
+	Began   time.Duration // when the first claim was sent; 0 if none was
 	Granted time.Duration // when the claim was granted, or the unprotected run began
-	HasRun  bool          // what a release has to say
-	Counted bool          // this run may be counted in the record of the message, to be settled there, too
+	HasRun  bool          // the handler started its work; a release passes this on to the store
+	Counted bool          // the message's attempt record may count this run, so that record must be settled too
 
-	// GraceEnds is when the delivery takes over at the latest. After ErrGrace, pass it on to the
-	// machine of the next try.
+	// GraceEnds is the latest time at which the delivery takes over an expired claim. After ErrGrace,
+	// copy it to the machine of the next try.
 	GraceEnds time.Duration
 
-	phase  phase
-	held   time.Duration // the call that last granted or renewed the lease was sent
-	tries  int           // repeats of the call that is on its way
-	giveUp time.Duration // when to stop repeating it
-	ackBy  time.Duration // when to acknowledge a success that could not be recorded
+	phase      phase
+	leaseStart time.Duration // when the store call was sent that last granted or renewed the lease
+	retries    int           // how often the current store call has been retried
+	retryUntil time.Duration // when to stop retrying the current store call
+	ackBy      time.Duration // when to acknowledge a success even if it could not be recorded
 
-	unsure    bool          // a claim may be in the store: its reply is missing or was too late
-	takesOver bool          // the next claim may take a lapsed one over
-	lost      bool          // the store said that the claim is not ours
-	renewing  bool          // a renewal is on its way
-	renewAt   time.Duration // when the next one is due
-	died      bool          // an earlier attempt at the key has ended without a word
-	deaths    int           // of those, the ones that this message was in, and had begun
-	begunAt   time.Duration // the callback could start
-	excused   bool          // the callback was interrupted for no fault of its message
-	hopeless  bool          // it said that no retry can help
-	cause     error         // why the callback's context was cancelled; nil while it is not
-	cancelAt  time.Duration // when
-	orphaned  bool          // the callback goes on although its grace is over
+	maybeClaimed bool          // the store may hold our claim, although its reply was lost or came too late
+	mayTakeOver  bool          // the next claim may replace another owner's expired claim
+	claimLost    bool          // the store has said that we no longer own the claim
+	renewing     bool          // a lease renewal is in flight
+	renewAt      time.Duration // when the next lease renewal is due
+	earlierCrash bool          // an earlier attempt at the key never reported a result: its process probably crashed
+	crashes      int           // how many counted runs of this message never reported a result
+	handlerStart time.Duration // when the handler was allowed to start
+	notAtFault   bool          // the handler's failure is not this message's fault, so it counts as no attempt
+	permanent    bool          // the handler marked its error as permanent: no retry can help
+	cancelCause  error         // why the handler's context was cancelled; nil until then
+	cancelAt     time.Duration // when the handler's context was cancelled
+	orphaned     bool          // the handler is still running a whole lease after its context was cancelled
 }
 
-// Terms are the settings that the protocol depends on. All but the flags, Hold, Grace and
-// MaxAttempts are required.
-type Terms struct {
+// Config has the settings that the protocol depends on. The flags, StoreWait, Grace and MaxAttempts are
+// optional; all other fields are required.
+type Config struct {
 	Lease, MaxConsumeTime, AttemptRetention, Retention time.Duration
 
-	ClaimTimeout  time.Duration // how long a claim is repeated before Hold and Bare decide
-	SettleTimeout time.Duration // how long the end of a delivery is repeated
-	Hold          time.Duration // how long a delivery waits for a store that is down; 0: not at all
-	Bare          bool          // it runs without a claim then
-	RecordLimit   time.Duration // how long a success waits for its record
-	Grace         time.Duration // how long owners get after an outage before their keys are taken over
-	MaxAttempts   int           // 0: no limit
-	Verifies      bool          // there is a Verifier
+	ClaimTimeout   time.Duration // how long a failed claim is retried before the store counts as down
+	SettleTimeout  time.Duration // how long a failed release or dead-letter call is retried
+	StoreWait      time.Duration // how long a delivery waits for a store that is down; 0: not at all
+	RunUnprotected bool          // the handler runs without a claim if the store is down
+	RecordWait     time.Duration // how long a successful delivery waits until its success is recorded
+	Grace          time.Duration // how long owners get after an outage before their keys are taken over
+	MaxAttempts    int           // how many runs a message gets before it is a dead letter; 0: no limit
+	HasVerifier    bool
 
-	// Shadow claims for the sake of the record only. Whatever the answer is, the callback
-	// runs, nothing cancels it, and its success is recorded. The second success of a key meets
-	// the first, and is the duplicate that is counted.
+	// Shadow selects shadow mode: the handler runs whatever the store answers to the claim, is never
+	// cancelled, and has its success recorded. A success whose key is already done counts as a duplicate.
 	Shadow bool
-	// Transacts says that the claim is part of a transaction: what is not committed has not
-	// happened. The row lock is the lease, which nobody renews.
-	Transacts bool
+	// InTx says that the claim is part of a database transaction, so a rollback leaves nothing to release.
+	// The row lock takes the place of the lease and needs no renewal.
+	InTx bool
 }
 
-// RenewCoalesce is how close renewals must be due to travel in one call.
+// RenewCoalesce is the time window within which due lease renewals are sent in one store call.
 const RenewCoalesce = 50 * time.Millisecond
 
-// MaxRenewPause is the longest pause before a failed renewal is repeated.
+// MaxRenewPause is the longest pause before a failed renewal is retried.
 const MaxRenewPause = time.Second
 
-// Never is when a machine wants to be woken that waits for nothing.
+// Never is the wake-up time of a machine that needs no timer.
 const Never = time.Duration(math.MaxInt64)
 
 // New returns the machine of a delivery.
-func New(t Terms) Machine { return Machine{Terms: t, Result: Result{Shadow: t.Shadow}} }
+func New(c Config) Machine { return Machine{Config: c, Result: Result{Shadow: c.Shadow}} }
 
-// phase is what the delivery waits for.
+// phase is the stage that a delivery has reached.
 type phase uint8
 
 const (
 	idle phase = iota
 	claiming
-	holding
+	waitingForStore
 	verifying
 	running
 	counting
 	completing
-	journaling
+	writingBack
 	releasing
-	parking
+	deadLettering
 	ended
 )
 
-// InputKind tells what has happened.
+// InputKind names an event that a [Machine] reacts to.
 type InputKind uint8
 
-// What can happen, and which fields of an [Input] say more.
+// The kinds of input. Each comment lists the fields of [Input] that belong to that kind.
 const (
-	Start      InputKind = iota + 1
-	Claimed              // the answer to a claim: sent, verdict or err
-	Aborted              // the caller's context ended before the claim was answered: err
-	Resumed              // a held delivery may try again (turn), has waited enough, or must not wait any more (aborted)
-	Verified             // the answer of the Verifier: finding or err
-	Begin                // nothing is in the way of the callback any more
-	Marked               // the answer to the claim that counts the run: verdict or err
-	Returned             // the callback returned: err
-	Tick                 // time has passed
-	Renewed              // the answer to a renewal: sent, err
-	Settled              // the answer to complete, release or park: completion or err
-	Transacted           // the transaction of the callback has ended: err, if it may not have been committed
-	Journaled            // the wait for the journal has ended: completion or err; aborted after a drain
+	Start       InputKind = iota + 1
+	Claimed               // the store answered a claim: Sent, and ClaimResult or Err
+	Aborted               // the delivery is refused before its claim is sent: Err
+	Resumed               // a wait for the store has ended: Turn, Aborted, or neither if it timed out
+	Verified              // the Verifier answered: Finding or Err
+	Begin                 // the handler is about to be called
+	RunCounted            // the store answered the call that counts this run: ClaimResult or Err
+	Returned              // the handler returned: Err, ErrorKind
+	Tick                  // the time that Wake returned has come
+	Renewed               // the store answered a lease renewal: Sent, Err
+	Settled               // the store answered a complete, release or dead-letter call: CompleteResult or Err
+	Transacted            // the handler's transaction has ended: Err if it may not have been committed
+	WrittenBack           // the wait for the write-back queue has ended: CompleteResult or Err, Aborted
 )
 
-// Input is what has happened. Kind and, but for Aborted, Now are required.
+// Input describes one event. Kind is required, and so is Now unless Kind is Aborted.
 type Input struct {
-	Kind          InputKind
-	Turn          bool // it is the turn of a held delivery, or of a suspect
-	Down          bool // others who wait find that the store does not answer
-	Doubted       bool // records may be lost, and this key's among them
-	Now           time.Duration
-	Sent          time.Duration // when the call was sent that is answered
-	StoreReturned time.Duration // when the latest outage ended; 0: there was none
-	Jitter        float64       // in [0,1), spreads repeats
-	Aborted       error         // why the caller's context has ended: nothing is repeated or started; else nil
-	Err           error
-	Verdict       store.ClaimResult
-	Finding       store.Finding
-	Completion    store.CompleteResult
-	Ending        Ending // of a callback that returned err
+	Kind           InputKind
+	Turn           bool // the delivery may now retry the store, or run its handler in isolation
+	StoreDown      bool // other deliveries have already found that the store is down
+	LossSuspected  bool // the store may have lost records, including that of this key
+	Now            time.Duration
+	Sent           time.Duration // when the store call was sent that this input answers
+	RecoveredAt    time.Duration // when the latest store outage ended; 0 if there was none
+	Jitter         float64       // a random number in [0,1) that spreads retries over time
+	Aborted        error         // set if the caller has given up; nothing is retried or started then
+	Err            error
+	ClaimResult    store.ClaimResult
+	Finding        store.Finding
+	CompleteResult store.CompleteResult
+	ErrorKind      ErrorKind // how the handler marked its error
 }
 
-// Ending tells more about a callback that has returned an error.
-type Ending uint8
+// ErrorKind classifies the error that a handler returned.
+type ErrorKind uint8
 
-// The endings of a callback that has returned an error. Zero is a failure that a retry may
-// mend.
+// The kinds of handler errors. Zero is an ordinary failure, which is retried.
 const (
-	Hopeless   Ending = iota + 1 // no retry can help
-	NeverBegan                   // it has not begun its work
-	FoundDone                    // it has found its work done
-	Shared                       // it ran for several messages, and nobody knows whose failure it is
+	PermanentError ErrorKind = iota + 1 // no retry can help
+	NotStarted                          // the handler did not start its work
+	AlreadyDone                         // the handler found that its work was done before
+	BatchError                          // the handler ran for several messages, and any of them may have caused the error
 )
 
-// ActionKind tells what to do next. The delivery's own goroutine gets all but
-// renew, cancel and orphan, which are the scheduler's.
+// ActionKind names what the caller of Step must do next. Renew, Cancel and Orphan go to the lease scheduler;
+// the delivery's own goroutine performs all others.
 type ActionKind uint8
 
-// What to do next.
+// The kinds of action.
 const (
 	None ActionKind = iota
 	Claim
-	Hold    // wait for a turn to try again, at most after long
-	Abandon // release a token whose claim may have landed
+	WaitForStore // wait for a turn to retry the store, for Action.After at most
+	Abandon      // release a claim that the store may have granted without our knowledge
 	Verify
-	Mark  // count the run: claim the record of the message
-	Queue // give that back, and wait until no other suspect runs
+	CountRun // count this run by claiming the message's attempt record
+	Isolate  // undo the count, and wait until no other isolated handler runs
 	Run
 	Complete
 	Release
 	DeadLetter
-	Journal // have the journal record the success, and wait for that at most after long
-	End     // Result is final
-	Renew   // send a renewal
-	Cancel  // cancel the callback's context with cause
-	Orphan  // count a callback that ignores its cancelled context
+	WriteBack // add the success to the write-back queue and wait for it, for Action.After at most
+	End       // the delivery is over and Machine.Result is final
+	Renew     // renew the lease
+	Cancel    // cancel the handler's context with Action.Cause
+	Orphan    // count the handler as one that ignores its cancelled context
 )
 
-// Action is what to do next.
+// Action tells the caller of Step what to do next.
 type Action struct {
-	Kind  ActionKind
-	Anew  bool          // claim with a new token
-	After time.Duration // wait that long first
-	Cause error         // for Cancel
+	Kind     ActionKind
+	NewOwner bool          // for Claim: use a new owner ID
+	After    time.Duration // the pause before a store call, or the limit of a wait
+	Cause    error         // for Cancel: why the handler's context is cancelled
 }
 
 // Step moves the machine by one input and says what to do next.
 func (m *Machine) Step(in Input) Action {
 	switch in.Kind {
 	case Start:
-		m.phase, m.Began, m.giveUp = claiming, in.Now, in.Now+m.Terms.ClaimTimeout
+		m.phase, m.Began, m.retryUntil = claiming, in.Now, in.Now+m.Config.ClaimTimeout
 		return Action{Kind: Claim}
 	case Claimed:
 		return m.claimed(in)
 	case Aborted:
-		return m.refuse(in.Err)
+		return m.deferUnclaimed(in.Err)
 	case Resumed:
 		return m.resumed(in)
 	case Verified:
 		return m.verified(in)
 	case Begin:
 		return m.begin(in)
-	case Marked:
-		return m.mark(in)
+	case RunCounted:
+		return m.runCounted(in)
 	case Returned:
 		return m.returned(in)
 	case Tick:
@@ -207,24 +206,25 @@ func (m *Machine) Step(in Input) Action {
 		return m.settled(in)
 	case Transacted:
 		return m.transacted(in)
-	case Journaled:
-		return m.journaled(in)
+	case WrittenBack:
+		return m.writtenBack(in)
 	}
 	return Action{}
 }
 
-// renewable reports whether the lease of this claim is renewed at all.
+// renewable reports whether the lease needs renewals: we still own the claim, and the handler may run for
+// longer than one lease.
 func (m *Machine) renewable() bool {
-	return m.Terms.Lease < m.Terms.MaxConsumeTime && !m.lost && !m.Result.Unprotected
+	return m.Config.Lease < m.Config.MaxConsumeTime && !m.claimLost && !m.Result.Unprotected
 }
 
-// occupied reports whether a callback or a Verifier holds the claim.
-func (m *Machine) occupied() bool { return m.phase == verifying || m.phase == running }
+// active reports whether the handler or the Verifier is running.
+func (m *Machine) active() bool { return m.phase == verifying || m.phase == running }
 
-// backoff is the wait before the next repeat: 10 ms, doubled up to 500 ms, half
-// of it spread.
+// backoff returns the pause before the next retry of a store call. It starts at 10 ms and doubles up to 500
+// ms; jitter shortens it by up to half.
 func (m *Machine) backoff(jitter float64) time.Duration {
-	wait := min(10*time.Millisecond<<min(m.tries, 6), 500*time.Millisecond)
-	m.tries++
+	wait := min(10*time.Millisecond<<min(m.retries, 6), 500*time.Millisecond)
+	m.retries++
 	return wait/2 + time.Duration(jitter*float64(wait/2))
 }

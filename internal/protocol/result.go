@@ -32,8 +32,7 @@ func (o Outcome) String() string {
 // Finished reports whether the message may be acknowledged.
 func (o Outcome) Finished() bool { return o == Ran || o == Skipped }
 
-// Result describes how one delivery ended. Its fields are those of dedup.Result, where they
-// are explained.
+// Result describes how one delivery ended. It has the same fields as dedup.Result, which documents them.
 type Result struct {
 	Outcome        Outcome
 	Err            error
@@ -48,16 +47,17 @@ type Result struct {
 	ExpiryRestored bool
 }
 
-// The reasons that the protocol finds by itself. Package dedup explains them.
+// Errors of the protocol. Package dedup exports and documents those that users need.
 var (
 	ErrLeaseLost      = errors.New("dedup: lease lost")
-	ErrMaxConsumeTime = errors.New("dedup: max consume exceeded")
+	ErrMaxConsumeTime = errors.New("dedup: max consume time exceeded")
 	ErrBusy           = errors.New("dedup: key is busy")
-	ErrGrace          = fmt.Errorf("%w: its lease has ended, but its owner may be coming back from an outage", ErrBusy)
-	ErrDeadLettered   = errors.New("dedup: key is parked")
-	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the dead-letter queue " +
-		"without a run")
+	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may be coming back from an outage", ErrBusy)
+	ErrDeadLettered   = errors.New("dedup: the message is a dead letter")
+	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the " +
+		"dead-letter queue without a run")
+	ErrDraining   = errors.New("dedup: draining")
 	ErrUnverified = errors.New("dedup: the Verifier could not tell whether the work is done")
-	ErrNoVerdict  = errors.New("dedup: the store returned neither a verdict nor an error")
+	ErrNoResult   = errors.New("dedup: the store returned neither a result nor an error")
 	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
 )

@@ -10,20 +10,20 @@ import (
 type simBatch struct {
 	p        *simProcess
 	members  []*simDelivery
-	together bool // one callback for all, when all are claimed
+	together bool // one handler for all, when all are claimed
 	begun    bool
 }
 
-// simCallback runs for one delivery, or for those of a batch.
-type simCallback struct {
+// simHandler runs for one delivery, or for those of a batch.
+type simHandler struct {
 	members   []*simDelivery
 	stubborn  bool // ignores cancellation
 	cancelled bool
 	over      bool
-	ending    Ending
+	ending    ErrorKind
 }
 
-var errCallback = errors.New("callback failed")
+var errHandler = errors.New("handler failed")
 
 // consume delivers messages, after a wait if they waited here already.
 func (p *simProcess) consume(messages []*simMessage, wait time.Duration) {
@@ -40,10 +40,10 @@ func (p *simProcess) consume(messages []*simMessage, wait time.Duration) {
 // acquired lets a delivery run, or wait for the rest of its batch.
 func (b *simBatch) acquired(d *simDelivery) {
 	switch {
-	case d.machine.Suspect() && !d.begun:
+	case d.machine.CountsBeforeRun() && !d.begun:
 		d.begun = true
 		d.step(Input{Kind: Begin})
-	case d.machine.Suspect():
+	case d.machine.CountsBeforeRun():
 		b.p.call(d)
 	case b.together && len(b.members) > 1:
 		d.waiting = true
@@ -75,26 +75,26 @@ func (b *simBatch) begin() {
 	})
 }
 
-// call runs a callback.
+// call runs a handler.
 func (p *simProcess) call(members ...*simDelivery) {
-	s, c := p.s, &simCallback{members: members, stubborn: p.s.chance(20)}
+	s, c := p.s, &simHandler{members: members, stubborn: p.s.chance(20)}
 	length, err, fatal := s.upTo(200*time.Millisecond), error(nil), false
 	if s.faults && s.chance(20) {
 		length = s.upTo(30 * time.Second)
 	}
 	if s.faults && s.chance(25) {
-		err = errCallback
+		err = errHandler
 	}
 	for _, d := range members {
 		s.judge.starts(d)
-		d.callback = c
+		d.handler = c
 		fatal = fatal || d.key.fatal
 		if d.key.poison {
-			err = errCallback
+			err = errHandler
 		}
 	}
 	if err != nil && s.chance(10) {
-		c.ending = Hopeless
+		c.ending = PermanentError
 	}
 	if fatal {
 		p.soon(length, p.crash)
@@ -103,28 +103,28 @@ func (p *simProcess) call(members ...*simDelivery) {
 	p.soon(length, func() { p.returns(c, err) })
 }
 
-func (p *simProcess) returns(c *simCallback, err error) {
+func (p *simProcess) returns(c *simHandler, err error) {
 	if c.over {
 		return
 	}
 	c.over = true
 	for _, d := range c.members {
-		d.callback = nil
+		d.handler = nil
 		if err == nil {
 			d.key.effects++
 			p.s.tally["effects"]++
 		}
 	}
 	for _, d := range c.members {
-		d.hopeless = c.ending == Hopeless
-		d.step(Input{Kind: Returned, Err: err, Ending: c.ending})
+		d.hopeless = c.ending == PermanentError
+		d.step(Input{Kind: Returned, Err: err, ErrorKind: c.ending})
 	}
 }
 
-// cancel ends the context of a callback, which all of a batch share.
-func (c *simCallback) cancel(p *simProcess) {
+// cancel ends the context of a handler, which all of a batch share.
+func (c *simHandler) cancel(p *simProcess) {
 	if !c.cancelled && !c.stubborn {
-		p.soon(p.s.upTo(100*time.Millisecond), func() { p.returns(c, errCallback) })
+		p.soon(p.s.upTo(100*time.Millisecond), func() { p.returns(c, errHandler) })
 	}
 	c.cancelled = true
 }

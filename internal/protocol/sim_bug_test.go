@@ -20,7 +20,7 @@ type simBug struct {
 	fencedComplete        bool // a success is refused after a take-over
 	leaseCountsFromAnswer bool // and not from when the claim was sent
 	silenceIsAGrant       bool // a claim without an answer runs
-	releaseOnCancel       bool // a cancelled callback's claim is released while it runs
+	releaseOnCancel       bool // a cancelled handler's claim is released while it runs
 	endBeforeComplete     bool // a success is acknowledged before it is recorded
 	takeOverAtOnce        bool // no grace period follows an outage
 	neverResumed          bool // a held delivery gets no turn
@@ -35,7 +35,7 @@ func (b simBug) distort(in Input) Input {
 		in.Sent = in.Now
 	}
 	if b.silenceIsAGrant && in.Err != nil {
-		in.Err, in.Verdict = nil, store.ClaimResult{State: store.Claimed, Attempt: 1}
+		in.Err, in.ClaimResult = nil, store.ClaimResult{State: store.Claimed, Attempt: 1}
 	}
 	return in
 }

@@ -14,7 +14,7 @@ type simCount struct {
 	parked        bool
 	expires       time.Duration
 
-	begun int          // callbacks that have started
+	begun int          // handlers that have started
 	open  map[int]bool // tokens of counts without a start: a crash or a lost call leaves them
 	late  int          // copies of earlier calls that were counted again
 	seen  map[int]bool // tokens
@@ -40,11 +40,11 @@ func (d *simDelivery) sendCount(after time.Duration) {
 		d.counter = d.p.s.tokens
 	}
 	token, begun := d.counter, d.machine.phase == counting
-	d.send(after, Marked, func(in *Input) {
+	d.send(after, RunCounted, func(in *Input) {
 		c := d.countOf()
 		switch {
 		case c.parked:
-			in.Verdict.State = store.DeadLettered
+			in.ClaimResult.State = store.DeadLettered
 			return
 		case c.released[token]:
 			in.Err = store.ErrNotOwner
@@ -60,7 +60,7 @@ func (d *simDelivery) sendCount(after time.Duration) {
 				c.open[token] = true
 			}
 		}
-		in.Verdict = store.ClaimResult{State: store.Claimed, Attempt: c.attempt, Runs: c.runs}
+		in.ClaimResult = store.ClaimResult{State: store.Claimed, Attempt: c.attempt, Runs: c.runs}
 	})
 }
 

@@ -22,21 +22,21 @@ type simDelivery struct {
 	told     store.State   // the last verdict that reached it
 	found    store.Finding // of its Verifier
 	waiting  bool          // for the rest of its batch
-	callback *simCallback
+	handler  *simHandler
 	counted  bool   // among the held
 	robbed   string // why its claim is not what it believes
 	moved    bool   // published elsewhere
-	hopeless bool   // its callback said so
+	hopeless bool   // its handler said so
 	counter  int    // the token of the claim that counts its run
 	alone    bool   // it is its turn among the suspects
-	begun    bool   // it was asked before its callback
+	begun    bool   // it was asked before its handler
 	number   int    // of its run, as it was told
 }
 
 func (p *simProcess) newDelivery(b *simBatch, m *simMessage) *simDelivery {
 	d := &simDelivery{p: p, life: p.life, batch: b, message: m, key: m.key}
 	terms := p.terms
-	terms.MaxAttempts, terms.Verifies = m.key.most, m.key.verified
+	terms.MaxAttempts, terms.HasVerifier = m.key.most, m.key.verified
 	d.machine = New(terms)
 	return d
 }
@@ -59,7 +59,7 @@ func (d *simDelivery) newToken() {
 
 // gone forgets a delivery that has ended or whose process has.
 func (d *simDelivery) gone() {
-	d.callback = nil
+	d.handler = nil
 	d.key.deliveries = slices.DeleteFunc(d.key.deliveries, func(other *simDelivery) bool { return other == d })
 }
 
@@ -71,16 +71,16 @@ func (d *simDelivery) feed(after time.Duration, in Input) {
 }
 
 func (d *simDelivery) step(in Input) {
-	if in.Err == nil && (in.Kind == Renewed || in.Kind == Claimed && in.Verdict.State == store.Claimed) {
+	if in.Err == nil && (in.Kind == Renewed || in.Kind == Claimed && in.ClaimResult.State == store.Claimed) {
 		d.held = max(d.held, in.Sent)
 	}
 	switch in.Kind {
 	case Claimed:
-		if d.told = in.Verdict.State; in.Err == nil {
+		if d.told = in.ClaimResult.State; in.Err == nil {
 			d.answered()
 		}
-	case Marked:
-		if d.number = in.Verdict.Attempt; in.Err == store.ErrNotOwner {
+	case RunCounted:
+		if d.number = in.ClaimResult.Attempt; in.Err == store.ErrNotOwner {
 			d.counter = 0
 		}
 	case Verified:
@@ -93,21 +93,20 @@ func (d *simDelivery) step(in Input) {
 func (d *simDelivery) next(in Input) Action {
 	s := d.p.s
 	in.Now, in.Jitter, in.Aborted = d.p.clock(), s.rng.Float64(), d.p.leaving
-	in.Turn = in.Turn || in.Kind == Marked && d.alone
-	if in.Down = d.p.failing; in.Kind == Settled {
-		in.Down = d.p.journal.stuck
+	in.Turn = in.Turn || in.Kind == RunCounted && d.alone
+	if in.StoreDown = d.p.failing; in.Kind == Settled {
+		in.StoreDown = d.p.journal.stuck
 	}
 	if in.Kind == Claimed {
 		if in.Err != nil && in.Aborted == nil && s.store.down {
 			d.p.sawOutage = s.store.left
 		}
-		d.p.reach.NoteClaim(in, d.machine.Terms.Lease)
-		in.StoreReturned = d.p.reach.Returned
+		d.p.reach.ObserveClaim(&in, d.machine.Config.Lease)
 	}
 	a := d.machine.Step(s.bug.distort(in))
 	if s.log != nil {
 		s.note("process %d, key %d, token %d: input %d %v %v: phase %d, action %d",
-			d.p.id, d.key.id, d.token, in.Kind, in.Verdict.State, in.Err, d.machine.phase, a.Kind)
+			d.p.id, d.key.id, d.token, in.Kind, in.ClaimResult.State, in.Err, d.machine.phase, a.Kind)
 	}
 	s.judge.answers(d, in, a)
 	return a
@@ -118,11 +117,11 @@ func (d *simDelivery) perform(a Action) {
 	s.judge.acts(d, a)
 	switch a.Kind {
 	case Claim:
-		if a.Anew {
+		if a.NewOwner {
 			d.newToken()
 		}
 		d.sendClaim(a.After)
-	case Hold:
+	case WaitForStore:
 		d.hold(a.After)
 	case Verify:
 		d.verify()
@@ -130,9 +129,9 @@ func (d *simDelivery) perform(a Action) {
 	case Renew:
 		d.sendRenewal()
 		d.tickLater()
-	case Mark:
+	case CountRun:
 		d.sendCount(a.After)
-	case Queue:
+	case Isolate:
 		d.alone = true
 		arrives, answered := !s.faults || s.chance(80), !s.faults || s.chance(80)
 		if arrives {
@@ -146,17 +145,17 @@ func (d *simDelivery) perform(a Action) {
 		d.batch.acquired(d)
 		d.tickLater()
 	case Cancel:
-		if d.callback != nil {
-			d.callback.cancel(d.p)
+		if d.handler != nil {
+			d.handler.cancel(d.p)
 		}
 		d.tickLater()
 	case Complete, Release, DeadLetter, Abandon:
 		if a.Kind == Complete && s.bug.endBeforeComplete {
-			d.step(Input{Kind: Settled, Completion: store.Completed})
+			d.step(Input{Kind: Settled, CompleteResult: store.Completed})
 			return
 		}
 		d.sendEnd(a)
-	case Journal:
+	case WriteBack:
 		d.p.journal.remember(d, a.After)
 	case End:
 		d.end()
@@ -166,7 +165,7 @@ func (d *simDelivery) perform(a Action) {
 	s.bug.after(d, a)
 }
 
-// begin asks the machine once more before its callback runs.
+// begin asks the machine once more before its handler runs.
 func (d *simDelivery) begin() (runs bool) {
 	d.waiting = false
 	a := d.next(Input{Kind: Begin})
@@ -188,7 +187,7 @@ func (d *simDelivery) tickLater() {
 func (d *simDelivery) end() {
 	r := &d.machine.Result
 	if r.Err == ErrGrace && d.p.leaving == nil { // it waits in its process, and tries again
-		next := New(d.machine.Terms)
+		next := New(d.machine.Config)
 		next.GraceEnds = d.machine.GraceEnds
 		d.machine = next
 		d.newToken()
@@ -236,7 +235,7 @@ func (d *simDelivery) verify() {
 		case s.faults && s.chance(10):
 			in.Finding = store.FindingUnknown
 		case s.faults && s.chance(10):
-			in.Err = errCallback
+			in.Err = errHandler
 		case d.key.effects > 0:
 			in.Finding = store.Happened
 		}

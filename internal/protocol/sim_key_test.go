@@ -9,11 +9,11 @@ type simKey struct {
 	earlier simRecord // before its last change, which a failover can bring back
 
 	most     int  // MaxAttempts
-	poison   bool // its callback never succeeds
-	fatal    bool // its callback ends the process
+	poison   bool // its handler never succeeds
+	fatal    bool // its handler ends the process
 	verified bool // it has a Verifier
 
-	effects    int               // callbacks that succeeded
+	effects    int               // handlers that succeeded
 	buried     int               // copies that became dead letters
 	deliveries []*simDelivery    // that have not ended
 	doneUntil  time.Duration     // by the store's clock, what completes were promised

@@ -11,7 +11,7 @@ type simProcess struct {
 	s     *sim
 	id    int
 	epoch time.Duration
-	terms Terms
+	terms Config
 
 	life    int           // a crash begins another one
 	down    bool          // between two lives
@@ -20,7 +20,7 @@ type simProcess struct {
 	held    int           // deliveries that wait for the store
 	failing bool          // the last claim of a held one has failed
 	batches []*simBatch
-	journal simJournal
+	journal simWriteBack
 
 	reach     *Reachability
 	sawOutage time.Duration // when the latest outage began in which one of its claims failed
@@ -30,19 +30,19 @@ var errDraining = errors.New("draining")
 
 func (s *sim) newProcess(id int) *simProcess {
 	p := &simProcess{s: s, id: id, epoch: s.upTo(time.Hour), reach: new(Reachability)}
-	p.journal = simJournal{p: p, room: 1 + s.rng.IntN(3), entries: map[*simKey]*simEntry{}}
-	p.terms = Terms{
+	p.journal = simWriteBack{p: p, room: 1 + s.rng.IntN(3), entries: map[*simKey]*simEntry{}}
+	p.terms = Config{
 		Lease: s.plan.lease, MaxConsumeTime: 20 * time.Second, Retention: simKeep, AttemptRetention: s.plan.horizon,
-		ClaimTimeout: s.between(time.Second, 4*time.Second), SettleTimeout: 20 * time.Second, RecordLimit: 30 * time.Second,
+		ClaimTimeout: s.between(time.Second, 4*time.Second), SettleTimeout: 20 * time.Second, RecordWait: 30 * time.Second,
 	}
 	if !s.bug.takeOverAtOnce && (s.plan.outages || s.chance(50)) { // a store in memory needs none
 		p.terms.Grace = simGrace
 	}
 	switch s.rng.IntN(4) {
 	case 0, 1:
-		p.terms.Hold = 30 * time.Second
+		p.terms.StoreWait = 30 * time.Second
 	case 2:
-		p.terms.Bare = true
+		p.terms.RunUnprotected = true
 	}
 	if s.plan.mixed && s.chance(50) {
 		p.terms.Lease = s.between(time.Second, 10*time.Second)
@@ -145,6 +145,6 @@ func (p *simProcess) drained() {
 func (p *simProcess) newLife() {
 	p.life++
 	p.leaving, p.held, p.failing, p.journal.stuck = nil, 0, false, false
-	p.reach, p.sawOutage = &Reachability{answered: p.clock()}, 0
+	p.reach, p.sawOutage = &Reachability{lastSuccess: p.clock()}, 0
 	clear(p.journal.entries)
 }

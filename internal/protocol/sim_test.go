@@ -15,7 +15,7 @@ import (
 //	sim_clock_test.go     time and chance
 //	sim_broker_test.go    messages: at least once, retries, dead letters
 //	sim_process_test.go   consumers and what befalls them
-//	sim_batch_test.go     a batch of deliveries and its callbacks
+//	sim_batch_test.go     a batch of deliveries and its handlers
 //	sim_answer_test.go    what it answers to the broker
 //	sim_delivery_test.go  one machine
 //	sim_wire_test.go      its calls
@@ -53,7 +53,7 @@ type sim struct {
 	faults    bool
 	store     simStore
 	broker    simBroker
-	judge     simJudge
+	judge     simChecker
 	processes []*simProcess
 	keys      []*simKey
 	tokens    int

@@ -17,28 +17,28 @@ const simCallTimeout = time.Second
 func (d *simDelivery) sendClaim(after time.Duration) {
 	c, sent := d.claim(), d.p.s.now+after
 	unrecorded := d.p.journal.entries[d.key] != nil
-	if unrecorded && d.machine.Terms.Bare {
-		d.feed(after, Input{Kind: Claimed, Verdict: store.ClaimResult{State: store.Done}})
+	if unrecorded && d.machine.Config.RunUnprotected {
+		d.feed(after, Input{Kind: Claimed, ClaimResult: store.ClaimResult{State: store.Done}})
 		return
 	}
-	if (unrecorded || d.p.journal.full()) && !d.machine.Terms.Bare {
+	if (unrecorded || d.p.journal.full()) && !d.machine.Config.RunUnprotected {
 		d.feed(after, Input{Kind: Claimed, Err: errCut})
 		return
 	}
 	d.send(after, Claimed, func(in *Input) {
 		before := d.key.record
-		in.Verdict, in.Err = d.p.s.store.claim(d.key, c)
-		if in.Verdict.State == store.Claimed && before.state == 'P' && before.token != c.token {
+		in.ClaimResult, in.Err = d.p.s.store.claim(d.key, c)
+		if in.ClaimResult.State == store.Claimed && before.state == 'P' && before.token != c.token {
 			d.p.s.judge.takesOver(d, before, sent)
 		}
-		if in.Verdict.State == store.Claimed && d.token == c.token {
+		if in.ClaimResult.State == store.Claimed && d.token == c.token {
 			d.robbed = ""
 		}
 	})
 }
 
 func (d *simDelivery) claim() simClaim {
-	return simClaim{d.token, d.message.sent, d.machine.Terms.Lease, d.machine.Terms.AttemptRetention, d.machine.NoTakeOver()}
+	return simClaim{d.token, d.message.sent, d.machine.Config.Lease, d.machine.Config.AttemptRetention, d.machine.NoTakeOver()}
 }
 
 func (d *simDelivery) sendRenewal() {
@@ -52,7 +52,7 @@ func (d *simDelivery) sendRenewal() {
 
 func (d *simDelivery) sendEnd(a Action) {
 	st, token, ran := &d.p.s.store, d.token, d.machine.HasRun && a.Kind == Release
-	counter, blames := d.counter, d.machine.Blames()
+	counter, blames := d.counter, d.machine.CountsAsAttempt()
 	if !d.machine.Counted || a.Kind == Complete {
 		counter = 0
 	}
@@ -60,7 +60,7 @@ func (d *simDelivery) sendEnd(a Action) {
 		d.settleCount(a.Kind == DeadLetter, blames, counter)
 		switch a.Kind {
 		case Complete:
-			in.Completion = st.complete(d.key, token)
+			in.CompleteResult = st.complete(d.key, token)
 		case DeadLetter:
 			in.Err = st.park(d.key, token)
 		default:
@@ -115,7 +115,7 @@ func (d *simDelivery) nonsense(in Input) Input {
 	case in.Kind == Renewed:
 		in.Err = errTimeout
 	case in.Kind == Claimed && d.p.s.chance(50):
-		in.Verdict.State = store.Corrupt
+		in.ClaimResult.State = store.Corrupt
 	}
 	return in
 }
@@ -127,7 +127,7 @@ func (d *simDelivery) lateness() time.Duration {
 	case s.chance(10):
 		return s.upTo(30 * time.Second)
 	case s.chance(30):
-		return s.upTo(2 * d.machine.Terms.Lease)
+		return s.upTo(2 * d.machine.Config.Lease)
 	}
 	return s.upTo(simCallTimeout)
 }

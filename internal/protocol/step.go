@@ -12,205 +12,223 @@ func (m *Machine) claimed(in Input) Action {
 	if in.Err != nil {
 		return m.claimFailed(in)
 	}
-	m.Result.ExpiryRestored = m.Result.ExpiryRestored || in.Verdict.ExpiryRestored
-	if m.shadowed(in.Verdict) {
-		return m.runBare(in.Now)
+	m.Result.ExpiryRestored = m.Result.ExpiryRestored || in.ClaimResult.ExpiryRestored
+	if m.ignoredInShadow(in.ClaimResult) {
+		return m.runUnprotected(in.Now)
 	}
-	switch in.Verdict.State {
+	switch in.ClaimResult.State {
 	case store.Claimed:
 		return m.grant(in)
 	case store.Done:
 		return m.end(Skipped, nil)
 	case store.Busy:
-		if in.Verdict.LeaseLeft == 0 && m.NoTakeOver() && in.Aborted == nil {
-			return m.lapsed(in)
+		if in.ClaimResult.LeaseLeft == 0 && m.NoTakeOver() && in.Aborted == nil {
+			return m.leaseExpired(in)
 		}
-		m.Result.RetryAfter = in.Verdict.LeaseLeft
+		m.Result.RetryAfter = in.ClaimResult.LeaseLeft
 		return m.end(Deferred, ErrBusy)
 	case store.DeadLettered:
 		return m.end(Deferred, ErrDeadLettered)
 	case store.Corrupt:
 		return m.end(Deferred, ErrCorrupt)
 	}
-	in.Err = ErrNoVerdict
+	in.Err = ErrNoResult
 	return m.claimFailed(in)
 }
 
-// claimFailed repeats the claim with the same token, which is safe whatever
-// became of the earlier call, and lets the outage policy decide in the end.
+// claimFailed retries a failed claim with the same owner ID, which is safe even if the earlier call was
+// applied. After ClaimTimeout the delivery waits for the store, runs unprotected or is deferred.
 func (m *Machine) claimFailed(in Input) Action {
 	class := store.ErrorClassOf(in.Err)
-	m.takesOver = false
-	m.unsure = m.unsure || class == store.MaybeApplied && !m.Terms.Transacts
+	m.mayTakeOver = false
+	m.maybeClaimed = m.maybeClaimed || class == store.MaybeApplied && !m.Config.InTx
 	if in.Aborted != nil {
-		return m.refuse(in.Err)
+		return m.deferUnclaimed(in.Err)
 	}
 	if class != store.NotRetryable && !errors.Is(in.Err, store.ErrNotOwner) {
-		if wait := m.backoff(in.Jitter); in.Now+wait < m.giveUp && !(in.Down && m.holds(in.Now)) {
+		wait := m.backoff(in.Jitter)
+		if in.Now+wait < m.retryUntil && !(in.StoreDown && m.mayWaitForStore(in.Now)) {
 			return Action{Kind: Claim, After: wait}
 		}
-		if m.holds(in.Now) {
-			return m.hold(in.Now, in.Err)
+		if m.mayWaitForStore(in.Now) {
+			return m.waitForStore(in.Now, in.Err)
 		}
 	}
-	if m.Terms.Bare && !errors.Is(in.Err, store.ErrInvalid) {
-		return m.runBare(in.Now)
+	if m.Config.RunUnprotected && !errors.Is(in.Err, store.ErrInvalid) {
+		return m.runUnprotected(in.Now)
 	}
-	return m.refuse(in.Err)
+	return m.deferUnclaimed(in.Err)
 }
 
-// grant sends a claim again whose answer took so long that little of the lease
-// is left. Nothing runs under such a claim.
+// grant handles a granted claim. If the reply took so long that less than a third of the lease is left, the
+// handler does not start and the claim is sent again.
 func (m *Machine) grant(in Input) Action {
-	m.held, m.Granted, m.renewAt = in.Sent, in.Now, in.Sent+m.Terms.Lease/3
-	m.Result.Attempt, m.died = in.Verdict.Attempt, in.Verdict.Attempt-1 > in.Verdict.Runs
-	if m.unsure = !m.fresh(in.Now); m.unsure {
-		if in.Now < m.giveUp {
+	m.leaseStart, m.Granted, m.renewAt = in.Sent, in.Now, in.Sent+m.Config.Lease/3
+	m.Result.Attempt, m.earlierCrash = in.ClaimResult.Attempt, in.ClaimResult.Attempt-1 > in.ClaimResult.Runs
+	m.maybeClaimed = !m.enoughLeaseLeft(in.Now)
+	if m.maybeClaimed {
+		if in.Now < m.retryUntil {
 			return Action{Kind: Claim}
 		}
-		if in.Aborted == nil && m.holds(in.Now) {
-			return m.hold(in.Now, ErrTooLate)
+		if in.Aborted == nil && m.mayWaitForStore(in.Now) {
+			return m.waitForStore(in.Now, ErrTooLate)
 		}
-		return m.giveBack(in.Now, ErrTooLate)
+		return m.releaseUnused(in.Now, ErrTooLate)
 	}
-	if in.Aborted == nil && (in.Verdict.Attempt > 1 || in.Doubted) && m.Terms.Verifies {
+	if in.Aborted == nil && (in.ClaimResult.Attempt > 1 || in.LossSuspected) && m.Config.HasVerifier {
 		m.phase = verifying
 		return Action{Kind: Verify}
 	}
 	return m.begin(in)
 }
 
-func (m *Machine) fresh(now time.Duration) bool { return now-m.held <= m.Terms.Lease*2/3 }
+func (m *Machine) enoughLeaseLeft(now time.Duration) bool {
+	return now-m.leaseStart <= m.Config.Lease*2/3
+}
 
 func (m *Machine) verified(in Input) Action {
 	switch {
 	case in.Err != nil:
-		return m.giveBack(in.Now, fmt.Errorf("%w: %w", ErrUnverified, in.Err))
+		return m.releaseUnused(in.Now, fmt.Errorf("%w: %w", ErrUnverified, in.Err))
 	case in.Finding == store.Happened:
 		m.Result.Outcome = Skipped
 		return m.complete(in.Now)
 	case in.Finding != store.NotHappened:
-		return m.giveBack(in.Now, ErrUnverified)
+		return m.releaseUnused(in.Now, ErrUnverified)
 	}
 	return m.begin(in)
 }
 
-// begin is the pre-start check. It comes again for a claim that has been held
-// for a while: by a Verifier, or until the rest of its batch was claimed.
+// begin checks that the claim is still valid just before the handler starts. The check is repeated after every
+// delay, such as a call of the Verifier or the wait for the other claims of a batch.
 func (m *Machine) begin(in Input) Action {
 	switch {
 	case in.Aborted != nil:
-		return m.giveBack(in.Now, in.Aborted)
-	case m.cause != nil:
-		return m.giveBack(in.Now, m.cause)
-	case !m.Result.Unprotected && !m.fresh(in.Now):
-		return m.giveBack(in.Now, ErrTooLate)
+		return m.releaseUnused(in.Now, in.Aborted)
+	case m.cancelCause != nil:
+		return m.releaseUnused(in.Now, m.cancelCause)
+	case !m.Result.Unprotected && !m.enoughLeaseLeft(in.Now):
+		return m.releaseUnused(in.Now, ErrTooLate)
 	}
-	m.phase, m.begunAt = running, in.Now
-	if in.Kind == Begin && m.Suspect() && !m.Counted {
-		m.tries, m.giveUp = 0, in.Now+m.Terms.ClaimTimeout
-		return Action{Kind: Mark}
+	m.phase, m.handlerStart = running, in.Now
+	if in.Kind == Begin && m.CountsBeforeRun() && !m.Counted {
+		m.retries, m.retryUntil = 0, in.Now+m.Config.ClaimTimeout
+		return Action{Kind: CountRun}
 	}
 	return Action{Kind: Run}
 }
 
-// limited reports whether the runs of the message are counted against MaxAttempts.
-func (m *Machine) limited() bool { return m.Terms.MaxAttempts > 0 && !m.Result.Unprotected }
+// limitsAttempts reports whether the runs of the message are counted against MaxAttempts.
+func (m *Machine) limitsAttempts() bool { return m.Config.MaxAttempts > 0 && !m.Result.Unprotected }
 
-// Suspect reports whether an earlier attempt at the key has not succeeded, maybe that of
-// another message. From then on runs are counted before they begin, each for its message: so
-// they count even if the process dies.
-func (m *Machine) Suspect() bool { return m.limited() && m.Result.Attempt > 1 }
+// CountsBeforeRun reports whether this run must be counted before the handler starts. That is so once an
+// earlier attempt at the key has not succeeded: the run then counts even if it crashes the process.
+func (m *Machine) CountsBeforeRun() bool { return m.limitsAttempts() && m.Result.Attempt > 1 }
 
-// alone reports whether a suspect must run beside no other: its process has died although it
-// had begun, or one more such death would park it. After the first death of a process all
-// that it was at are suspects, and most of them innocent; one at a time they would take for
-// ever.
-func (m *Machine) alone() bool { return m.deaths > 0 || m.died && m.Terms.MaxAttempts == 1 }
+// needsIsolation reports whether the message is suspected of crashing its process, so that it must not run
+// beside other such messages. One crash is not enough unless MaxAttempts is 1: it hits every message that was
+// running, and to run all of those one at a time would take too long.
+func (m *Machine) needsIsolation() bool {
+	return m.crashes > 0 || m.earlierCrash && m.Config.MaxAttempts == 1
+}
 
-// exhausted reports whether the message has no run left. One of which no run has ever ended gets
-// one more: it may have been counted when another one killed the process.
+// exhausted reports whether the message has used up MaxAttempts. A message whose runs all ended in a crash
+// gets one extra run, because another message may have caused one of the crashes.
 func (m *Machine) exhausted(v store.ClaimResult) bool {
-	most := m.Terms.MaxAttempts
+	most := m.Config.MaxAttempts
 	if v.Runs == 0 {
 		most++
 	}
 	return v.Attempt > most
 }
 
-// mark takes the answer to the claim that counts the run.
-func (m *Machine) mark(in Input) Action {
-	v := in.Verdict
+// runCounted handles the store's answer to the call that counts this run in the message's attempt record.
+func (m *Machine) runCounted(in Input) Action {
+	v := in.ClaimResult
 	counted := in.Err == nil && v.State == store.Claimed
 	m.Counted = m.Counted || counted || in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied
 	switch {
 	case m.phase == counting:
-		return m.giveUpClaim(in.Now)
+		return m.settleFailure(in.Now)
 	case counted && m.exhausted(v), in.Err == nil && v.State == store.DeadLettered:
 		m.Result.Outcome, m.Result.Err = Deferred, ErrDeadLettered
-		return m.settle(parking, DeadLetter, in.Now+m.Terms.SettleTimeout)
+		return m.settle(deadLettering, DeadLetter, in.Now+m.Config.SettleTimeout)
 	case counted:
-		if m.deaths = v.Attempt - 1 - v.Runs; m.alone() && !in.Turn {
+		m.crashes = v.Attempt - 1 - v.Runs
+		if m.needsIsolation() && !in.Turn {
 			m.Counted = false
-			return Action{Kind: Queue}
+			return Action{Kind: Isolate}
 		}
 		return m.begin(in)
 	}
-	if wait := m.backoff(in.Jitter); in.Aborted == nil && m.cause == nil && in.Now+wait < m.giveUp {
-		return Action{Kind: Mark, After: wait}
+	wait := m.backoff(in.Jitter)
+	if in.Aborted == nil && m.cancelCause == nil && in.Now+wait < m.retryUntil {
+		return Action{Kind: CountRun, After: wait}
 	}
-	return m.begin(in) // maybe uncounted: its claim holds, so it runs all the same
+	return m.begin(in) // counting failed, but the claim is valid, so the handler runs anyway
 }
 
 func (m *Machine) returned(in Input) Action {
-	m.Result.Cancelled = m.cause != nil
+	m.Result.Cancelled = m.cancelCause != nil
 	if in.Err == nil {
 		m.Result.Outcome = Ran
 		return m.complete(in.Now)
 	}
-	if in.Ending == FoundDone {
+	if in.ErrorKind == AlreadyDone {
 		m.Result.Outcome = Skipped
 		return m.complete(in.Now)
 	}
 	m.Result.Outcome, m.Result.Err = Failed, in.Err
-	if m.cause == ErrLeaseLost && !errors.Is(in.Err, ErrLeaseLost) {
+	if m.cancelCause == ErrLeaseLost && !errors.Is(in.Err, ErrLeaseLost) {
 		m.Result.Err = fmt.Errorf("%w: %w", ErrLeaseLost, in.Err)
 	}
-	if m.HasRun = in.Ending != NeverBegan; !m.HasRun {
+	m.HasRun = in.ErrorKind != NotStarted
+	if !m.HasRun {
 		m.Result.Outcome = Deferred
 	}
-	m.hopeless = in.Ending == Hopeless && !m.Result.Unprotected
-	m.excused = in.Aborted != nil || in.Ending == Shared || m.cause == ErrLeaseLost ||
-		m.cause == ErrMaxConsumeTime && m.late()
+	m.permanent = in.ErrorKind == PermanentError && !m.Result.Unprotected
+	m.notAtFault = in.Aborted != nil || in.ErrorKind == BatchError || m.cancelCause == ErrLeaseLost ||
+		m.cancelCause == ErrMaxConsumeTime && m.startedLate()
 	switch {
-	case m.lost && !m.Counted, m.Terms.Transacts, m.Result.Unprotected && !m.unsure:
+	case m.claimLost && !m.Counted, m.Config.InTx, m.Result.Unprotected && !m.maybeClaimed:
 		return m.finish()
-	case m.limited() && !m.Counted && m.HasRun && !m.excused:
+	case m.limitsAttempts() && !m.Counted && m.HasRun && !m.notAtFault:
 		m.phase = counting
-		return Action{Kind: Mark}
+		return Action{Kind: CountRun}
 	}
-	return m.giveUpClaim(in.Now)
+	return m.settleFailure(in.Now)
 }
 
-// giveUpClaim ends the claim of a callback that has failed.
-func (m *Machine) giveUpClaim(now time.Duration) Action {
-	if m.hopeless {
-		return m.settle(parking, DeadLetter, now+m.Terms.SettleTimeout)
+// complete starts to record a success, and decides how long the message waits for that. An unprotected run
+// does not wait, because it never promised to keep duplicates out.
+func (m *Machine) complete(now time.Duration) Action {
+	m.ackBy = now + m.Config.RecordWait
+	if m.Result.Unprotected {
+		m.ackBy = now
 	}
-	return m.settle(releasing, Release, m.releaseBy(now))
+	return m.settle(completing, Complete, min(now+m.Config.ClaimTimeout, m.ackBy))
 }
 
-// late reports whether the callback had less than half of MaxConsumeTime, which counts from the
-// claim: others of its batch took the rest.
-func (m *Machine) late() bool { return m.begunAt-m.Granted > m.Terms.MaxConsumeTime/2 }
+// settleFailure releases the claim of a failed handler, or marks the key as dead after a permanent error.
+func (m *Machine) settleFailure(now time.Duration) Action {
+	if m.permanent {
+		return m.settle(deadLettering, DeadLetter, now+m.Config.SettleTimeout)
+	}
+	return m.settle(releasing, Release, m.releaseDeadline(now))
+}
 
-// Blames reports whether the run counts against its message.
-func (m *Machine) Blames() bool { return m.HasRun && !m.excused }
+// startedLate reports whether the handler had less than half of MaxConsumeTime, because it had to wait for
+// other messages of its batch after its claim was granted.
+func (m *Machine) startedLate() bool { return m.handlerStart-m.Granted > m.Config.MaxConsumeTime/2 }
 
-// transacted ends a delivery whose callback has returned without an error: by the
-// commit, or by its failure, after which there is no effect.
+// CountsAsAttempt reports whether the failed run counts towards the message's MaxAttempts.
+func (m *Machine) CountsAsAttempt() bool { return m.HasRun && !m.notAtFault }
+
+// transacted ends a delivery whose handler succeeded in a transaction. If the commit failed, the message is
+// deferred.
 func (m *Machine) transacted(in Input) Action {
-	if m.Result.Cancelled = m.cause != nil; in.Err != nil {
+	m.Result.Cancelled = m.cancelCause != nil
+	if in.Err != nil {
 		return m.end(Deferred, in.Err)
 	}
 	if m.Result.Outcome == 0 {
@@ -220,18 +238,18 @@ func (m *Machine) transacted(in Input) Action {
 	return m.finish()
 }
 
-// tick is the scheduler's question at the time that wake named: one action at a
-// time, until there is none.
+// tick returns the next timed action that is due: renew the lease, cancel the handler, or count it as
+// orphaned. The lease scheduler calls it repeatedly until it returns no action.
 func (m *Machine) tick(now time.Duration) Action {
 	switch {
-	case !m.occupied() || m.orphaned:
+	case !m.active() || m.orphaned:
 		return Action{}
-	case m.cause != nil && now >= m.cancelAt+m.Terms.Lease:
+	case m.cancelCause != nil && now >= m.cancelAt+m.Config.Lease:
 		m.orphaned = true
 		return Action{Kind: Orphan}
-	case m.cause == nil && now >= m.Granted+m.Terms.MaxConsumeTime:
+	case m.cancelCause == nil && now >= m.Granted+m.Config.MaxConsumeTime:
 		return m.cancel(now, ErrMaxConsumeTime)
-	case m.cause == nil && !m.Result.Unprotected && now >= m.leaseEnds():
+	case m.cancelCause == nil && !m.Result.Unprotected && now >= m.leaseEnds():
 		if m.renewable() {
 			return m.cancel(now, ErrLeaseLost)
 		}
@@ -243,15 +261,15 @@ func (m *Machine) tick(now time.Duration) Action {
 	return Action{}
 }
 
-// Wake is when the scheduler has to tick next.
+// Wake returns the time at which the machine needs its next Tick.
 func (m *Machine) Wake() time.Duration {
-	if !m.occupied() || m.orphaned {
+	if !m.active() || m.orphaned {
 		return Never
 	}
-	at := m.Granted + m.Terms.MaxConsumeTime
+	at := m.Granted + m.Config.MaxConsumeTime
 	switch {
-	case m.cause != nil:
-		at = m.cancelAt + m.Terms.Lease
+	case m.cancelCause != nil:
+		at = m.cancelAt + m.Config.Lease
 	case !m.Result.Unprotected:
 		at = min(at, m.leaseEnds())
 	}
@@ -261,60 +279,61 @@ func (m *Machine) Wake() time.Duration {
 	return at
 }
 
-// leaseEnds is when another owner may begin. Stores measure in whole milliseconds, so a lease
-// may be shorter by almost one.
-func (m *Machine) leaseEnds() time.Duration { return m.held + m.Terms.Lease - time.Millisecond }
+// leaseEnds returns the earliest time at which another consumer can claim the key. Stores round to whole
+// milliseconds, so a lease may be almost a millisecond shorter than requested.
+func (m *Machine) leaseEnds() time.Duration { return m.leaseStart + m.Config.Lease - time.Millisecond }
 
-// renewSlack lets renewals that are nearly due travel with those that are.
-func (m *Machine) renewSlack() time.Duration { return min(m.Terms.Lease/12, RenewCoalesce) }
+// renewSlack returns how early a lease may be renewed, so that its renewal can share a store call with others.
+func (m *Machine) renewSlack() time.Duration { return min(m.Config.Lease/12, RenewCoalesce) }
 
 func (m *Machine) renewed(in Input) Action {
 	m.renewing = false
-	if !m.occupied() {
+	if !m.active() {
 		return Action{}
 	}
 	switch {
 	case in.Err == nil:
-		m.held = max(m.held, in.Sent)
-		m.renewAt = in.Sent + m.Terms.Lease/3
+		m.leaseStart = max(m.leaseStart, in.Sent)
+		m.renewAt = in.Sent + m.Config.Lease/3
 	case errors.Is(in.Err, store.ErrNotOwner):
-		m.lost = true
-		if m.cause == nil {
+		m.claimLost = true
+		if m.cancelCause == nil {
 			return m.cancel(in.Now, ErrLeaseLost)
 		}
 	default:
-		m.renewAt = in.Now + min(m.Terms.Lease/12, MaxRenewPause)
+		m.renewAt = in.Now + min(m.Config.Lease/12, MaxRenewPause)
 	}
 	return Action{}
 }
 
 func (m *Machine) cancel(now time.Duration, cause error) Action {
-	if m.Terms.Shadow {
-		m.lost, m.Result.Unprotected, m.Granted = true, true, Never-m.Terms.MaxConsumeTime
+	if m.Config.Shadow {
+		m.claimLost, m.Result.Unprotected, m.Granted = true, true, Never-m.Config.MaxConsumeTime
 		return Action{}
 	}
-	m.cause, m.cancelAt = cause, now
+	m.cancelCause, m.cancelAt = cause, now
 	return Action{Kind: Cancel, Cause: cause}
 }
 
 func (m *Machine) settled(in Input) Action {
-	if m.phase == holding {
+	if m.phase == waitingForStore {
 		return m.abandoned(in)
 	}
-	if m.phase == completing && in.Err == nil && in.Completion == 0 {
-		in.Err = ErrNoVerdict
+	if m.phase == completing && in.Err == nil && in.CompleteResult == 0 {
+		in.Err = ErrNoResult
 	}
 	switch {
 	case in.Err == nil, m.phase != completing && errors.Is(in.Err, store.ErrNotOwner):
-		m.Result.CompleteResult = in.Completion
+		m.Result.CompleteResult = in.CompleteResult
 		m.Result.RetryAfter = 0
 		return m.finish()
-	case m.repeatable(in.Err):
-		if wait := m.backoff(in.Jitter); in.Now+wait < m.giveUp && !(in.Down && m.phase == completing) {
+	case m.retryable(in.Err):
+		wait := m.backoff(in.Jitter)
+		if in.Now+wait < m.retryUntil && !(in.StoreDown && m.phase == completing) {
 			return Action{Kind: settleAction(m.phase), After: wait}
 		}
 		if m.phase == completing {
-			return m.journal(in.Now, in.Err)
+			return m.writeBack(in.Now, in.Err)
 		}
 	case m.phase == completing:
 		return m.unrecorded(in)
@@ -322,10 +341,9 @@ func (m *Machine) settled(in Input) Action {
 	return m.finish()
 }
 
-// repeatable reports whether a settling call that failed is worth repeating. A
-// success is: what is permanent to the store, such as a missing right, somebody
-// may mend before the time is over.
-func (m *Machine) repeatable(err error) bool {
+// retryable reports whether a failed complete, release or dead-letter call is worth retrying. Recording a
+// success is retried even after errors such as a missing permission, which an operator may fix in time.
+func (m *Machine) retryable(err error) bool {
 	if m.phase == completing {
 		return !errors.Is(err, store.ErrInvalid)
 	}
@@ -336,48 +354,47 @@ func settleAction(p phase) ActionKind {
 	switch p {
 	case completing:
 		return Complete
-	case parking:
+	case deadLettering:
 		return DeadLetter
 	}
 	return Release
 }
 
-// giveBack releases a claim under which nothing ran.
-func (m *Machine) giveBack(now time.Duration, err error) Action {
-	if m.Terms.Shadow && err == ErrTooLate {
-		return m.runBare(now)
+// releaseUnused defers the delivery and releases its claim, under which the handler never started.
+func (m *Machine) releaseUnused(now time.Duration, err error) Action {
+	if m.Config.Shadow && err == ErrTooLate {
+		return m.runUnprotected(now)
 	}
 	m.Result.Outcome, m.Result.Err, m.Result.Unprotected = Deferred, err, false
-	if m.lost && !m.Counted || m.Terms.Transacts {
+	if m.claimLost && !m.Counted || m.Config.InTx {
 		return m.finish()
 	}
-	m.Result.RetryAfter = max(0, m.held+m.Terms.Lease-now)
-	return m.settle(releasing, Release, m.releaseBy(now))
+	m.Result.RetryAfter = max(0, m.leaseStart+m.Config.Lease-now)
+	return m.settle(releasing, Release, m.releaseDeadline(now))
 }
 
-// refuse defers a delivery whose claim was not answered. If the claim may be in
-// the store its token is given up with one release: should that fail too, the
-// claim costs its key one lease.
-func (m *Machine) refuse(err error) Action {
+// deferUnclaimed defers a delivery that did not get its claim. If the store may have granted the claim anyway,
+// one release is sent. If that fails too, the key stays blocked for one lease.
+func (m *Machine) deferUnclaimed(err error) Action {
 	m.Result.Outcome, m.Result.Err = Deferred, err
-	if !m.unsure {
+	if !m.maybeClaimed {
 		return m.finish()
 	}
-	m.Result.RetryAfter = m.Terms.Lease
+	m.Result.RetryAfter = m.Config.Lease
 	return m.settle(releasing, Release, 0)
 }
 
-// releaseBy is when repeating a release stops: the lease frees the key anyway. But a count
-// that is not given back would stay.
-func (m *Machine) releaseBy(now time.Duration) time.Duration {
-	if m.Counted && !m.Blames() {
-		return now + m.Terms.SettleTimeout
+// releaseDeadline returns when to stop retrying a release. Normally that is when the lease ends, which frees
+// the key anyway. A release that must also undo an attempt count is retried for all of SettleTimeout.
+func (m *Machine) releaseDeadline(now time.Duration) time.Duration {
+	if m.Counted && !m.CountsAsAttempt() {
+		return now + m.Config.SettleTimeout
 	}
-	return min(now+m.Terms.SettleTimeout, m.held+m.Terms.Lease)
+	return min(now+m.Config.SettleTimeout, m.leaseStart+m.Config.Lease)
 }
 
 func (m *Machine) settle(p phase, kind ActionKind, giveUp time.Duration) Action {
-	m.phase, m.tries, m.giveUp = p, 0, giveUp
+	m.phase, m.retries, m.retryUntil = p, 0, giveUp
 	return Action{Kind: kind}
 }
 
@@ -391,14 +408,14 @@ func (m *Machine) finish() Action {
 	return Action{Kind: End}
 }
 
-// runBare runs the callback without a claim.
-func (m *Machine) runBare(now time.Duration) Action {
+// runUnprotected runs the handler without a claim.
+func (m *Machine) runUnprotected(now time.Duration) Action {
 	m.Result.Unprotected, m.Result.RetryAfter = true, 0
 	m.phase, m.Granted = running, now
 	return Action{Kind: Run}
 }
 
-// shadowed reports whether a claim was answered with what counts in no shadow mode.
-func (m *Machine) shadowed(v store.ClaimResult) bool {
-	return m.Terms.Shadow && v.State != 0 && v.State != store.Claimed
+// ignoredInShadow reports whether the store refused the claim and shadow mode runs the handler anyway.
+func (m *Machine) ignoredInShadow(v store.ClaimResult) bool {
+	return m.Config.Shadow && v.State != 0 && v.State != store.Claimed
 }

@@ -2,63 +2,76 @@ package protocol
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Leases end during an outage although their owners are alive. When the store is back, these owners
-// need a moment to renew or to record, and a take-over in that moment would run finished work again.
-// So a first claim never takes over. If it meets a lapsed claim, the delivery takes over only when
-// the store has been reachable for a grace period.
+// Leases expire during an outage although their owners are alive. When the store is back, these owners need a
+// moment to renew or to record their success, and a takeover in that moment would run the work twice. So the
+// first claim of a delivery never takes over an expired claim. A second claim does, once the store has been
+// reachable for a grace period.
 
-// Reachability is what a process knows about outages of the store. The zero value knows of none, and
-// has last heard from the store at time 0. It is not safe for concurrent use.
+// Reachability tracks the store outages that a process has seen. The zero value knows of none, and assumes that
+// the store last answered at time 0. It is safe for concurrent use.
 type Reachability struct {
-	Down     bool          // the latest call has failed
-	Returned time.Duration // when the latest outage ended, or a silence that may have hidden one; 0: there was none
-
-	answered time.Duration // when a call last succeeded
+	mu          sync.Mutex    // guards the fields below
+	down        bool          // the latest store call failed
+	recoveredAt time.Duration // when the latest outage ended; 0 if there was none
+	lastSuccess time.Duration // when a store call last succeeded
 }
 
-// Note takes the result of a call that has ended now. Two thirds of a lease without an answer count
-// as an outage, because an owner's lease can end in that time.
-func (r *Reachability) Note(now, lease time.Duration, err error) {
-	failed := isOutage(err)
-	if failed || r.Down || now-r.answered > lease*2/3 {
-		r.Returned = now
+// Observe takes the result of a store call that has just ended, and returns when the latest outage ended. Two
+// thirds of a lease without any answer also count as an outage, because a lease can expire in that time.
+func (r *Reachability) Observe(now, lease time.Duration, err error) (recoveredAt time.Duration) {
+	failed := err != nil && isOutage(err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if failed || r.down || now-r.lastSuccess > lease*2/3 {
+		r.recoveredAt = now
 	}
-	if r.Down = failed; !failed {
-		r.answered = now
+	r.down = failed
+	if !failed {
+		r.lastSuccess = now
+	}
+	return r.recoveredAt
+}
+
+// ObserveClaim observes the answer to a claim and fills in its RecoveredAt. It ignores the answer "done", which
+// a cache can give while the store is down, and claims whose caller has given up. Neither leads to a takeover.
+func (r *Reachability) ObserveClaim(in *Input, lease time.Duration) {
+	if in.Aborted == nil && (in.Err != nil || in.ClaimResult.State != store.Done) {
+		in.RecoveredAt = r.Observe(in.Now, lease, in.Err)
 	}
 }
 
-// NoteClaim is Note for the answer to a claim. Done proves nothing, because a cache may have said it.
-func (r *Reachability) NoteClaim(in Input, lease time.Duration) {
-	if in.Aborted == nil && (in.Err != nil || in.Verdict.State != store.Done) {
-		r.Note(in.Now, lease, in.Err)
-	}
+// IsDown reports whether the latest store call failed.
+func (r *Reachability) IsDown() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.down
 }
 
-// isOutage reports whether err may say that the store is unreachable.
+// isOutage reports whether a store error may mean that the store is unreachable.
 func isOutage(err error) bool {
-	return err != nil && !errors.Is(err, store.ErrNotOwner) && store.ErrorClassOf(err) != store.NotRetryable
+	return !errors.Is(err, store.ErrNotOwner) && store.ErrorClassOf(err) != store.NotRetryable
 }
 
-// NoTakeOver reports whether the next claim must leave a lapsed claim to its owner.
-func (m *Machine) NoTakeOver() bool { return m.Terms.Grace > 0 && !m.takesOver }
+// NoTakeOver reports whether the next claim must leave an expired claim to its owner.
+func (m *Machine) NoTakeOver() bool { return m.Config.Grace > 0 && !m.mayTakeOver }
 
-// lapsed takes the answer that another owner's lease has ended. It waits for one grace period at most, so
-// that failures of other calls cannot block the key. That period begins again if this claim itself has
-// taken more than half of it.
-func (m *Machine) lapsed(in Input) Action {
-	if m.GraceEnds == 0 || in.Now-m.Began > m.Terms.Grace/2 {
-		m.GraceEnds = in.Now + m.Terms.Grace
+// leaseExpired handles the answer that another owner's lease has expired: it takes the key over, or waits if
+// the store has only just recovered. The wait lasts one grace period at most, so that failures of other calls
+// cannot block the key. The period restarts if this claim itself took more than half of it.
+func (m *Machine) leaseExpired(in Input) Action {
+	if m.GraceEnds == 0 || in.Now-m.Began > m.Config.Grace/2 {
+		m.GraceEnds = in.Now + m.Config.Grace
 	}
-	if left := min(m.GraceEnds, in.StoreReturned+m.Terms.Grace) - in.Now; in.StoreReturned > 0 && left > 0 {
+	if left := min(m.GraceEnds, in.RecoveredAt+m.Config.Grace) - in.Now; in.RecoveredAt > 0 && left > 0 {
 		m.Result.RetryAfter = left
 		return m.end(Deferred, ErrGrace)
 	}
-	m.takesOver = true
+	m.mayTakeOver = true
 	return Action{Kind: Claim}
 }

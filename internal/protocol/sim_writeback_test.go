@@ -2,8 +2,8 @@ package protocol
 
 import "time"
 
-// simJournal is what a process has still to record. A crash loses it.
-type simJournal struct {
+// simWriteBack is what a process has still to record. A crash loses it.
+type simWriteBack struct {
 	p       *simProcess
 	room    int
 	entries map[*simKey]*simEntry // never ranged over: that would be another run each time
@@ -16,13 +16,13 @@ type simEntry struct {
 }
 
 // full reports whether the process must not claim any more.
-func (j *simJournal) full() bool { return len(j.entries) >= j.room }
+func (j *simWriteBack) full() bool { return len(j.entries) >= j.room }
 
 // remember has the success of d recorded and lets d wait for that.
-func (j *simJournal) remember(d *simDelivery, limit time.Duration) {
+func (j *simWriteBack) remember(d *simDelivery, limit time.Duration) {
 	j.p.s.tally["successes journaled"]++
 	if j.full() && d.machine.Result.Unprotected {
-		d.step(Input{Kind: Journaled, Err: d.machine.Result.Err})
+		d.step(Input{Kind: WrittenBack, Err: d.machine.Result.Err})
 		return
 	}
 	e := j.entries[d.key]
@@ -36,7 +36,7 @@ func (j *simJournal) remember(d *simDelivery, limit time.Duration) {
 }
 
 // try records one success, again and again.
-func (j *simJournal) try(k *simKey, e *simEntry) {
+func (j *simWriteBack) try(k *simKey, e *simEntry) {
 	s := j.p.s
 	j.p.soon(s.upTo((500 * time.Millisecond)), func() {
 		if s.store.down || s.faults && s.chance(20) {
@@ -51,15 +51,15 @@ func (j *simJournal) try(k *simKey, e *simEntry) {
 		j.stuck = false
 		delete(j.entries, k)
 		for _, d := range e.waiting {
-			d.redeem(Input{Completion: completion})
+			d.redeem(Input{CompleteResult: completion})
 		}
 	})
 }
 
 // redeem ends the wait of d for the journal, unless it has ended.
 func (d *simDelivery) redeem(in Input) {
-	if d.machine.phase == journaling {
-		in.Kind = Journaled
+	if d.machine.phase == writingBack {
+		in.Kind = WrittenBack
 		d.step(in)
 	}
 }

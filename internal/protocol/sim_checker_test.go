@@ -8,11 +8,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// simJudge holds what happens against the invariants of DESIGN.md.
-type simJudge struct{ s *sim }
+// simChecker holds what happens against the invariants of DESIGN.md.
+type simChecker struct{ s *sim }
 
 // broken ends the run.
-func (j *simJudge) broken(invariant, format string, args ...any) {
+func (j *simChecker) broken(invariant, format string, args ...any) {
 	if j.s.violation == "" {
 		j.s.violation = invariant + ": " + fmt.Sprintf(format, args...)
 		j.s.note("BROKEN: %s", j.s.violation)
@@ -20,7 +20,7 @@ func (j *simJudge) broken(invariant, format string, args ...any) {
 }
 
 // grants is asked before the store grants a claim.
-func (j *simJudge) grants(k *simKey, token, attempt int, lease time.Duration) {
+func (j *simChecker) grants(k *simKey, token, attempt int, lease time.Duration) {
 	if j.s.store.now() < k.doneUntil {
 		j.broken("done stays done", "key %d is claimed %v before its keep ends", k.id, k.doneUntil-j.s.store.now())
 	}
@@ -39,7 +39,7 @@ func (j *simJudge) grants(k *simKey, token, attempt int, lease time.Duration) {
 // takesOver is told that d has been granted the lapsed claim before. If that lease ended in an outage
 // which the process of d has seen, its owner must have had time to renew or to record. A take-over that was
 // sent before the outage was meant for an earlier claim, and has been delayed in the network.
-func (j *simJudge) takesOver(d *simDelivery, before simRecord, sent time.Duration) {
+func (j *simChecker) takesOver(d *simDelivery, before simRecord, sent time.Duration) {
 	st := &j.s.store
 	lapsed := before.expires - before.horizon - st.skew
 	inOutage := st.left > 0 && lapsed >= st.left && (st.down || lapsed <= st.returned)
@@ -54,11 +54,11 @@ func (j *simJudge) takesOver(d *simDelivery, before simRecord, sent time.Duratio
 
 // remembers tells that the store neither loses records nor has its clock jump,
 // which both bring back what was counted before.
-func (j *simJudge) remembers() bool { return !j.s.plan.losses && !j.s.plan.jumps }
+func (j *simChecker) remembers() bool { return !j.s.plan.losses && !j.s.plan.jumps }
 
 // parks is asked before a message is parked because of its runs. Counts without a start
 // are those of crashes and of calls that were lost.
-func (j *simJudge) parks(d *simDelivery) {
+func (j *simChecker) parks(d *simDelivery) {
 	c := d.countOf()
 	if delete(c.open, d.counter); c.parked {
 		return
@@ -71,42 +71,42 @@ func (j *simJudge) parks(d *simDelivery) {
 
 // owned is told of a renewal, release or park by token that the store accepted,
 // and of what the record was before.
-func (j *simJudge) owned(k *simKey, token int, before simRecord, leased time.Duration) {
+func (j *simChecker) owned(k *simKey, token int, before simRecord, leased time.Duration) {
 	if before.token != token && leased > 0 {
 		j.broken("late is harmless", "token %d ends the claim of token %d on key %d", token, before.token, k.id)
 	}
 }
 
 // refuses is told of a renewal, release or park that the store refused.
-func (j *simJudge) refuses(k *simKey, token int) {
+func (j *simChecker) refuses(k *simKey, token int) {
 	if k.holder != 0 && k.holder == token && j.s.store.now() < k.heldUntil {
 		j.broken("one owner", "token %d is refused although it owns key %d", token, k.id)
 	}
 }
 
 // answers is asked about every answer of a machine.
-func (j *simJudge) answers(d *simDelivery, in Input, a Action) {
-	if d.callback != nil && !d.callback.cancelled && errors.Is(in.Err, store.ErrNotOwner) && a.Kind != Cancel {
-		j.broken("one owner", "the callback of key %d goes on although its claim is lost", d.key.id)
+func (j *simChecker) answers(d *simDelivery, in Input, a Action) {
+	if d.handler != nil && !d.handler.cancelled && errors.Is(in.Err, store.ErrNotOwner) && a.Kind != Cancel {
+		j.broken("one owner", "the handler of key %d goes on although its claim is lost", d.key.id)
 	}
 }
 
 // acts is asked before an answer is followed.
-func (j *simJudge) acts(d *simDelivery, a Action) {
+func (j *simChecker) acts(d *simDelivery, a Action) {
 	if a.Kind == DeadLetter && errors.Is(d.machine.Result.Err, ErrDeadLettered) && d.robbed == "" && a.After == 0 {
 		j.parks(d)
 	}
 	switch a.Kind {
-	case Run, Complete, Release, DeadLetter, Journal, End:
-		if d.callback != nil {
-			j.broken("running is held", "action %d while the callback of key %d runs", a.Kind, d.key.id)
+	case Run, Complete, Release, DeadLetter, WriteBack, End:
+		if d.handler != nil {
+			j.broken("running is held", "action %d while the handler of key %d runs", a.Kind, d.key.id)
 		}
 	}
 }
 
-// starts is asked before the callback of d starts.
-func (j *simJudge) starts(d *simDelivery) {
-	j.s.tally["callbacks"]++
+// starts is asked before the handler of d starts.
+func (j *simChecker) starts(d *simDelivery) {
+	j.s.tally["handlers"]++
 	if d.key.effects > 0 {
 		j.reruns(d)
 	}
@@ -120,7 +120,7 @@ func (j *simJudge) starts(d *simDelivery) {
 	if d.key.verified && d.machine.Result.Attempt > 1 && d.found != store.NotHappened {
 		j.broken("unknown is no", "key %d runs again although its Verifier could not tell", d.key.id)
 	}
-	if held := d.p.clock() - d.held; held > d.machine.Terms.Lease*2/3 {
+	if held := d.p.clock() - d.held; held > d.machine.Config.Lease*2/3 {
 		j.broken("one owner", "key %d runs %v after its claim was sent", d.key.id, held)
 	}
 	c := d.countOf()
@@ -130,16 +130,16 @@ func (j *simJudge) starts(d *simDelivery) {
 		j.broken("attempts count", "a message of key %d starts as number %d of %d", d.key.id, d.number, most)
 	}
 	for _, other := range d.key.deliveries {
-		if other != d && other.callback != nil {
+		if other != d && other.handler != nil {
 			j.overlaps(d, other)
 		}
 	}
 }
 
-// overlaps lets two callbacks of one key run at once only for a reason: the
+// overlaps lets two handlers of one key run at once only for a reason: the
 // other one runs without a claim, was told to end, is paused beyond its lease,
 // or the store lost a claim.
-func (j *simJudge) overlaps(d, other *simDelivery) {
+func (j *simChecker) overlaps(d, other *simDelivery) {
 	why := d.robbed
 	if why == "" {
 		why = other.robbed
@@ -147,9 +147,9 @@ func (j *simJudge) overlaps(d, other *simDelivery) {
 	switch {
 	case other.machine.Result.Unprotected:
 		why = "unprotected"
-	case other.callback.cancelled:
+	case other.handler.cancelled:
 		why = "cancelled"
-	case other.p.wakes >= j.s.now && other.p.clock() >= other.held+other.machine.Terms.Lease:
+	case other.p.wakes >= j.s.now && other.p.clock() >= other.held+other.machine.Config.Lease:
 		why = "pause"
 	}
 	if why == "" {
@@ -159,27 +159,27 @@ func (j *simJudge) overlaps(d, other *simDelivery) {
 }
 
 // reruns counts runs of a key whose effect is there.
-func (j *simJudge) reruns(d *simDelivery) {
+func (j *simChecker) reruns(d *simDelivery) {
 	if d.key.excuse != "" {
 		j.s.tally["rerun by "+d.key.excuse]++
 	}
 }
 
-func (j *simJudge) acknowledges(d *simDelivery) {
+func (j *simChecker) acknowledges(d *simDelivery) {
 	if d.key.effects == 0 && !d.moved {
 		j.broken("no loss", "a message of key %d is acknowledged without an effect", d.key.id)
 	}
 	record := &d.key.record
 	recorded := record.state == 'D' && j.s.store.now() < record.expires || d.key.excuse != ""
 	r := &d.machine.Result
-	waited := r.Unrecorded && d.p.clock() >= d.machine.Began+d.machine.Terms.RecordLimit
-	if !recorded && !waited && !d.moved && !d.machine.Terms.Bare {
+	waited := r.Unrecorded && d.p.clock() >= d.machine.Began+d.machine.Config.RecordWait
+	if !recorded && !waited && !d.moved && !d.machine.Config.RunUnprotected {
 		j.broken("record first", "a message of key %d is acknowledged before its record", d.key.id)
 	}
 }
 
 // buries is told of a message that becomes a dead letter.
-func (j *simJudge) buries(d *simDelivery) {
+func (j *simChecker) buries(d *simDelivery) {
 	j.s.tally["messages buried"]++
 	d.key.buried++
 	if r := &d.machine.Result; r.Outcome == Deferred && !d.dead() && !d.moved {
@@ -187,7 +187,7 @@ func (j *simJudge) buries(d *simDelivery) {
 	}
 }
 
-func (j *simJudge) atEnd() {
+func (j *simChecker) atEnd() {
 	if j.s.broker.open != 0 {
 		j.broken("every end", "%d messages are lost", j.s.broker.open)
 	}

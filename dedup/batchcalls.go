@@ -1,0 +1,85 @@
+package dedup
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+)
+
+// maxParallelCalls limits the store calls and Verifiers that one batch runs at once for its single messages.
+const maxParallelCalls = 32
+
+// claim claims the keys of the deliveries in one store call, and starts renewing the granted claims. It retries
+// failed claims one by one and asks the Verifiers. Runs that must wait for the store are returned without waiting.
+func (b *batch) claim(ctx context.Context, indices []int) []*run {
+	g, outer := b.guard, enclosing(ctx)
+	all, runs := make([]run, len(indices)), make([]*run, len(indices))
+	for n, i := range indices {
+		runs[n] = &all[n]
+		runs[n].index = i
+		g.prepare(ctx, outer, &b.deliveries[i], &runs[n].attempt)
+	}
+	claiming := withAction(runs, protocol.Claim)
+	g.claimRuns(ctx, claiming)
+	g.scheduler.add(ctx, claiming...)
+	inParallel(withAction(claiming, protocol.Claim, protocol.Verify), maxParallelCalls, func(r *run) {
+		g.claimWithRetries(ctx, &r.attempt)
+		g.scheduler.add(ctx, r)
+		if r.action.Kind == protocol.Verify {
+			g.verify(ctx, r)
+		}
+	})
+	return runs
+}
+
+// verify asks the Verifiers of those runs that need it, in parallel.
+func (b *batch) verify(ctx context.Context, runs []*run) {
+	inParallel(withAction(runs, protocol.Verify), maxParallelCalls, func(r *run) { b.guard.verify(ctx, r) })
+}
+
+// finish records the results of the runs in one store call, retries failures one by one, and reports each run. A
+// delivery that is going to wait for its key is not reported yet, and keeps the zero Outcome.
+func (b *batch) finish(ctx context.Context, runs []*run) {
+	g := b.guard
+	g.scheduler.remove(runs...)
+	for _, r := range runs {
+		r.ctx.cancel(nil)
+	}
+	ends := []protocol.ActionKind{protocol.Complete, protocol.Release, protocol.DeadLetter}
+	began, settling := g.now(), withAction(runs, ends...)
+	g.settle(context.WithoutCancel(ctx), settling)
+	took := g.now() - began
+	for _, r := range settling {
+		r.settleTime += took
+	}
+	inParallel(withAction(runs, ends...), maxParallelCalls, func(r *run) { g.settleWithRetries(ctx, r) })
+	for _, r := range runs {
+		if r.isolated {
+			g.isolation.leave(r)
+		}
+	}
+	g.awaitWriteBack(withAction(runs, protocol.WriteBack)...)
+	for _, r := range runs {
+		result := Result(r.machine.Result)
+		if result.Outcome == Deferred && b.deliveries[r.index].waitLimit(result.Err) > 0 {
+			result.Outcome = 0
+		}
+		b.results[r.index] = result // set all results first, because an observer may end this goroutine
+	}
+	for _, r := range runs {
+		if b.results[r.index].Outcome != 0 {
+			b.setResult(r.index, g.report(ctx, &r.attempt))
+		}
+	}
+}
+
+// withAction returns the runs whose next action is one of the given kinds.
+func withAction(runs []*run, kinds ...protocol.ActionKind) (found []*run) {
+	for i, r := range runs {
+		if slices.Contains(kinds, r.action.Kind) {
+			found = append(slices.Grow(found, len(runs)-i), r)
+		}
+	}
+	return found
+}

@@ -1,0 +1,88 @@
+package dedup
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Stats are the current gauges of a guard, and one counter.
+type Stats struct {
+	Running         int // handlers and Verifiers that hold a claim or run unprotected
+	Orphaned        int // those of Running that have ignored their cancelled context for a whole lease
+	WaitingForStore int // messages that wait for the store, see WaitForStore
+	PendingWrites   int // successes that are not recorded yet
+	Waiting         int // messages that wait for their key, see Policy.BusyWait
+
+	// Duplicates counts the duplicates prevented since the guard was made; see [Event].Prevented.
+	Duplicates int64
+}
+
+// Stats returns the current numbers of the guard.
+func (g *Guard) Stats() Stats {
+	s := g.scheduler.stats()
+	s.WaitingForStore, s.PendingWrites = g.breaker.Waiting(), g.writeBack.Len()
+	s.Waiting, s.Duplicates = g.waiters.Len(), g.duplicates.Load()
+	return s
+}
+
+// Gauger is a part of a consumer that has gauges: a guard, a layered store, a filter, a sweeper or a reconciler.
+type Gauger interface {
+	// Gauges returns the current numbers, always with the same names. It does no I/O and is safe for concurrent use.
+	Gauges() []store.Gauge
+}
+
+// Gauges returns the numbers of [Guard.Stats] for metrics and tools, with those of the store and of
+// [Options].Gaugers. If two have the same name, the first is kept.
+func (g *Guard) Gauges() []store.Gauge {
+	s, longest := g.Stats(), time.Duration(0)
+	for _, d := range g.scheduler.longest(1) {
+		longest = d
+	}
+	all := []store.Gauge{
+		{Name: "running", Help: "Handlers that are running.", Value: float64(s.Running)},
+		{Name: "longest_run_seconds", Help: "How long the oldest handler has been running.", Value: longest.Seconds()},
+		{Name: "orphaned", Help: "Handlers that ignore their cancelled context.", Value: float64(s.Orphaned)},
+		{Name: "waiting_for_store", Help: "Messages that wait for the store.", Value: float64(s.WaitingForStore)},
+		{Name: "waiting", Help: "Messages that wait for their key.", Value: float64(s.Waiting)},
+		{Name: "pending_writes", Help: "Successes that are not recorded yet.", Value: float64(s.PendingWrites)},
+		{Name: "losses_total", Help: "Times the store may have lost records.", Value: float64(g.losses.Count())},
+	}
+	for _, part := range g.options.Gaugers {
+		for _, gauge := range part.Gauges() {
+			if !slices.ContainsFunc(all, func(other store.Gauge) bool { return other.Name == gauge.Name }) {
+				all = append(all, gauge)
+			}
+		}
+	}
+	return all
+}
+
+// longRuns is how many of the longest-running keys are listed in the report for dedupctl.
+const longRuns = 10
+
+// sendReport saves the guard's counts and gauges in the store, where dedupctl reads them. It does nothing
+// unless Watch was called.
+func (g *Guard) sendReport(ctx context.Context) {
+	w := g.reports.Load()
+	if w == nil {
+		return
+	}
+	s := report.State{Gauges: map[string]float64{}, Longest: g.scheduler.longest(longRuns), Ended: !g.watching.Load()}
+	for _, gauge := range g.Gauges() {
+		s.Gauges[gauge.Name] = gauge.Value
+	}
+	if layers, ok := store.As[report.Cacher](g.store); ok {
+		s.Cache = layers.Cache()
+	}
+	call, done := g.deadlines.Limit(ctx)
+	defer done()
+	if err := w.Send(call, s); err != nil && ctx.Err() == nil {
+		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, store.ErrorClassOf(err)},
+			"dedup: the counts for dedupctl could not be saved; messages are not affected", slog.Any("error", err))
+	}
+}

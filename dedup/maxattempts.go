@@ -1,0 +1,123 @@
+package dedup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// isolation runs the handlers of messages that are suspected of crashing their process one at a time. The next
+// one starts when the result of the previous one is recorded, so a crash is blamed on the right message.
+type isolation struct {
+	mu      sync.Mutex    // guards the fields below
+	running *run          // the run whose turn it is, or nil
+	free    chan struct{} // closed when the current turn ends
+}
+
+// enter waits until no other isolated handler runs. An error means that the run's handler must not start.
+func (s *isolation) enter(ctx context.Context, r *run, draining <-chan struct{}) error {
+	for {
+		s.mu.Lock()
+		if s.running == nil {
+			s.running, s.free = r, make(chan struct{})
+			s.mu.Unlock()
+			return nil
+		}
+		other, free := s.running, s.free
+		s.mu.Unlock()
+		if enclosing(ctx).contains(func(outer *run) bool { return outer == other }) {
+			return nil // the isolated handler itself made this delivery, so waiting for it would deadlock
+		}
+		select {
+		case <-free:
+		case <-draining:
+			return ErrDraining
+		case <-r.ctx.Done():
+			return context.Cause(&r.ctx)
+		}
+	}
+}
+
+// leave lets the next isolated handler start, if it was this run's turn.
+func (s *isolation) leave(r *run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running == r {
+		s.running = nil
+		close(s.free)
+	}
+}
+
+// begin checks the claim of a run just before its handler starts, and counts the run if MaxAttempts needs that. A
+// run that must wait for isolation is not counted yet, because another handler may crash the process meanwhile.
+func (g *Guard) begin(ctx context.Context, r *run) {
+	if r.action.Kind != protocol.Run {
+		return
+	}
+	g.checkAndCount(ctx, r, nil, false)
+	if r.action.Kind == protocol.Isolate && g.uncountRun(ctx, r) {
+		r.counter = store.Owner{}
+	}
+}
+
+// isolate waits for the turn of a run that must be isolated, then checks its claim and counts it. It does nothing
+// for other runs.
+func (g *Guard) isolate(ctx context.Context, r *run) {
+	if r.action.Kind != protocol.Isolate {
+		return
+	}
+	r.isolated = true
+	err := g.isolation.enter(ctx, r, g.draining)
+	g.checkAndCount(ctx, r, err, err == nil)
+}
+
+// checkAndCount lets the state machine decide whether the handler starts, and counts the run if it asks for that.
+// aborted is a reason not to start, or nil. hasTurn says that no other isolated handler is running.
+func (g *Guard) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
+	r.started = g.now()
+	r.action, _ = r.step(protocol.Input{Kind: protocol.Begin, Now: r.started, Aborted: cmp.Or(aborted, ctx.Err())})
+	for r.action.Kind == protocol.CountRun {
+		pause(&r.ctx, r.action.After)
+		g.countRun(ctx, r, hasTurn)
+	}
+}
+
+// countRun counts a run towards MaxAttempts by claiming the message's attempt record. That record locks nothing,
+// so its lease is as short as possible. Retries use the same owner ID, which the store counts only once.
+func (g *Guard) countRun(ctx context.Context, r *run, hasTurn bool) {
+	if r.counter.IsZero() {
+		r.counter = store.NewOwner()
+	}
+	call, done := g.deadlines.Limit(ctx)
+	defer done()
+	result, err := single.Of(g.store).Claim(call, store.Claim{
+		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: limits.MinDuration,
+		AttemptRetention: r.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
+	})
+	if errors.Is(err, store.ErrNotOwner) { // an earlier undo was applied although it failed, so this owner ID is spent
+		r.counter = store.Owner{}
+	}
+	r.started = g.now()
+	r.action, _ = r.step(protocol.Input{
+		Kind: protocol.RunCounted, Now: r.started, Turn: hasTurn, ClaimResult: result, Err: err,
+		Jitter: rand.Float64(), Aborted: ctx.Err(),
+	})
+}
+
+// uncountRun removes a run from the message's attempt count, and reports whether the store has confirmed that.
+func (g *Guard) uncountRun(ctx context.Context, r *run) bool {
+	call, done := g.deadlines.Limit(context.WithoutCancel(ctx))
+	defer done()
+	release := []store.Settlement{{
+		Key: r.key.OfMessage(r.message), Owner: r.counter, End: store.Release, Err: protocol.ErrNoResult,
+	}}
+	g.store.Settle(call, release)
+	return release[0].Err == nil
+}

@@ -1,0 +1,72 @@
+package dedup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Options are the settings of a [Guard] that do not depend on the topic. Zero fields take their defaults.
+type Options struct {
+	Observer Observer     // optional: gets every delivery, and losses if it is a LossObserver
+	Logger   *slog.Logger // nil means slog.Default()
+	Gaugers  []Gauger     // optional: your sweeper and reconciler, to show their numbers in metrics and tools
+
+	CallTimeout   time.Duration // time limit of one store call; default 1 s
+	ClaimTimeout  time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s
+	SettleTimeout time.Duration // how long to retry recording a failure, or a success with RunUnprotected; default 30 s
+
+	// Linger is how long a claim may wait for other claims to share its store call, while handlers are
+	// running. It saves calls at a few thousand messages a second. At most 100 ms; 0 and -1: no wait.
+	Linger time.Duration
+
+	// MaxPendingWrites is how many successes may wait to be recorded: by default 10,000, at most a million.
+	// At that number no more handlers start; those that are already running may still add theirs.
+	MaxPendingWrites int
+}
+
+func (o Options) withDefaults() Options {
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o.CallTimeout = cmp.Or(o.CallTimeout, settings.CallTimeout)
+	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, settings.ClaimTimeout)
+	o.SettleTimeout = cmp.Or(o.SettleTimeout, settings.SettleTimeout)
+	o.Linger = max(o.Linger, 0)
+	o.MaxPendingWrites = cmp.Or(o.MaxPendingWrites, settings.MaxPendingWrites)
+	return o
+}
+
+// Validate fills in the defaults, then reports every field that is out of bounds and what is allowed.
+func (o Options) Validate() error {
+	o = o.withDefaults()
+	var errs []error
+	bad := func(field string, value any, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("dedup: Options.%w", settings.Invalid(field, value, format, args...)))
+	}
+	for _, f := range []struct {
+		name string
+		got  time.Duration
+	}{
+		{"CallTimeout", o.CallTimeout}, {"ClaimTimeout", o.ClaimTimeout}, {"SettleTimeout", o.SettleTimeout},
+	} {
+		if f.got < time.Millisecond || f.got > store.MaxDuration {
+			bad(f.name, f.got, "want 1ms to %v (0 takes the default)", store.MaxDuration)
+		}
+	}
+	if slices.Contains(o.Gaugers, nil) {
+		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
+	}
+	if o.Linger > settings.MaxLinger {
+		bad("Linger", o.Linger, "want up to %v", settings.MaxLinger)
+	}
+	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > settings.MaxPendingWritesLimit {
+		bad("MaxPendingWrites", o.MaxPendingWrites, "want 1 to %d (0 takes the default)",
+			settings.MaxPendingWritesLimit)
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,248 @@
+package dedup
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// scheduler keeps the claims of running handlers alive. With a single timer for all runs, it renews their leases in
+// batches, cancels handlers whose claim has ended, and counts those that go on as orphaned. The timer is set only
+// while handlers run.
+type scheduler struct {
+	guard *Guard
+
+	mu       sync.Mutex // guards the fields below, and the scheduling fields of every run
+	runs     runHeap
+	timer    *time.Timer
+	firesAt  time.Duration // when the timer fires; protocol.Never while it is stopped
+	orphaned int
+}
+
+func (s *scheduler) stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Stats{Running: len(s.runs), Orphaned: s.orphaned}
+}
+
+// longest returns the keys of the n oldest runs, with their age in whole seconds. It omits runs under a second old.
+func (s *scheduler) longest(n int) map[string]time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.guard.now()
+	old := slices.DeleteFunc(slices.Clone(s.runs), func(r *run) bool { return now-r.since < time.Second })
+	slices.SortFunc(old, func(a, b *run) int { return cmp.Compare(a.since, b.since) })
+	times := map[string]time.Duration{}
+	for _, r := range old[:min(n, len(old))] {
+		times[r.key.String()] = (now - r.since).Truncate(time.Second)
+	}
+	return times
+}
+
+// add schedules those of the runs whose handler or Verifier may start, and gives each a context derived from ctx.
+// It ignores all other runs, and those that it has scheduled before.
+func (s *scheduler) add(ctx context.Context, runs ...*run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range runs {
+		if r.ctx.parent != nil || r.action.Kind != protocol.Run && r.action.Kind != protocol.Verify {
+			continue
+		}
+		r.self[0] = r
+		r.ctx.parent, r.ctx.runs = ctx, r.self[:]
+		if r.tx == nil && !r.machine.Result.Unprotected {
+			r.fencing.guard = s.guard
+		}
+		r.started, r.since, r.wakeAt = r.machine.Granted, r.machine.Granted, r.machine.Wake()
+		heap.Push(&s.runs, r)
+	}
+	s.setTimer()
+}
+
+// remove unschedules the runs, and ignores those that were never scheduled. A tick or a renewal that has already
+// begun may still step their state machines once.
+func (s *scheduler) remove(runs ...*run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range runs {
+		if r.ctx.parent == nil {
+			continue
+		}
+		heap.Remove(&s.runs, r.heapIndex)
+		if r.orphaned {
+			s.orphaned--
+		}
+		if r.renewal != nil {
+			r.renewal.leave()
+		}
+	}
+	if len(s.runs) == 0 && s.timer != nil {
+		s.timer.Stop()
+		s.firesAt = protocol.Never
+	}
+}
+
+// setTimer makes the timer fire no later than the earliest wake-up time of a run. The caller holds mu.
+func (s *scheduler) setTimer() {
+	if len(s.runs) == 0 || s.runs[0].wakeAt >= s.firesAt {
+		return
+	}
+	s.firesAt = s.runs[0].wakeAt
+	wait := s.firesAt - s.guard.now()
+	if s.timer == nil {
+		s.timer = time.AfterFunc(wait, s.fire)
+		return
+	}
+	s.timer.Reset(wait)
+}
+
+// fire ticks every run that is due. It sets the timer again before it calls the store, so that a slow renewal
+// delays no other.
+func (s *scheduler) fire() {
+	now := s.guard.now()
+	byTimeout := map[time.Duration][]*run{} // only renewals with the same time limit can share a store call
+	for _, r := range s.due(now) {
+		if s.tick(r, now) {
+			timeout := min(s.guard.options.CallTimeout, r.machine.Config.Lease/3)
+			byTimeout[timeout] = append(byTimeout[timeout], r)
+		}
+	}
+	s.mu.Lock()
+	s.firesAt = protocol.Never
+	s.setTimer()
+	s.mu.Unlock()
+	for timeout, runs := range byTimeout {
+		go s.renew(timeout, runs)
+	}
+}
+
+// due returns the runs whose wake-up time has come or is very near. They are not due again until rescheduled.
+func (s *scheduler) due(now time.Duration) (due []*run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.runs) > 0 && s.runs[0].wakeAt <= now+protocol.RenewCoalesce {
+		r := s.runs[0]
+		r.wakeAt = protocol.Never
+		heap.Fix(&s.runs, 0)
+		due = append(due, r)
+	}
+	return due
+}
+
+// tick performs the timed actions that are due for a run, and reports whether its lease must be renewed.
+func (s *scheduler) tick(r *run, now time.Duration) (renew bool) {
+	for {
+		action, wakeAt := r.step(protocol.Input{Kind: protocol.Tick, Now: now})
+		switch action.Kind {
+		case protocol.Renew:
+			renew = true
+		case protocol.Cancel:
+			r.ctx.cancel(action.Cause)
+			s.guard.isolation.leave(r) // a cancelled handler may never return, and must not block the others
+		case protocol.Orphan:
+			s.orphan(r)
+		default:
+			s.reschedule(r, wakeAt)
+			return renew
+		}
+	}
+}
+
+func (s *scheduler) orphan(r *run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.heapIndex < 0 {
+		return
+	}
+	r.orphaned = true
+	s.orphaned++
+}
+
+func (s *scheduler) reschedule(r *run, wakeAt time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.heapIndex < 0 {
+		return
+	}
+	r.wakeAt = wakeAt
+	heap.Fix(&s.runs, r.heapIndex)
+	s.setTimer()
+}
+
+func (s *scheduler) renew(timeout time.Duration, runs []*run) {
+	renewals := make([]store.Renewal, len(runs))
+	for i, r := range runs {
+		renewals[i] = store.Renewal{Key: r.key, Owner: r.owner, Err: protocol.ErrNoResult}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	s.setRenewal(runs, &renewalCall{runs: len(runs), cancel: cancel})
+	sent := s.guard.now()
+	s.guard.store.Renew(ctx, renewals)
+	now := s.guard.now()
+	s.setRenewal(runs, nil)
+	for i, r := range runs {
+		action, wakeAt := r.step(protocol.Input{Kind: protocol.Renewed, Now: now, Sent: sent, Err: renewals[i].Err})
+		if action.Kind == protocol.Cancel {
+			r.ctx.cancel(action.Cause)
+		}
+		s.reschedule(r, wakeAt)
+	}
+}
+
+// renewalCall is a store call that renews several leases. It is cancelled when all its runs have ended.
+type renewalCall struct {
+	runs   int // how many runs still need the renewal; guarded by scheduler.mu
+	cancel context.CancelFunc
+}
+
+func (c *renewalCall) leave() {
+	c.runs--
+	if c.runs == 0 {
+		c.cancel()
+	}
+}
+
+// setRenewal links the runs to the store call that renews their leases, or unlinks them if the call is nil.
+func (s *scheduler) setRenewal(runs []*run, call *renewalCall) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range runs {
+		r.renewal = call
+		if call != nil && r.heapIndex < 0 { // the run has ended since it became due
+			call.leave()
+		}
+	}
+}
+
+// runHeap is a min-heap of runs, ordered by their wake-up time.
+type runHeap []*run
+
+func (q runHeap) Len() int           { return len(q) }
+func (q runHeap) Less(i, j int) bool { return q[i].wakeAt < q[j].wakeAt }
+
+func (q runHeap) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].heapIndex, q[j].heapIndex = i, j
+}
+
+func (q *runHeap) Push(x any) {
+	r := x.(*run)
+	r.heapIndex = len(*q)
+	*q = append(*q, r)
+}
+
+func (q *runHeap) Pop() any {
+	old := *q
+	r := old[len(old)-1]
+	old[len(old)-1] = nil
+	*q = old[:len(old)-1]
+	r.heapIndex = -1
+	return r
+}

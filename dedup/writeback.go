@@ -1,0 +1,72 @@
+package dedup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/writeback"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Flush records the successes that the store has not taken yet, until ctx ends. Call it last, before the process
+// ends: a later success is recorded only if the store takes it at once. The error tells how many are left, and the
+// log names their keys. Duplicates of those can run again.
+func (g *Guard) Flush(ctx context.Context) error {
+	left := g.writeBack.Flush(ctx)
+	if len(left) == 0 {
+		g.sendReport(ctx)
+		return nil
+	}
+	for _, e := range left {
+		g.logger.log(ctx, slog.LevelError, "dedup: a success could not be recorded: a duplicate can run again",
+			slog.String("key", e.Key.String()), slog.Any("error", e.Err))
+	}
+	return fmt.Errorf("dedup: %d successes could not be recorded: %w", len(left), left[0].Err)
+}
+
+func newWriteBack(g *Guard) *writeback.Queue {
+	return writeback.New(g.store, writeback.Options{
+		Limit: g.options.MaxPendingWrites, CallTimeout: g.options.CallTimeout, Draining: g.draining,
+		OnCall: func(err error) { g.reachability.Observe(g.now(), settings.Lease, err) },
+		OnIdle: func(recorded, left int) {
+			g.logger.log(context.Background(), slog.LevelWarn, "dedup: recorded the successes that had waited for the store",
+				slog.Int("recorded", recorded), slog.Int("left", left))
+		},
+	})
+}
+
+// awaitWriteBack adds the unrecorded successes of the runs to the write-back queue, and waits for them as long as
+// their policies allow. The queue goes on retrying those that are not recorded by then.
+func (g *Guard) awaitWriteBack(runs ...*run) {
+	entries, began := make([]*writeback.Entry, len(runs)), g.now()
+	for i, r := range runs {
+		m := &r.machine
+		if _, full := g.writeBack.Status(&r.key); !full || !m.Result.Unprotected {
+			entries[i] = g.writeBack.Add(&writeback.Entry{
+				Key: r.key, Owner: r.owner, Retention: m.Config.Retention, Err: m.Result.Err,
+			})
+		}
+	}
+	for i, r := range runs {
+		in := protocol.Input{Kind: protocol.WrittenBack, Err: r.machine.Result.Err}
+		switch e := entries[i]; {
+		case e == nil && !r.machine.Result.Unprotected: // Flush has closed the queue
+			in.Err = fmt.Errorf("%w: %w", ErrDraining, in.Err)
+		case e == nil: // an unprotected success that the queue does not take is only reported
+		case r.machine.Result.Shadow && e.Owner != r.owner: // the queue has an earlier success of the same key
+			in.CompleteResult, in.Err = store.CompletedByOther, nil
+		default:
+			in.CompleteResult, in.Err = g.writeBack.Wait(e, began+r.action.After-g.now())
+		}
+		if errors.Is(in.Err, ErrDraining) {
+			in.Aborted = ErrDraining
+		}
+		in.Now = g.now()
+		r.step(in)
+		r.settleTime += in.Now - began
+	}
+}

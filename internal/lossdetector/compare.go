@@ -1,0 +1,106 @@
+package lossdetector
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	// clockTolerance is how far a server's clock may drift from ours between two heartbeats. Time
+	// synchronisation corrects a clock in smaller steps than this.
+	clockTolerance = time.Second
+	// maxUnanswered is how many unanswered heartbeats are remembered for each part of the store.
+	maxUnanswered = 1000
+)
+
+// round is one heartbeat call. Its times are from the monotonic clock of this process.
+type round struct {
+	number         int64
+	sent, answered time.Time
+}
+
+// sample is the latest heartbeat reply from one part of the store.
+type sample struct {
+	store.HeartbeatReply
+	round
+	unanswered []int64 // numbers of heartbeats that got no reply and may still reach the server late
+}
+
+// history has the latest heartbeat reply from each part of the store, by the name of the part.
+type history map[string]*sample
+
+// update compares new heartbeat replies with the previous ones, saves them, and returns the losses. complete says
+// that every part of the store has answered. The first reply from a part reveals nothing.
+func (h *history) update(r round, replies []store.HeartbeatReply, complete bool) (losses []Loss) {
+	before, after := *h, history{}
+	for _, reply := range replies {
+		next := &sample{HeartbeatReply: reply, round: r}
+		if prev := before[reply.Part]; prev != nil {
+			next.unanswered = prev.unanswered
+			if l, lost := compare(prev, next, before.migrated(prev, next, replies)); lost {
+				losses = append(losses, l)
+			}
+		}
+		after[reply.Part] = next
+	}
+	for part, prev := range before {
+		if after[part] == nil && !complete {
+			prev.unanswered = append(prev.unanswered, r.number)
+			prev.unanswered = prev.unanswered[max(0, len(prev.unanswered)-maxUnanswered):]
+			after[part] = prev
+		}
+	}
+	*h = after
+	return losses
+}
+
+// migrated reports whether a part of the store moved to another server of its cluster with all its data. Unlike
+// after a failover, the old server then still answers, or the new server was known before.
+func (h history) migrated(prev, next *sample, replies []store.HeartbeatReply) bool {
+	for _, known := range h {
+		if known.Run == next.Run {
+			return true
+		}
+	}
+	return slices.ContainsFunc(replies, func(other store.HeartbeatReply) bool { return other.Run == prev.Run })
+}
+
+// compare returns what one part of the store has lost between two heartbeat replies.
+func compare(prev, next *sample, migrated bool) (l Loss, lost bool) {
+	l = Loss{Part: next.Part, Server: next.Server}
+	sameServer := next.Run == prev.Run
+	arrivedLate := slices.Contains(prev.unanswered, next.Before)
+	if next.Before < prev.number && !arrivedLate && !mayHaveExpired(prev, next) {
+		l.Missing = prev.number - next.Before
+	}
+	l.Replaced = !sameServer && !migrated
+	if sameServer && next.Evicted > prev.Evicted {
+		l.Evicted = next.Evicted - prev.Evicted
+	}
+	if sameServer || !migrated {
+		l.Jump = clockJump(prev, next)
+	}
+	return l, l.Missing > 0 || l.Replaced || l.Evicted > 0 || l.Jump != 0
+}
+
+// mayHaveExpired reports whether the previous heartbeat is old enough to have expired in the store, by the
+// server's clock or by ours. The two clocks differ if one was set or a machine slept.
+func mayHaveExpired(prev, next *sample) bool {
+	return max(next.answered.Sub(prev.sent), next.Time.Sub(prev.Time)) >= limits.HeartbeatRetention
+}
+
+// clockJump returns how far the server's clock was set forward between two heartbeat replies. It is negative if
+// the clock was set back, and 0 within clockTolerance.
+func clockJump(prev, next *sample) time.Duration {
+	passed, least, most := next.Time.Sub(prev.Time), next.sent.Sub(prev.answered), next.answered.Sub(prev.sent)
+	switch {
+	case passed > most+clockTolerance:
+		return passed - most
+	case passed < least-clockTolerance:
+		return passed - least
+	}
+	return 0
+}

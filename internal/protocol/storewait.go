@@ -1,0 +1,58 @@
+package protocol
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// This file has the transitions of a delivery that waits for a store that is down. Each retry claims the key
+// with a new owner ID, so that a delayed call of an earlier retry cannot be mistaken for it. If the store may
+// have granted the earlier claim, that claim is released first.
+
+func (m *Machine) storeWaitEnd() time.Duration { return m.Began + m.Config.StoreWait }
+
+func (m *Machine) mayWaitForStore(now time.Duration) bool {
+	return now < m.storeWaitEnd()
+}
+
+// waitForStore starts or continues the wait for the store. The result holds the store's error until the store
+// answers again.
+func (m *Machine) waitForStore(now time.Duration, err error) Action {
+	m.phase, m.Result.Err, m.mayTakeOver = waitingForStore, err, false
+	return Action{Kind: WaitForStore, After: m.storeWaitEnd() - now}
+}
+
+func (m *Machine) resumed(in Input) Action {
+	err := m.Result.Err
+	switch {
+	case in.Aborted != nil:
+		return m.deferUnclaimed(fmt.Errorf("%w: %w", in.Aborted, err))
+	case !m.mayWaitForStore(in.Now):
+		return m.deferUnclaimed(fmt.Errorf("dedup: no answer from the store for %v: %w", m.Config.StoreWait, err))
+	case !in.Turn:
+		return m.waitForStore(in.Now, err)
+	case m.maybeClaimed:
+		return Action{Kind: Abandon}
+	}
+	return m.claimWithNewOwner(in.Now)
+}
+
+func (m *Machine) abandoned(in Input) Action {
+	switch {
+	case in.Err == nil, errors.Is(in.Err, store.ErrNotOwner):
+		m.maybeClaimed = false
+		return m.claimWithNewOwner(in.Now)
+	case m.mayWaitForStore(in.Now) && store.ErrorClassOf(in.Err) != store.NotRetryable:
+		return m.waitForStore(in.Now, in.Err)
+	}
+	return m.deferUnclaimed(in.Err)
+}
+
+// claimWithNewOwner sends a single claim. If it fails, the delivery goes back to waiting for the store.
+func (m *Machine) claimWithNewOwner(now time.Duration) Action {
+	m.phase, m.retryUntil, m.Result.Err = claiming, now, nil
+	return Action{Kind: Claim, NewOwner: true}
+}
