@@ -20,18 +20,18 @@ const releaseTime = 40 * time.Second
 // The client keeps its offsets in memory. To move one, the queue is left out of what the client gets, the new
 // offset is stored, and a later rebalance returns the queue.
 type assignment struct {
-	storeTimes sync.Map // the history of the member's queues, by primitive.MessageQueue
+	storeTimes sync.Map // store time of each queue's oldest message, by primitive.MessageQueue
 
 	mu    sync.Mutex                           // guards what follows
 	own   map[string][]*primitive.MessageQueue // by topic
 	moves map[primitive.MessageQueue]move
 }
 
-// move is an offset that is being set.
+// move is an offset reset that is waiting for the client to give up the queue.
 type move struct {
 	set       rmq.QueueSet
 	to        int64
-	storeTime int64     // for the history, once the offset is set
+	storeTime int64     // saved in the topic's history when the reset is complete
 	released  time.Time // when the client gave the queue up; zero before that
 }
 
@@ -39,8 +39,8 @@ func newAssignment() *assignment {
 	return &assignment{own: map[string][]*primitive.MessageQueue{}, moves: map[primitive.MessageQueue]move{}}
 }
 
-// assign notes which of all queues of a topic a rebalance gives to this member. It returns them without those
-// whose offsets are being moved.
+// assign records the queues of a topic that a rebalance gives to this consumer. It returns them without the queues
+// whose offsets are being reset, so that the client stops consuming those.
 func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.MessageQueue {
 	if len(all) == 0 {
 		return own
@@ -66,7 +66,7 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 	})
 }
 
-// on returns the member's queues among s.
+// on returns the readable queues of one topic on one broker that are assigned to this consumer.
 func (a *assignment) on(s rmq.QueueSet) (queues []primitive.MessageQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,7 +78,8 @@ func (a *assignment) on(s rmq.QueueSet) (queues []primitive.MessageQueue) {
 	return queues
 }
 
-// move begins to move the offset of q, and reports whether that is new. A move that is under way keeps its time.
+// move starts or updates an offset reset for a queue. It reports whether the reset is new or has a new target
+// offset.
 func (a *assignment) move(q primitive.MessageQueue, m move) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,7 +100,7 @@ func (a *assignment) pending() map[primitive.MessageQueue]move {
 	return maps.Clone(a.moves)
 }
 
-// moved lets the next rebalance return q to the client.
+// moved ends the offset reset of a queue, so that the next rebalance returns the queue to the client.
 func (a *assignment) moved(q primitive.MessageQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

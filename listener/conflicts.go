@@ -11,8 +11,8 @@ import (
 
 // Conflict is a setting of a topic that does not fit the others.
 type Conflict struct {
-	Field string        // of dedup.Policy
-	Value time.Duration // of the field
+	Field string // the name of a field of dedup.Policy
+	Value time.Duration // the value of that field
 	Text  string        // what happens, and what to change
 	Fatal bool          // messages are lost or run twice once one fails or a consumer crashes
 }
@@ -29,7 +29,7 @@ func (o Options) Conflicts(p dedup.Policy) []Conflict { return o.conflicts(p, tr
 func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 	o, p = o.withDefaults(), p.WithDefaults()
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
-		return nil // wrong by themselves
+		return nil // validation reports these errors
 	}
 	table := levels(o.DelayLevels)
 	latest := table.latest(p.Lease, o.MaxReconsumeTimes)
@@ -38,7 +38,7 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 			found = append(found, Conflict{field, value, fmt.Sprintf(format, args...), fatal})
 		}
 	}
-	patience, budget := table.patience(o.MaxReconsumeTimes, o.LastWait), table.budget(o.MaxReconsumeTimes)
+	patience, budget := table.patience(o.MaxReconsumeTimes, o.LastWait), table.totalDelay(o.MaxReconsumeTimes)
 	conflict(p.Lease >= patience, true, "Lease", p.Lease, "after a crash of its consumer a message is retried for %v "+
 		"at most, then it goes to the dead-letter queue without a run: shorten Lease or raise MaxReconsumeTimes", patience)
 	if !canSend {
@@ -49,10 +49,10 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 			"MaxReconsumeTimes", budget)
 	}
 	if o.BatchSize > 1 { // all messages of a batch come again for as long as one of them fails
-		stay := more(more(table.budget(o.MaxReconsumeTimes), latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
+		stay := addTimes(addTimes(table.totalDelay(o.MaxReconsumeTimes), latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
 		conflict(p.Retention <= stay, true, "Retention", p.Retention, "while another message of its batch fails, a finished one comes "+
 			"again for up to %v, and runs again when its record has expired: raise Retention above that, or set BatchSize to 1", stay)
-		latest = more(latest, p.MaxConsumeTime, 1)
+		latest = addTimes(latest, p.MaxConsumeTime, 1)
 	} else {
 		conflict(p.Retention <= latest, true, "Retention", p.Retention, "a retry can come after %v, when the record of its finished "+
 			"key has expired, and run again: raise Retention above that", latest)
@@ -102,18 +102,18 @@ func (o Options) eachConflict(canSend bool, f func(where string, c Conflict)) {
 	}
 }
 
-// latest is how long a copy may stay away that is sent back, because it failed or its
-// key was claimed for a lease.
+// longestRetryDelay returns the longest time for which one retry can be delayed, whether the handler has failed or
+// the key was claimed by another consumer.
 func (l levels) latest(lease time.Duration, attempts int32) time.Duration {
 	longest := l.covering(lease)
 	for n := range min(attempts, int32(len(l))) {
-		longest = l.longer(longest, l.usual(n))
+		longest = l.longer(longest, l.brokerDefault(n))
 	}
-	return more(0, l[longest-1], 1)
+	return addTimes(0, l[longest-1], 1)
 }
 
-// patience is how long a message waits at least for a claim that nobody holds any more:
-// it is sent back for as long as the claim lasts, and waits where it is in the end.
+// crashWait returns how long a message can wait for the claim of a crashed consumer to expire before it becomes a
+// dead letter. That is the longest delay for every retry but the last, plus LastWait.
 func (l levels) patience(attempts int32, lastWait time.Duration) time.Duration {
-	return more(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
+	return addTimes(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
 }

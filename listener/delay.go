@@ -6,17 +6,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// lateness is how much later than its level says a broker delivers.
-const lateness = 100 * time.Millisecond
+// delayMargin is the margin by which a retry delay must exceed the time to wait, because a broker checks for due
+// messages only every 100 ms.
+const delayMargin = 100 * time.Millisecond
 
-// levels is the broker's messageDelayLevel: level n is levels[n-1].
+// levels is the broker's table of retry delays (messageDelayLevel). Level n waits for levels[n-1].
 type levels []time.Duration
 
-// covering is the smallest level that waits for d, or the longest there is.
+// covering returns the first delay level that waits at least the given time, or the longest level if none does.
 func (l levels) covering(d time.Duration) int {
 	longest := 1
 	for i, delay := range l {
-		if delay-lateness >= d {
+		if delay-delayMargin >= d {
 			return i + 1
 		}
 		if delay > l[longest-1] {
@@ -26,12 +27,13 @@ func (l levels) covering(d time.Duration) int {
 	return longest
 }
 
-// usual is the level the broker picks by itself after reconsumed retries.
-func (l levels) usual(reconsumed int32) int {
+// brokerDefault returns the delay level that the broker chooses for a message that was already retried so many
+// times.
+func (l levels) brokerDefault(reconsumed int32) int {
 	return int(min(3+int64(max(reconsumed, 0)), int64(len(l))))
 }
 
-// longer is the one of two levels that waits longer; a may be 0, none.
+// longer returns whichever of two delay levels waits longer. The first may be 0, which means no level.
 func (l levels) longer(a, b int) int {
 	if a == 0 || l[b-1] > l[a-1] {
 		return b
@@ -39,25 +41,25 @@ func (l levels) longer(a, b int) int {
 	return a
 }
 
-// forBusy is the level for a key that stays claimed for left: not so early that
-// the copy only finds it busy again, and not earlier than the broker would, so
-// that copies of a long callback do not use up their retries.
+// forBusy returns the delay level for a duplicate whose key is claimed by another consumer. The delay outlasts the
+// rest of that lease and is never shorter than the broker's default, so that a slow handler does not use up the
+// duplicate's retries.
 func (l levels) forBusy(left time.Duration, reconsumed int32) int {
-	return l.longer(l.usual(reconsumed), l.covering(left))
+	return l.longer(l.brokerDefault(reconsumed), l.covering(left))
 }
 
-// budget is how long a message is delivered again for before it is given up.
-func (l levels) budget(attempts int32) time.Duration {
+// totalDelay returns the sum of the broker's default delays for the given number of retries.
+func (l levels) totalDelay(attempts int32) time.Duration {
 	var sum time.Duration
 	ramp := min(attempts, int32(len(l)))
 	for n := range ramp {
-		sum = more(sum, l[l.usual(n)-1], 1)
+		sum = addTimes(sum, l[l.brokerDefault(n)-1], 1)
 	}
-	return more(sum, l[len(l)-1], attempts-ramp)
+	return addTimes(sum, l[len(l)-1], attempts-ramp)
 }
 
-// more is d and n times each, but less than the longest time that a record can live.
-func more(d, each time.Duration, n int32) time.Duration {
+// addTimes returns d + n*each, capped just below the longest lifetime of a record so that it cannot overflow.
+func addTimes(d, each time.Duration, n int32) time.Duration {
 	const most = store.MaxDuration - 1
 	if d > most || time.Duration(n) > (most-d)/each {
 		return most

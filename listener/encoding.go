@@ -32,7 +32,8 @@ const codecProperty = "DEDUP_CODEC"
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
 
-// restore gives m the body and the properties that its producer has sent. It can be applied twice.
+// restore decompresses a message's body and recovers properties that were moved into the body for a retry. Calling
+// it twice does no harm.
 func (l *DedupConcurrentListener) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	if rmq.IsSentBack(m) {
@@ -52,7 +53,7 @@ func (l *DedupConcurrentListener) restore(m *primitive.MessageExt) error {
 	return nil
 }
 
-// codecOf names the compression that the client has not undone, or returns "".
+// codecOf returns the compression format of a body that the client could not decompress, or "" for a plain body.
 func codecOf(m *primitive.MessageExt) string {
 	if m.SysFlag&primitive.FlagCompressed == 0 {
 		return ""

@@ -16,10 +16,11 @@ import (
 //
 // A message that the producer sends again runs again, also when the client itself repeated
 // the call after a timeout. To recognise those, give the topic a business key.
-func DefaultKey() key.Func { return placeKey }
+func DefaultKey() key.Func { return originKey }
 
-// placeKey is not a closure, so that it can be recognised by its address.
-func placeKey(m *key.Message) (string, error) {
+// originKey is the default key function. It is a named function and no closure, so that the listener can recognise
+// it by its address.
+func originKey(m *key.Message) (string, error) {
 	if source, ok := m.Source.(*primitive.MessageExt); ok {
 		return rmq.OriginOf(source)
 	}

@@ -48,43 +48,44 @@ func clientLogger(l *slog.Logger) rlog.Logger {
 	if l == nil {
 		l = slog.Default()
 	}
-	return bridge{l.Handler()}
+	return slogAdapter{l.Handler()}
 }
 
-type bridge struct{ handler slog.Handler }
+type slogAdapter struct{ handler slog.Handler }
 
-var _ rlog.Logger = bridge{}
+var _ rlog.Logger = slogAdapter{}
 
-func (b bridge) Debug(msg string, fields map[string]any)   { b.log(slog.LevelDebug, msg, fields) }
-func (b bridge) Info(msg string, fields map[string]any)    { b.log(slog.LevelInfo, msg, fields) }
-func (b bridge) Warning(msg string, fields map[string]any) { b.log(slog.LevelWarn, msg, fields) }
-func (b bridge) Fatal(msg string, fields map[string]any)   { b.log(levelFatal, msg, fields) }
-func (b bridge) Level(string)                              {}
-func (b bridge) OutputPath(string) error                   { return nil }
+func (b slogAdapter) Debug(msg string, fields map[string]any)   { b.log(slog.LevelDebug, msg, fields) }
+func (b slogAdapter) Info(msg string, fields map[string]any)    { b.log(slog.LevelInfo, msg, fields) }
+func (b slogAdapter) Warning(msg string, fields map[string]any) { b.log(slog.LevelWarn, msg, fields) }
+func (b slogAdapter) Fatal(msg string, fields map[string]any)   { b.log(levelFatal, msg, fields) }
+func (b slogAdapter) Level(string)                              {}
+func (b slogAdapter) OutputPath(string) error                   { return nil }
 
-func (b bridge) Error(msg string, fields map[string]any) {
+func (b slogAdapter) Error(msg string, fields map[string]any) {
 	level := slog.LevelError
 	if m, ok := fields["message"].(*primitive.Message); ok && m.GetProperty(rmq.TxProperty) == rmq.TxProbe {
-		level = slog.LevelDebug // it was sent to be taken back
+		level = slog.LevelDebug // txmsg rolls this message back on purpose
 	}
 	b.log(level, msg, fields)
 }
 
-func (b bridge) log(level slog.Level, msg string, fields map[string]any) {
+func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
 	ctx := context.Background()
 	if !b.handler.Enabled(ctx, level) || msg == "" && len(fields) == 0 {
 		return
 	}
 	var caller [1]uintptr
-	runtime.Callers(4, caller[:]) // past Callers, log, the level's method and rlog's function
-	r := slog.NewRecord(time.Now(), level, strings.TrimSpace(withhold(msg)), caller[0])
+	runtime.Callers(4, caller[:]) // skips Callers, log, the level's method and rlog's function
+	r := slog.NewRecord(time.Now(), level, strings.TrimSpace(redact(msg)), caller[0])
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		r.AddAttrs(slog.Attr{Key: name, Value: loggable(fields[name])})
 	}
-	_ = b.handler.Handle(ctx, r) // a log that cannot be written has nowhere to say so
+	_ = b.handler.Handle(ctx, r) // there is nowhere to report a failure to log
 }
 
-// loggable lets pass what is known to carry no message.
+// loggable converts a field of the client's log to a value that cannot contain a message body or properties. Of an
+// unknown type it keeps only the type's name.
 func loggable(v any) slog.Value {
 	if rv := reflect.ValueOf(v); !rv.IsValid() || rv.Kind() == reflect.Pointer && rv.IsNil() {
 		return slog.StringValue("nil")
@@ -99,9 +100,9 @@ func loggable(v any) slog.Value {
 	case []*primitive.Message:
 		return slog.GroupValue(slog.Int("count", len(v)))
 	case string:
-		return slog.StringValue(withhold(v))
+		return slog.StringValue(redact(v))
 	case error:
-		return slog.StringValue(withhold(v.Error()))
+		return slog.StringValue(redact(v.Error()))
 	case time.Time, time.Duration, []string:
 		return slog.AnyValue(v)
 	case *primitive.MessageQueue, []*primitive.MessageQueue, primitive.MessageQueue, net.Addr:
@@ -120,12 +121,12 @@ func basic(v any) slog.Value {
 		}
 		return slog.AnyValue(v)
 	case kind == reflect.String:
-		return slog.StringValue(withhold(reflect.ValueOf(v).String()))
+		return slog.StringValue(redact(reflect.ValueOf(v).String()))
 	}
 	return slog.StringValue(fmt.Sprintf("(%T)", v))
 }
 
-// messages names the first messages of a list, which may be a whole pull.
+// messages summarises a list of messages for the log: their count, their topic and the first eight IDs.
 func messages(count int, list ...*primitive.MessageExt) slog.Value {
 	const most = 8
 	ids, topic := make([]string, 0, min(count, most)), ""
@@ -138,9 +139,9 @@ func messages(count int, list ...*primitive.MessageExt) slog.Value {
 		slog.Any(rlog.LogKeyMessageId, ids))
 }
 
-// withhold cuts what the client's String methods print of messages (body and
-// properties) and of requests (properties and signature).
-func withhold(text string) string {
+// redact cuts a log text where the client has printed a message's body or a request's header fields, which can
+// include the signature.
+func redact(text string) string {
 	for _, mark := range []string{", body=", ", ExtFields: "} {
 		if i := strings.Index(text, mark); i >= 0 {
 			text = text[:i] + mark + "withheld"

@@ -38,7 +38,8 @@ func checkSelector(s consumer.MessageSelector) error {
 	return err
 }
 
-// brokerSelector returns a selector with which the broker delivers what s means. It can be applied twice.
+// brokerSelector rewrites a tag selector so that the broker delivers the messages that it asks for. Rewriting a
+// selector twice does no harm.
 //
 // The broker filters by the hashes of tags. It hashes their UTF-16 units, while the client sends the hashes of
 // their UTF-8 bytes, so a tag that is not ASCII would never match. For each such tag an ASCII tag is added that

@@ -13,7 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// blockedTime is longer than the client takes to fail a send and to call the callback again.
+// blockedTime is how long a queue is reported as blocked after a failed send-back. It is longer than the client
+// takes to try again, so the report has no gaps while the failure lasts.
 const blockedTime = 15 * time.Second
 
 // sendBackAgain handles messages that the broker has refused to take back for a retry. The client delivers them
@@ -59,12 +60,12 @@ func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 		return 0, false
 	}
 	var id string
-	n, _ := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level) // fewer than two values: it is not set
+	n, _ := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level) // n < 2 if the property is not set
 	return level, n == 2 && id == m.OffsetMsgId
 }
 
-// sendAllBack stops at the first message that cannot be sent. The client then sends all of them back, so the
-// earlier ones come twice.
+// sendAllBack sends each message of a batch back for a retry, and stops at the first failure. The client then sends
+// the whole batch back, so the earlier messages are delivered twice.
 func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
 	for _, m := range msgs {
 		if !l.sendBack(ctx, m, level) {
@@ -74,13 +75,14 @@ func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primi
 	return true
 }
 
-// sendBack does for one message what the broker does when the client sends it back with this delay level.
+// sendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left, as the
+// broker would. It reports whether the message may be acknowledged.
 func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
 	if level == deadLetter || m.ReconsumeTimes >= l.options.MaxReconsumeTimes {
 		return l.publish(ctx, m, l.copyOf(m, rmq.DeadLetterPrefix), m.ReconsumeTimes+1)
 	}
 	if level == 0 {
-		level = levels(l.options.DelayLevels).usual(m.ReconsumeTimes)
+		level = levels(l.options.DelayLevels).brokerDefault(m.ReconsumeTimes)
 	}
 	retry := l.copyOf(m, rmq.RetryPrefix).WithDelayTimeLevel(level)
 	if timesRepublished(m) > 0 {
@@ -89,7 +91,7 @@ func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.Mes
 	return l.publish(ctx, m, retry, m.ReconsumeTimes+1)
 }
 
-// publish sends a copy of m, and reports whether m may be acknowledged.
+// publish sends the retry or dead letter made from a message, and reports whether the original may be acknowledged.
 func (l *DedupConcurrentListener) publish(
 	ctx context.Context, m *primitive.MessageExt, c *primitive.Message, reconsumeTimes int32,
 ) bool {
@@ -105,14 +107,15 @@ func (l *DedupConcurrentListener) publish(
 	return err == nil
 }
 
-// sendFunc publishes m to the retry topic or the dead-letter queue of the group, whichever m.Topic names. The
-// message arrives with this number of retries behind it.
+// sendFunc publishes a message to the group's retry topic or dead-letter queue, whichever its Topic names. The
+// message arrives with the given number of retries already used.
 type sendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error
 
-// sendWith lets the listener send single messages from now on.
+// sendWith sets the function with which the listener publishes retries and dead letters itself.
 func (l *DedupConcurrentListener) sendWith(send sendFunc) { l.send.Store(&send) }
 
-// copyOf returns m as a message to the group's retry topic or dead-letter queue, whichever prefix names.
+// copyOf returns a copy of a message that is addressed to the group's retry topic or dead-letter queue, depending on
+// the prefix.
 func (l *DedupConcurrentListener) copyOf(m *primitive.MessageExt, prefix string) *primitive.Message {
 	return rmq.CopyTo(prefix+rmq.InNamespace(l.options.Namespace, l.group), m)
 }
