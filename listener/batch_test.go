@@ -19,9 +19,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-func TestABatchHasAVerdictPerMessage(t *testing.T) {
+func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		batch := orders("1", "2", "3", "4", "5", "6", "7", "8")
 		want(t, r.Each(r.handler("5")), retry, 0, batch...)
 		r.wantRan(t, "1", "2", "3", "4", "5", "6", "7", "8")
@@ -30,9 +30,9 @@ func TestABatchHasAVerdictPerMessage(t *testing.T) {
 	})
 }
 
-func TestCopiesInsideABatchAreFolded(t *testing.T) {
+func TestDuplicatesInABatchShareOneRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		cb := r.Each(r.handler())
 		want(t, cb, success, 0, orders("1", "2", "1", "1")...)
 		r.wantRan(t, "1", "2")
@@ -47,7 +47,7 @@ func TestCopiesInsideABatchAreFolded(t *testing.T) {
 func TestAMessageRunsAlthoughTheOneBeforeItWithItsKeyFails(t *testing.T) {
 	for name, failure := range map[string]error{"for now": errBoom, "for good": dedup.Permanent(errBoom)} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, listener.Options{BatchSize: 8})
+			r := newFixture(t, listener.Options{BatchSize: 8})
 			var ran []string
 			cb := r.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				ran = append(ran, string(m.Body))
@@ -62,7 +62,7 @@ func TestAMessageRunsAlthoughTheOneBeforeItWithItsKeyFails(t *testing.T) {
 			}
 			consume(t, cb, batch...)
 			if got := fmt.Sprint(ran); got != "[wrong mended]" {
-				t.Errorf("ran %s, want [wrong mended]", got)
+				t.Errorf("ran %s, want [wrong fixed]", got)
 			}
 		})
 	}
@@ -72,7 +72,7 @@ func TestAMessageRunsAlthoughTheOneBeforeItWithItsKeyFails(t *testing.T) {
 // its key must survive that, and so must the one behind it, which has a body of its own.
 func TestEveryMessageThatWaitsForOneKeyIsPublishedAgain(t *testing.T) {
 	p := &producer{}
-	r := newRig(t, listener.Options{BatchSize: 8}).sendingTo(p)
+	r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
 	running, release := make(chan struct{}), make(chan struct{})
 	done := make(chan struct{})
 	go func() {
@@ -96,7 +96,7 @@ func TestEveryMessageThatWaitsForOneKeyIsPublishedAgain(t *testing.T) {
 
 func TestWrapRunsTheAcquiredMessagesTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		var calls [][]string
 		answer := func(result consumer.ConsumeResult, err error) listener.Callback {
 			return r.Wrap(func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
@@ -121,13 +121,13 @@ func TestWrapRunsTheAcquiredMessagesTogether(t *testing.T) {
 }
 
 // The mark of one error says nothing about the other messages of the call.
-func TestTheMarkOfAnErrorDoesNotSpeakForABatch(t *testing.T) {
+func TestAMarkedErrorIsAPlainFailureForABatch(t *testing.T) {
 	for name, mark := range map[string]func(error) error{
 		"already done": dedup.AlreadyDone, "permanent": dedup.Permanent, "not started": dedup.NotStarted,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{BatchSize: 8})
+				r := newFixture(t, listener.Options{BatchSize: 8})
 				cb := r.Wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 					for _, m := range msgs {
 						if m.GetKeys() == "2" {
@@ -151,7 +151,7 @@ func TestTheMarkOfAnErrorDoesNotSpeakForABatch(t *testing.T) {
 
 func TestKeysOfABatchThatShareAnIDAreKeptApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		paid, sent := delivered("orders", "1", 0), delivered("orders", "1", 0)
 		sent.WithTag("sent")
 		var ran atomic.Int32

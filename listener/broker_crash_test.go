@@ -23,14 +23,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// victimTask is the environment variable that makes the test binary a consumer
+// hangingConsumerEnv is the environment variable that makes the test binary a consumer
 // to be killed: its place as JSON.
-const victimTask = "LISTENER_TEST_VICTIM"
+const hangingConsumerEnv = "LISTENER_TEST_VICTIM"
 
-// enact has this process join the place that task is, as JSON. It ends with its standard
+// runChild has this process join the place that task is, as JSON. It ends with its standard
 // input, should nobody kill it.
-func enact(task string, join func(place) error) {
-	var p place
+func runChild(task string, join func(deployment) error) {
+	var p deployment
 	err := json.Unmarshal([]byte(task), &p)
 	if err == nil {
 		err = join(p)
@@ -45,7 +45,7 @@ func enact(task string, join func(place) error) {
 
 // joinAndHang prints the body of each message whose callback it has begun, and never
 // returns from it.
-func (p place) joinAndHang() error {
+func (p deployment) joinAndHang() error {
 	records, err := p.openRecords()
 	if err != nil {
 		return err
@@ -60,27 +60,27 @@ func (p place) joinAndHang() error {
 	return err
 }
 
-// victim is the other process.
-type victim struct {
+// childProcess is the other process.
+type childProcess struct {
 	*exec.Cmd
 	mu    sync.Mutex
 	begun []string // guarded by mu
 	ended chan struct{}
 }
 
-func (s *scene) startVictim() *victim {
+func (s *testEnv) startHangingConsumer() *childProcess {
 	s.t.Helper()
-	task, err := json.Marshal(s.place)
+	task, err := json.Marshal(s.deployment)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return s.startProcess(victimTask + "=" + string(task))
+	return s.startProcess(hangingConsumerEnv + "=" + string(task))
 }
 
 // startProcess starts the test binary with one variable more.
-func (s *scene) startProcess(variable string) *victim {
+func (s *testEnv) startProcess(variable string) *childProcess {
 	s.t.Helper()
-	v := &victim{Cmd: exec.Command(os.Args[0]), ended: make(chan struct{})}
+	v := &childProcess{Cmd: exec.Command(os.Args[0]), ended: make(chan struct{})}
 	v.Env = append(os.Environ(), variable)
 	v.Stderr = os.Stderr
 	out, err := v.StdoutPipe()
@@ -98,7 +98,7 @@ func (s *scene) startProcess(variable string) *victim {
 	return v
 }
 
-func (v *victim) read(out io.Reader) {
+func (v *childProcess) read(out io.Reader) {
 	defer close(v.ended)
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		v.mu.Lock()
@@ -108,14 +108,14 @@ func (v *victim) read(out io.Reader) {
 }
 
 // running are the bodies whose callbacks it has begun.
-func (v *victim) running() []string {
+func (v *childProcess) running() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return append([]string(nil), v.begun...)
 }
 
 // kill is kill -9, once.
-func (v *victim) kill() {
+func (v *childProcess) kill() {
 	_ = v.Process.Kill() // an error means that it was killed before
 	<-v.ended
 	_ = v.Wait()
@@ -125,8 +125,8 @@ func (v *victim) kill() {
 // record must be with a server, and the real broker notices the death.
 func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, realBroker, 4)
-	v := s.startVictim()
+	s := newEnv(t, realBroker, 4)
+	v := s.startHangingConsumer()
 	s.join(listener.Options{}, succeed)
 	var keys []string
 	eventually(t, "the victim is in some callbacks", func() bool {
@@ -139,7 +139,7 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	eventually(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
 	s.wantRuns(t, 1, keys...)
 	for _, id := range v.running() {
-		later := slices.DeleteFunc(s.deliveries(id), func(d sighting) bool { return d.at.Before(killed) })
+		later := slices.DeleteFunc(s.deliveries(id), func(d seenDelivery) bool { return d.at.Before(killed) })
 		if len(later) > 2 {
 			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease",
 				id, len(later))
@@ -151,11 +151,11 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	}
 }
 
-// reporterTask is the environment variable that makes the test binary a consumer for
+// reportingConsumerEnv is the environment variable that makes the test binary a consumer for
 // package killtest: its place as JSON.
-const reporterTask = "LISTENER_TEST_REPORTER"
+const reportingConsumerEnv = "LISTENER_TEST_REPORTER"
 
-func (p place) joinAndReport() error {
+func (p deployment) joinAndReport() error {
 	records, err := p.openRecords()
 	if err != nil {
 		return err
@@ -175,25 +175,25 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 	for _, kind := range []string{"Redis", "MariaDB"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, realBroker, 4)
+			s := newEnv(t, realBroker, 4)
 			if kind == "MariaDB" {
 				s.Table = "test_" + store.NewOwner().String()
 				s.keepRecordsInMySQL(testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 				defer s.dropTable()
 			}
-			task, err := json.Marshal(s.place)
+			task, err := json.Marshal(s.deployment)
 			if err != nil {
 				t.Fatal(err)
 			}
 			killtest.Run(t, killtest.Case{
-				Env: reporterTask + "=" + string(task), Group: s.Group, Topic: s.Topic,
+				Env: reportingConsumerEnv + "=" + string(task), Group: s.Group, Topic: s.Topic,
 				Records: s.records.(store.Inspector), Send: s.send,
 			})
 		})
 	}
 }
 
-func (s *scene) dropTable() {
+func (s *testEnv) dropTable() {
 	_, db, err := s.openMySQL()
 	if err == nil {
 		defer db.Close()

@@ -9,7 +9,7 @@ import (
 
 // flow sends one new key after another while the test goes on.
 type flow struct {
-	scene *scene
+	scene *testEnv
 	name  string // the keys begin with it
 	end   context.CancelFunc
 	over  chan struct{} // closed when nothing more is sent
@@ -18,7 +18,7 @@ type flow struct {
 	keys []string // guarded by mu
 }
 
-func (s *scene) startFlow(name string, every time.Duration) *flow {
+func (s *testEnv) startFlow(name string, every time.Duration) *flow {
 	ctx, end := context.WithCancel(s.t.Context())
 	f := &flow{scene: s, name: name, end: end, over: make(chan struct{})}
 	go f.run(ctx, every)
@@ -63,7 +63,7 @@ func (f *flow) stop() []string {
 }
 
 // work waits until each of the members has begun some more runs.
-func (s *scene) work(members ...*member) {
+func (s *testEnv) work(members ...*member) {
 	s.t.Helper()
 	for _, m := range members {
 		before, _ := s.runsOf(m)
@@ -77,7 +77,7 @@ func (s *scene) work(members ...*member) {
 // catchUp waits until every key has a finished run, and for what the broker
 // delivers twice of its own accord: a queue is in order, so that what was sent
 // last is delivered last.
-func (s *scene) catchUp(keys []string, queues int) {
+func (s *testEnv) catchUp(keys []string, queues int) {
 	s.t.Helper()
 	s.allRun(keys)
 	last := ids("after-"+keys[len(keys)-1], queues) // the producer takes one queue after another
@@ -85,7 +85,7 @@ func (s *scene) catchUp(keys []string, queues int) {
 	s.allRun(last)
 }
 
-func (s *scene) allRun(keys []string) {
+func (s *testEnv) allRun(keys []string) {
 	s.t.Helper()
 	eventually(s.t, "no key is left", func() bool {
 		lost, _ := s.tally(keys)

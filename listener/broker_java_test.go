@@ -24,9 +24,9 @@ const namespace = "NS1"
 
 // A consumer with a namespace meets the records of the Java original, which
 // leaves the namespace out, and has the original's default key.
-func TestBrokerRecordsMeetThoseOfTheJavaOriginal(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+func TestBrokerRecordsAreSharedWithTheJavaOriginal(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		s.createTopic(namespace+"%"+s.Topic, 1)
 		s.createGroup(namespace + "%" + s.Group)
 		client := s.shareRecords(testserver.Redis(t).Addr())
@@ -66,7 +66,7 @@ func TestBrokerRecordsMeetThoseOfTheJavaOriginal(t *testing.T) {
 		send(order(s.Topic, "A1001"))
 		sent := send(primitive.NewMessage(s.Topic, []byte("no key")))
 		eventually(t, "both are done", func() bool { return s.count(acknowledged) >= 2 })
-		set(name("A2000"), "CONSUMING", "PX", s.brief(6*time.Second).Milliseconds()) // and then the original crashes
+		set(name("A2000"), "CONSUMING", "PX", s.scaled(6*time.Second).Milliseconds()) // and then the original crashes
 		send(order(s.Topic, "A2000"))
 		eventually(t, "the third is done", func() bool { return s.count(acknowledged) >= 3 })
 		s.wantRuns(t, 1, "A2000")
@@ -89,7 +89,7 @@ func TestBrokerRecordsMeetThoseOfTheJavaOriginal(t *testing.T) {
 
 // shareRecords has members keep records as the original does, in the Redis at
 // addr, and returns a client of it.
-func (s *scene) shareRecords(addr string) *redis.Client {
+func (s *testEnv) shareRecords(addr string) *redis.Client {
 	s.t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: addr, ContextTimeoutEnabled: true, ReadTimeout: 200 * time.Millisecond})
 	s.t.Cleanup(func() { client.Close() })
@@ -103,12 +103,12 @@ func (s *scene) shareRecords(addr string) *redis.Client {
 
 // joinNamespace adds a member in the namespace. It takes KEYS as the key where
 // a message has them, and the original's default otherwise.
-func (s *scene) joinNamespace(h listener.Handler) {
+func (s *testEnv) joinNamespace(h listener.Handler) {
 	s.t.Helper()
 	byID := key.MessageID()
 	l, err := listener.NewDedupConcurrentListener(s.Group, s.records, listener.Options{
 		Namespace: namespace, DelayLevels: s.Levels, Policy: dedup.Policy{Lease: lease},
-		Guard: dedup.Options{Observer: &s.ledger, Logger: slog.New(slog.DiscardHandler)},
+		Guard: dedup.Options{Observer: &s.recorder, Logger: slog.New(slog.DiscardHandler)},
 		Key: func(m *key.Message) (string, error) {
 			if m.Keys != "" {
 				return m.Keys, nil
@@ -137,7 +137,7 @@ func (s *scene) joinNamespace(h listener.Handler) {
 	}
 }
 
-func (s *scene) namespaceProducer() rocketmq.Producer {
+func (s *testEnv) namespaceProducer() rocketmq.Producer {
 	s.t.Helper()
 	p, err := rocketmq.NewProducer(
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),

@@ -13,8 +13,8 @@ import (
 )
 
 func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		own := func(m *key.Message) (string, error) {
 			switch first := m.Source.(*primitive.MessageExt).ReconsumeTimes == 0; {
 			case string(m.Body) == "no key":
@@ -29,7 +29,7 @@ func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
 		s.join(listener.Options{Key: own, MaxReconsumeTimes: 1}, succeed)
 		s.send("error", "panic", "no key", "never")
 		eventually(t, "three are done", func() bool { return s.count(acknowledged) >= 3 })
-		eventually(t, "the fourth is buried", func() bool { return s.dead() > 0 })
+		eventually(t, "the fourth is a dead letter", func() bool { return s.dead() > 0 })
 		s.wantRuns(t, 1, "error", "panic", "no key")
 		if runs := s.runs("never"); runs > 0 {
 			t.Errorf("a message without a usable key ran %d times", runs)
@@ -44,8 +44,8 @@ func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
 }
 
 func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		client := s.keepRecordsIn(s.needRedis())
 		name := func(id string) string {
 			return fmt.Sprintf("%s{%v}", s.Prefix, store.Key{Application: s.Group, Topic: s.Topic, ID: id})
@@ -72,7 +72,7 @@ func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
 				t.Errorf("%s was not there any more", command[1])
 			}
 		}
-		eventually(t, "the mended ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
+		eventually(t, "the fixed ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
 		s.wantRuns(t, 1, "foreign", "corrupt", "sound")
 	})
 }

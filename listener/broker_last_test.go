@@ -17,7 +17,7 @@ import (
 
 // occupy holds a key as a slow callback elsewhere would, until release, whose
 // argument is what that callback returns. It may be called from any goroutine.
-func (s *scene) occupy(key store.Key) (release func(error)) {
+func (s *testEnv) occupy(key store.Key) (release func(error)) {
 	s.t.Helper()
 	g, err := dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -44,15 +44,15 @@ func (s *scene) occupy(key store.Key) (release func(error)) {
 	return func(err error) { result <- err; <-over }
 }
 
-// interlude is a subscriber that does something between the return of a callback
+// afterCallback is a subscriber that does something between the return of a callback
 // and what the client makes of it.
-type interlude struct {
+type afterCallback struct {
 	listener.Subscriber
 	do func()
 }
 
 // Subscribe puts the interlude behind f.
-func (i interlude) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
+func (i afterCallback) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
 	return i.Subscriber.Subscribe(topic, selector,
 		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
@@ -61,9 +61,9 @@ func (i interlude) Subscribe(topic string, selector consumer.MessageSelector, f 
 		})
 }
 
-func TestBrokerABusyCopyOnItsLastDeliveriesIsNotBuried(t *testing.T) {
+func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) {
 	skipIfShort(t)
-	onRmqtest(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		for _, c := range []struct {
 			name, namespace string
 			failures        int // before the key is taken by somebody else
@@ -78,18 +78,18 @@ func TestBrokerABusyCopyOnItsLastDeliveriesIsNotBuried(t *testing.T) {
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
-				s := newSceneIn(t, on, c.namespace, 1)
+				s := newEnvIn(t, on, c.namespace, 1)
 				o := listener.Options{MaxReconsumeTimes: 2, Key: listener.DefaultKey()} // copies must keep it
 				s.ClientConsumer = !c.sends
 				var once sync.Once
 				taken := make(chan func(error), 1)
 				s.joinWith(o, func(m *member) error {
-					before := interlude{m.client, func() { // before the copy is on its way
+					before := afterCallback{m.client, func() { // before the copy is on its way
 						if failed := s.find(outcome(dedup.Failed)); len(failed) == c.failures {
 							once.Do(func() { taken <- s.occupy(failed[0].Key) })
 						}
 					}}
-					return m.Subscribe(watched{before, &s.ledger, m.name}, s.Topic, consumer.MessageSelector{},
+					return m.Subscribe(watched{before, &s.recorder, m.name}, s.Topic, consumer.MessageSelector{},
 						s.counted(m.name, failingFirst(c.failures)))
 				})
 				s.send("order")
@@ -123,13 +123,13 @@ func TestBrokerABusyCopyOnItsLastDeliveriesIsNotBuried(t *testing.T) {
 	})
 }
 
-func TestBrokerAMessageThatNeverBeginsIsBuriedInTheEnd(t *testing.T) {
+func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, inProcess, 1)
+	s := newEnv(t, inProcess, 1)
 	o := listener.Options{MaxReconsumeTimes: 2, LastWait: 50 * time.Millisecond}
 	s.join(o, func(context.Context, *primitive.MessageExt) error { return dedup.NotStarted(errBoom) })
 	s.send("order")
-	eventually(t, "it is buried", func() bool { return s.dead() == 1 })
+	eventually(t, "it is a dead letter", func() bool { return s.dead() == 1 })
 	begun := 0
 	for _, seen := range s.deliveries("order") {
 		if seen.reconsumed == 0 {
@@ -141,21 +141,21 @@ func TestBrokerAMessageThatNeverBeginsIsBuriedInTheEnd(t *testing.T) {
 	}
 }
 
-func TestBrokerAPermanentFailureIsBuriedAtOnce(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+func TestBrokerAPermanentFailureIsDeadLetteredAtOnce(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		s.join(listener.Options{}, func(context.Context, *primitive.MessageExt) error { return dedup.Permanent(errBoom) })
 		s.send("order")
-		eventually(t, "it is buried", func() bool { return s.dead() > 0 })
+		eventually(t, "it is a dead letter", func() bool { return s.dead() > 0 })
 		if runs, seen := s.runs("order"), len(s.deliveries("order")); runs != 1 || seen != 1 {
 			t.Errorf("got %d runs and %d deliveries, want 1 and 1", runs, seen)
 		}
 	})
 }
 
-func TestBrokerAPermanentFailureInABatchIsBuriedAlone(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+func TestBrokerAPermanentFailureInABatchIsDeadLetteredAlone(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		keys := ids("order", 4)
 		s.sendTogether(keys...)
 		s.join(listener.Options{BatchSize: 4}, func(_ context.Context, m *primitive.MessageExt) error {
@@ -164,10 +164,10 @@ func TestBrokerAPermanentFailureInABatchIsBuriedAlone(t *testing.T) {
 			}
 			return nil
 		})
-		eventually(t, "one is buried, the others are done", func() bool {
+		eventually(t, "one is a dead letter, the others are done", func() bool {
 			return s.dead() > 0 && s.count(acknowledged) == 3
 		})
-		readers := &scene{t: t, stage: on, place: s.place, broker: s.broker, records: s.records}
+		readers := &testEnv{t: t, brokerKind: on, deployment: s.deployment, broker: s.broker, records: s.records}
 		readers.Topic, readers.Group = "%DLQ%"+s.Group, s.Group+"-readers"
 		readers.createTopic(readers.Topic, 1) // it is there: this waits until it is routed
 		readers.createGroup(readers.Group)

@@ -41,7 +41,7 @@ type member struct {
 
 // newMember joins the group at p. subscribe is called before the start.
 func newMember(
-	p place, name string, records store.Store, o listener.Options, subscribe func(*member) error,
+	p deployment, name string, records store.Store, o listener.Options, subscribe func(*member) error,
 	more ...consumer.Option,
 ) (*member, error) {
 	if o.Key == nil {
@@ -83,23 +83,23 @@ func newMember(
 }
 
 // instance is the instance name of a member's client.
-func (p place) instance(name string) string {
+func (p deployment) instance(name string) string {
 	return fmt.Sprintf("%s-%s-%d", p.Group, name, os.Getpid())
 }
 
-// join adds a member that runs h for every message of the scene's topic.
-func (s *scene) join(o listener.Options, h listener.Handler) *member {
+// join adds a member that runs h for every message of the environment's topic.
+func (s *testEnv) join(o listener.Options, h listener.Handler) *member {
 	s.t.Helper()
 	return s.joinWith(o, func(m *member) error { return s.subscribe(m, s.Topic, h) })
 }
 
 // joinWith adds a member whose subscriptions are its own affair. It leaves when
 // the test ends.
-func (s *scene) joinWith(o listener.Options, subscribe func(*member) error, more ...consumer.Option) *member {
+func (s *testEnv) joinWith(o listener.Options, subscribe func(*member) error, more ...consumer.Option) *member {
 	s.t.Helper()
 	s.members++
-	o.Guard.Observer = &s.ledger
-	m, err := newMember(s.place, fmt.Sprintf("member%d", s.members), s.records, o, subscribe, more...)
+	o.Guard.Observer = &s.recorder
+	m, err := newMember(s.deployment, fmt.Sprintf("member%d", s.members), s.records, o, subscribe, more...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -107,14 +107,14 @@ func (s *scene) joinWith(o listener.Options, subscribe func(*member) error, more
 	return m
 }
 
-// subscribe has m run h for the messages of topic and the ledger see them.
-func (s *scene) subscribe(m *member, topic string, h listener.Handler) error {
-	return m.Subscribe(watched{m.client, &s.ledger, m.name}, topic, consumer.MessageSelector{},
+// subscribe has m run h for the messages of topic and the recorder see them.
+func (s *testEnv) subscribe(m *member, topic string, h listener.Handler) error {
+	return m.Subscribe(watched{m.client, &s.recorder, m.name}, topic, consumer.MessageSelector{},
 		s.counted(m.name, h))
 }
 
 // leave drains m, once.
-func (s *scene) leave(m *member) {
+func (s *testEnv) leave(m *member) {
 	s.t.Helper()
 	if m.left {
 		return
@@ -142,7 +142,7 @@ func succeed(context.Context, *primitive.MessageExt) error { return nil }
 // failingFirst fails the first runs of every message.
 func failingFirst(times int) listener.Handler {
 	var mu sync.Mutex
-	runs := map[string]int{} // its own count: the ledger may be ahead when equal bodies run at once
+	runs := map[string]int{} // its own count: the recorder may be ahead when equal bodies run at once
 	return func(_ context.Context, m *primitive.MessageExt) error {
 		mu.Lock()
 		defer mu.Unlock()

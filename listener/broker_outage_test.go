@@ -18,18 +18,18 @@ import (
 )
 
 // outages are the ways to lose a store, each with the way back.
-var outages = map[string]func(*scene) (lose, mend func()){
-	"killed": func(s *scene) (lose, mend func()) {
+var outages = map[string]func(*testEnv) (lose, mend func()){
+	"killed": func(s *testEnv) (lose, mend func()) {
 		server := testserver.Redis(s.t, "--appendonly", "yes", "--appendfsync", "always")
 		s.keepRecordsIn(server.Addr())
 		return server.Kill, server.Restart
 	},
-	"black hole": func(s *scene) (lose, mend func()) {
+	"black hole": func(s *testEnv) (lose, mend func()) {
 		proxy := testserver.NewProxy(s.t, s.needRedis())
 		s.keepRecordsIn(proxy.Addr())
 		return func() { proxy.BlackHole(true) }, proxy.Heal
 	},
-	"out of memory": func(s *scene) (lose, mend func()) {
+	"out of memory": func(s *testEnv) (lose, mend func()) {
 		admin := s.keepRecordsIn(testserver.Redis(s.t).Addr())
 		limit := func(bytes string) func() {
 			return func() {
@@ -43,7 +43,7 @@ var outages = map[string]func(*scene) (lose, mend func()){
 }
 
 func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
 		for name, outage := range outages {
 			for _, policy := range []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected} {
 				if !full && name != "killed" && policy != dedup.WaitForStore {
@@ -51,15 +51,15 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 				}
 				t.Run(name+", "+policy.String(), func(t *testing.T) {
 					t.Parallel()
-					s := newScene(t, on, 4)
+					s := newEnv(t, on, 4)
 					lose, mend := outage(s)
 					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
-					o.Guard.ClaimTimeout = s.brief(settings.ClaimTimeout)
+					o.Guard.ClaimTimeout = s.scaled(settings.ClaimTimeout)
 					a, b := s.join(o, taking(50*time.Millisecond)), s.join(o, taking(50*time.Millisecond))
 					f := s.startFlow("order", 20*time.Millisecond)
 					f.more(50)
 					lose()
-					time.Sleep(s.brief(5 * time.Second)) // what is tested is an outage of that length
+					time.Sleep(s.scaled(5 * time.Second)) // what is tested is an outage of that length
 					eventually(t, "the outage is noticed", func() bool {
 						unprotected, deferred, _ := s.outage()
 						return map[dedup.StoreDownAction]int{
@@ -95,7 +95,7 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 
 // outage counts what an outage of the store may cost a message. On a busy machine
 // messages are deferred for other reasons, too.
-func (l *ledger) outage() (unprotected, deferred, held int) {
+func (l *recorder) outage() (unprotected, deferred, held int) {
 	unprotected = l.count(func(e dedup.Event) bool { return e.Unprotected })
 	deferred = l.count(func(e dedup.Event) bool {
 		var refused *store.Error
@@ -106,7 +106,7 @@ func (l *ledger) outage() (unprotected, deferred, held int) {
 }
 
 // wantOutage wants the members to have noticed it and to have obeyed the policy.
-func (s *scene) wantOutage(policy dedup.StoreDownAction) {
+func (s *testEnv) wantOutage(policy dedup.StoreDownAction) {
 	s.t.Helper()
 	unprotected, deferred, held := s.outage()
 	if policy == dedup.WaitForStore && (unprotected > 0 || deferred > 0 || held == 0) ||
@@ -121,8 +121,8 @@ func (s *scene) wantOutage(policy dedup.StoreDownAction) {
 
 // Claims and completes are applied and their replies lost, at random.
 func TestBrokerLostRepliesOfTheStoreCostNoRun(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 4)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 4)
 		proxy := testserver.NewProxy(t, s.needRedis())
 		s.keepRecordsIn(proxy.Addr())
 		var o listener.Options

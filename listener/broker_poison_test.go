@@ -17,14 +17,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// martyrTask is the environment variable that makes the test binary a consumer
+// poisonedConsumerEnv is the environment variable that makes the test binary a consumer
 // that the message "poison" kills: its place as JSON.
-const martyrTask = "LISTENER_TEST_MARTYR"
+const poisonedConsumerEnv = "LISTENER_TEST_MARTYR"
 
 const poisonAttempts = 2
 
 // joinAndDie prints the body of each message that it runs, and dies of the poison.
-func (p place) joinAndDie() error {
+func (p deployment) joinAndDie() error {
 	records, err := p.openRecords()
 	if err != nil {
 		return err
@@ -49,12 +49,12 @@ func (p place) joinAndDie() error {
 
 // A message that kills its process takes the claims of its batch with it. Its
 // neighbours are innocent, however often that happens.
-func TestBrokerOnlyThePoisonOfABatchIsParked(t *testing.T) {
+func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, realBroker, 1)
+	s := newEnv(t, realBroker, 1)
 	neighbours := []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"}
 	s.sendTogether(slices.Insert(slices.Clone(neighbours), 4, "poison")...)
-	task, err := json.Marshal(s.place)
+	task, err := json.Marshal(s.deployment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +74,8 @@ func TestBrokerOnlyThePoisonOfABatchIsParked(t *testing.T) {
 		return n
 	}
 	for !parked() {
-		v := s.startProcess(martyrTask + "=" + string(task))
-		eventually(t, "the consumer dies, or the poison is parked", func() bool {
+		v := s.startProcess(poisonedConsumerEnv + "=" + string(task))
+		eventually(t, "the consumer dies, or the poison is dead", func() bool {
 			select {
 			case <-v.ended:
 				return true
@@ -90,7 +90,7 @@ func TestBrokerOnlyThePoisonOfABatchIsParked(t *testing.T) {
 		}
 	}
 	if poison() < poisonAttempts {
-		t.Errorf("the poison was parked after %d runs, want %d", poison(), poisonAttempts)
+		t.Errorf("the poison was dead after %d runs, want %d", poison(), poisonAttempts)
 	}
 	s.join(listener.Options{}, succeed) // for what was left when the last one was killed
 	eventually(t, "every neighbour has run", func() bool {

@@ -12,8 +12,8 @@ import (
 func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
 	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 4)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 4)
 		a := s.join(listener.Options{}, taking(300*time.Millisecond))
 		b := s.join(listener.Options{}, taking(300*time.Millisecond))
 		f := s.startFlow("joining", 10*time.Millisecond)
@@ -48,8 +48,8 @@ func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
 func TestBrokerARebalanceUnderLoadLosesNothingAndRunsNothingTwice(t *testing.T) {
 	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 6)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 6)
 		a := s.join(listener.Options{}, taking(50*time.Millisecond))
 		b := s.join(listener.Options{}, taking(50*time.Millisecond))
 		f := s.startFlow("order", 5*time.Millisecond)

@@ -17,7 +17,7 @@ import (
 )
 
 // openRecords returns the store of a consumer at p.
-func (p place) openRecords() (store.Store, error) {
+func (p deployment) openRecords() (store.Store, error) {
 	if p.MySQL == "" {
 		records, _, err := p.openRedis()
 		return records, err
@@ -35,7 +35,7 @@ func (p place) openRecords() (store.Store, error) {
 
 // openRedis returns a store and its client, which leaves all repeats to the
 // engine.
-func (p place) openRedis() (*redisstore.Store, *redis.Client, error) {
+func (p deployment) openRedis() (*redisstore.Store, *redis.Client, error) {
 	client := redis.NewClient(&redis.Options{
 		Addr: p.Redis, ContextTimeoutEnabled: true, MaxRetries: -1,
 		ReadTimeout: 900 * time.Millisecond, DialTimeout: time.Second,
@@ -45,7 +45,7 @@ func (p place) openRedis() (*redisstore.Store, *redis.Client, error) {
 }
 
 // openMySQL returns a store and its pool, as the package tells users to make it.
-func (p place) openMySQL() (*mysqlstore.Store, *sql.DB, error) {
+func (p deployment) openMySQL() (*mysqlstore.Store, *sql.DB, error) {
 	o, err := mysql.ParseDSN("root@tcp(" + p.MySQL +
 		")/dedup?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=5s&writeTimeout=5s")
 	if err != nil {
@@ -64,7 +64,7 @@ func (p place) openMySQL() (*mysqlstore.Store, *sql.DB, error) {
 
 // keepRecordsIn has the members that join from now on use the Redis at addr,
 // and returns a client of it.
-func (s *scene) keepRecordsIn(addr string) *redis.Client {
+func (s *testEnv) keepRecordsIn(addr string) *redis.Client {
 	s.t.Helper()
 	s.Redis, s.MySQL = addr, ""
 	records, client, err := s.openRedis()
@@ -87,7 +87,7 @@ func (s *scene) keepRecordsIn(addr string) *redis.Client {
 
 // keepRecordsInMySQL has the members that join from now on use the server at
 // addr, which is private to the test: nothing is tidied up.
-func (s *scene) keepRecordsInMySQL(addr string) {
+func (s *testEnv) keepRecordsInMySQL(addr string) {
 	s.t.Helper()
 	s.MySQL = addr
 	records, db, err := s.openMySQL()
@@ -112,22 +112,22 @@ type breakable interface {
 }
 
 // breakables are the kinds of such servers: how to start one, and how to keep a
-// scene's records in one.
+// environment's records in one.
 var breakables = map[string]struct {
 	start func(testing.TB) breakable
-	keep  func(s *scene, addr string)
+	keep  func(s *testEnv, addr string)
 }{
 	"Redis": {
 		func(t testing.TB) breakable {
 			return testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "always")
 		},
-		func(s *scene, addr string) { s.keepRecordsIn(addr) },
+		func(s *testEnv, addr string) { s.keepRecordsIn(addr) },
 	},
 	"MySQL": {
 		func(t testing.TB) breakable {
 			return breakableSQL{testserver.NewestMySQL(t, "--innodb-flush-log-at-trx-commit=1")}
 		},
-		(*scene).keepRecordsInMySQL,
+		(*testEnv).keepRecordsInMySQL,
 	},
 }
 

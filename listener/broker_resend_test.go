@@ -15,12 +15,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// A message is buried for a fault that is mended later. Then somebody sends it
+// A message is a dead letter for a fault that is fixed later. Then somebody sends it
 // again, as a new message, as one with all that the old one had, or with the
 // button of a dashboard.
 func TestBrokerADeadMessageThatIsSentAgainRuns(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		var mended atomic.Bool
 		var dead atomic.Pointer[primitive.MessageExt]
 		s.join(listener.Options{}, func(_ context.Context, m *primitive.MessageExt) error {
@@ -44,7 +44,7 @@ func TestBrokerADeadMessageThatIsSentAgainRuns(t *testing.T) {
 			}
 			mended.Store(false)
 			s.send(fmt.Sprintf("order-%d", n))
-			eventually(t, "it is buried", func() bool { return s.dead() == n+1 })
+			eventually(t, "it is a dead letter", func() bool { return s.dead() == n+1 })
 			ran := s.count(outcome(dedup.Ran))
 			mended.Store(true)
 			resend()
@@ -57,10 +57,10 @@ var clientID = regexp.MustCompile(`"consumerIdList":\["([^"]+)"`)
 
 // consumeDirectly has the broker give a stored message to the group's member, as
 // dashboards do to send a dead letter again.
-func (s *scene) consumeDirectly(offsetID string) {
+func (s *testEnv) consumeDirectly(offsetID string) {
 	s.t.Helper()
 	const listOfGroup, consumeDirectly = 38, 309
-	s.patiently("consume directly", func() error {
+	s.retry("consume directly", func() error {
 		body, err := remoting.Caller{}.Call(s.t.Context(), s.broker, listOfGroup, map[string]string{"consumerGroup": s.Group})
 		if err != nil {
 			return err

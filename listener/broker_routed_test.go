@@ -33,8 +33,8 @@ func (x countedIndex) Claim(ctx context.Context, claims []store.Claim) {
 func TestBrokerRoutedDuplicatesAreAnsweredFromMemory(t *testing.T) {
 	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 6)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 6)
 		usual := s.producer
 		s.startProducer(sendTimeout+1, clientproducer.WithQueueSelector(clientproducer.NewHashQueueSelector()))
 		routed := s.producer

@@ -25,10 +25,10 @@ func taking(d time.Duration) listener.Handler {
 	}
 }
 
-func TestBrokerACallbackLongerThanItsLeaseRunsOnce(t *testing.T) {
+func TestBrokerAHandlerLongerThanItsLeaseRunsOnce(t *testing.T) {
 	skipIfShort(t)
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		lease := on.longLease()
 		s.join(listener.Options{Policy: dedup.Policy{Lease: lease}}, taking(3*lease))
 		s.send("order")
@@ -45,12 +45,12 @@ func TestBrokerACallbackLongerThanItsLeaseRunsOnce(t *testing.T) {
 
 // After one to two of these timeouts the client sends a copy back and forgets
 // the message, although its callback is still running.
-func TestBrokerACallbackLongerThanConsumeTimeoutRunsOnce(t *testing.T) {
+func TestBrokerAHandlerLongerThanConsumeTimeoutRunsOnce(t *testing.T) {
 	skipIfShort(t)
 	skipRacyClient(t, "cleanExpiredMsg")
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
-		timeout := s.brief(5 * time.Second)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
+		timeout := s.scaled(5 * time.Second)
 		s.join(listener.Options{
 			ConsumeTimeout: timeout, Policy: dedup.Policy{Lease: 2 * timeout, MaxConsumeTime: time.Minute},
 		}, taking(4*timeout))

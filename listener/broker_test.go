@@ -25,29 +25,29 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// silent drops what clients print about servers that tests have broken.
-type silent struct{}
+// discardLogger drops what clients print about servers that tests have broken.
+type discardLogger struct{}
 
-func (silent) Printf(context.Context, string, ...any) {}
+func (discardLogger) Printf(context.Context, string, ...any) {}
 
 func TestMain(m *testing.M) {
-	redis.SetLogger(silent{})
+	redis.SetLogger(discardLogger{})
 	_ = mysql.SetLogger(new(mysql.NopLogger)) // which it takes
 	rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
-	if task := os.Getenv(victimTask); task != "" {
-		enact(task, place.joinAndHang)
+	if task := os.Getenv(hangingConsumerEnv); task != "" {
+		runChild(task, deployment.joinAndHang)
 	}
-	if task := os.Getenv(reporterTask); task != "" {
-		enact(task, place.joinAndReport)
+	if task := os.Getenv(reportingConsumerEnv); task != "" {
+		runChild(task, deployment.joinAndReport)
 	}
-	if task := os.Getenv(martyrTask); task != "" {
-		enact(task, place.joinAndDie)
+	if task := os.Getenv(poisonedConsumerEnv); task != "" {
+		runChild(task, deployment.joinAndDie)
 	}
-	if task := os.Getenv(stepTask); task != "" {
-		beStep(task)
+	if task := os.Getenv(publisherEnv); task != "" {
+		runPublisher(task)
 	}
-	if task := os.Getenv(sailorEnv); task != "" {
-		beSailor(task)
+	if task := os.Getenv(chaosWorkerEnv); task != "" {
+		runChaosWorker(task)
 	}
 	flag.Parse()
 	// The broker's tests wait for it most of the time; too many of them at once
@@ -62,8 +62,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// place is where a consumer works, in a form that another process can be told.
-type place struct {
+// deployment is where a consumer works, in a form that another process can be told.
+type deployment struct {
 	NameServer, Redis string          // host:port
 	MySQL             string          // host:port; if there is one the records are there
 	Table             string          // of the records there; "": the default
@@ -78,19 +78,19 @@ type place struct {
 }
 
 // named is the name under which the broker knows a topic or group.
-func (p place) named(resource string) string {
+func (p deployment) named(resource string) string {
 	if p.Namespace == "" {
 		return resource
 	}
 	return p.Namespace + "%" + resource
 }
 
-// scene is a topic and a consumer group of one test, and the ledger of what the
+// testEnv is a topic and a consumer group of one test, and the recorder of what the
 // group's members did.
-type scene struct {
-	place
-	ledger
-	stage
+type testEnv struct {
+	deployment
+	recorder
+	brokerKind
 	t        *testing.T
 	rmq      *rmqtest.Broker // in process
 	broker   string          // host:port
@@ -99,18 +99,18 @@ type scene struct {
 	members  int
 }
 
-// newScene prepares a topic with so many queues.
-func newScene(t *testing.T, on stage, queues int) *scene {
+// newEnv prepares a topic with so many queues.
+func newEnv(t *testing.T, on brokerKind, queues int) *testEnv {
 	t.Helper()
-	return newSceneIn(t, on, "", queues)
+	return newEnvIn(t, on, "", queues)
 }
 
-func newSceneIn(t *testing.T, on stage, namespace string, queues int) *scene {
+func newEnvIn(t *testing.T, on brokerKind, namespace string, queues int) *testEnv {
 	t.Helper()
-	s := &scene{t: t, stage: on, place: place{Namespace: namespace}}
+	s := &testEnv{t: t, brokerKind: on, deployment: deployment{Namespace: namespace}}
 	name := "listener-test-" + store.NewOwner().String()[:12]
 	s.Topic, s.Group, s.Prefix = name, name, name+":"
-	s.enter()
+	s.findServers()
 	s.findBroker()
 	s.createTopic(s.Topic, queues)
 	s.createGroup(s.Group)
@@ -126,9 +126,9 @@ const (
 	deleteTopicOnNameServer = 216
 )
 
-func (s *scene) findBroker() {
+func (s *testEnv) findBroker() {
 	s.t.Helper()
-	s.patiently("find the broker", func() error {
+	s.retry("find the broker", func() error {
 		body, err := remoting.Caller{}.Call(s.t.Context(), s.NameServer, clusterInfo, nil)
 		if err != nil {
 			return err
@@ -144,8 +144,8 @@ func (s *scene) findBroker() {
 	})
 }
 
-// patiently repeats what a busy broker may not answer in time.
-func (s *scene) patiently(what string, do func() error) {
+// retry repeats what a busy broker may not answer in time.
+func (s *testEnv) retry(what string, do func() error) {
 	s.t.Helper()
 	var err error
 	defer func() {
@@ -156,19 +156,19 @@ func (s *scene) patiently(what string, do func() error) {
 	eventually(s.t, what, func() bool { err = do(); return err == nil })
 }
 
-func (s *scene) createTopic(topic string, queues int) {
+func (s *testEnv) createTopic(topic string, queues int) {
 	s.t.Helper()
 	o := rmqadmin.Options{Namespace: s.Namespace}
-	s.patiently("create "+topic, func() error {
+	s.retry("create "+topic, func() error {
 		return rmqadmin.CreateTopic(s.t.Context(), topic, queues, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() { s.deleteTopic(s.named(topic)) })
 }
 
-func (s *scene) createGroup(group string) {
+func (s *testEnv) createGroup(group string) {
 	s.t.Helper()
 	o := rmqadmin.Options{Namespace: s.Namespace}
-	s.patiently("create the retry topic", func() error {
+	s.retry("create the retry topic", func() error {
 		return rmqadmin.EnsureRetryTopic(s.t.Context(), group, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() {
@@ -177,14 +177,14 @@ func (s *scene) createGroup(group string) {
 	})
 }
 
-func (s *scene) deleteTopic(topic string) {
+func (s *testEnv) deleteTopic(topic string) {
 	s.tell(s.broker, deleteTopicOnBroker, map[string]string{"topic": topic})
 	s.tell(s.NameServer, deleteTopicOnNameServer, map[string]string{"topic": topic})
 }
 
 // tell sends a command that tidies up. Its answer is of no use: a broker without
 // timers deletes the topic and then reports an error of its own.
-func (s *scene) tell(addr string, code int, fields map[string]string) {
+func (s *testEnv) tell(addr string, code int, fields map[string]string) {
 	_, _ = remoting.Caller{}.Call(context.Background(), addr, code, fields)
 }
 
@@ -194,7 +194,7 @@ const sendTimeout = 30 * time.Second
 
 // startProducer has what is sent from now on sent again when the broker has not
 // answered in time.
-func (s *scene) startProducer(timeout time.Duration, more ...clientproducer.Option) {
+func (s *testEnv) startProducer(timeout time.Duration, more ...clientproducer.Option) {
 	s.t.Helper()
 	p, err := rocketmq.NewProducer(append([]clientproducer.Option{
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),
@@ -218,7 +218,7 @@ func order(topic, id string) *primitive.Message {
 }
 
 // send sends a new message for every id.
-func (s *scene) send(ids ...string) {
+func (s *testEnv) send(ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
 		s.deliver(order(s.named(s.Topic), id))
@@ -226,7 +226,7 @@ func (s *scene) send(ids ...string) {
 }
 
 // sendTogether sends a new message for every id, all as one batch.
-func (s *scene) sendTogether(ids ...string) {
+func (s *testEnv) sendTogether(ids ...string) {
 	s.t.Helper()
 	var batch []*primitive.Message
 	for _, id := range ids {
@@ -236,7 +236,7 @@ func (s *scene) sendTogether(ids ...string) {
 }
 
 // deliver sends messages, several of them as one batch.
-func (s *scene) deliver(msgs ...*primitive.Message) {
+func (s *testEnv) deliver(msgs ...*primitive.Message) {
 	s.t.Helper()
 	if _, err := s.producer.SendSync(context.Background(), msgs...); err != nil {
 		s.t.Errorf("send: %v", err)
@@ -247,9 +247,9 @@ var maxOffset = regexp.MustCompile(`"maxOffset":(\d+)`)
 
 // dead is how many messages the group's dead-letter queue has been given. The
 // broker creates that queue with its first message.
-func (s *scene) dead() (count int) {
+func (s *testEnv) dead() (count int) {
 	s.t.Helper()
-	s.patiently("look into the dead-letter queue", func() error {
+	s.retry("look into the dead-letter queue", func() error {
 		body, err := remoting.Caller{}.Call(context.Background(), s.broker, topicStats,
 			map[string]string{"topic": "%DLQ%" + s.named(s.Group)})
 		var answer *remoting.CodeError

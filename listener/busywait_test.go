@@ -13,9 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-func TestACopyThatWaitsIsAcknowledgedWithTheFirst(t *testing.T) {
+func TestADuplicateThatWaitsIsAcknowledgedWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8, Policy: dedup.Policy{BusyWait: 5 * time.Second}})
+		r := newFixture(t, listener.Options{BatchSize: 8, Policy: dedup.Policy{BusyWait: 5 * time.Second}})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			time.Sleep(2 * time.Second)
 			return r.handler()(ctx, m)
@@ -30,9 +30,9 @@ func TestACopyThatWaitsIsAcknowledgedWithTheFirst(t *testing.T) {
 	})
 }
 
-func TestADrainSendsWaitingCopiesToTheGate(t *testing.T) {
+func TestADrainSendsWaitingDuplicatesToTheGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{Policy: dedup.Policy{BusyWait: time.Minute}})
+		r := newFixture(t, listener.Options{Policy: dedup.Policy{BusyWait: time.Minute}})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			time.Sleep(10 * time.Second)
 			return r.handler()(ctx, m)
@@ -58,9 +58,9 @@ func TestADrainSendsWaitingCopiesToTheGate(t *testing.T) {
 	})
 }
 
-func TestACopyOnItsLastDeliveryWaitsNoLongerThanLastWait(t *testing.T) {
+func TestADuplicateOnItsLastDeliveryWaitsNoLongerThanLastWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{
+		r := newFixture(t, listener.Options{
 			MaxReconsumeTimes: 1, LastWait: 20 * time.Second,
 			Policy: dedup.Policy{Lease: 15 * time.Second, BusyWait: 15 * time.Second},
 		})

@@ -40,7 +40,7 @@ func bookedBy(booking string) (process int) {
 
 // joinChain joins the groups of both steps, the second one first, and leaves them
 // the other way round.
-func (s *sailor) joinChain() (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinChain() (leave func(context.Context) error, err error) {
 	records, _, err := s.Place.openMySQL()
 	if err != nil {
 		return nil, err
@@ -56,14 +56,14 @@ func (s *sailor) joinChain() (leave func(context.Context) error, err error) {
 	return func(ctx context.Context) error { return errors.Join(stopBooking(ctx), stopShipping(ctx)) }, nil
 }
 
-func (s *sailor) joinBooking(records store.Store) (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinBooking(records store.Store) (leave func(context.Context) error, err error) {
 	var p rocketmq.TransactionProducer
-	stop, err := s.enlist(s.Place, s.unreliable(records), s, func(m *member) error {
+	stop, err := s.register(s.Place, s.unreliable(records), s, func(m *member) error {
 		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
-		if p, err = s.Place.newOut(scribe{out, s}, m.name); err != nil {
+		if p, err = s.Place.newOut(checkLogger{out, s}, m.name); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
@@ -76,11 +76,11 @@ func (s *sailor) joinBooking(records store.Store) (leave func(context.Context) e
 	return func(ctx context.Context) error { return errors.Join(stop(ctx), p.Shutdown()) }, err
 }
 
-func (s *sailor) joinShipping(records store.Store) (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinShipping(records store.Store) (leave func(context.Context) error, err error) {
 	p := s.Place
 	p.Group += "-next"
-	return s.enlist(p, records, nil, func(m *member) error {
-		client := noting{m.client, func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }}
+	return s.register(p, records, nil, func(m *member) error {
+		client := recordingSubscriber{m.client, func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }}
 		return m.SubscribeTx(client, s.Place.Next, consumer.MessageSelector{}, s.ship)
 	})
 }
@@ -88,7 +88,7 @@ func (s *sailor) joinShipping(records store.Store) (leave func(context.Context) 
 // unreliable is records whose transactions are long just before and just after
 // their commit, for a kill to meet them there. Some fail then, either way: so
 // nobody knows how they ended, and the broker must ask.
-func (s *sailor) unreliable(records store.Store) brittle {
+func (s *chaosWorker) unreliable(records store.Store) txFaultStore {
 	linger := func() error {
 		time.Sleep(rand.N(100 * time.Millisecond))
 		if rand.IntN(30) == 0 {
@@ -96,11 +96,11 @@ func (s *sailor) unreliable(records store.Store) brittle {
 		}
 		return nil
 	}
-	return brittle{records, linger, linger}
+	return txFaultStore{records, linger, linger}
 }
 
 // handOver is the first step.
-func (s *sailor) handOver(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
+func (s *chaosWorker) handOver(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
 	booking := fmt.Sprintf("%s@%d.%d", m.GetKeys(), s.Number, s.bookings.Add(1))
 	err := s.run(m, func() error {
 		return bookShop().book(ctx, tx, booking, func() error {
@@ -111,20 +111,20 @@ func (s *sailor) handOver(ctx context.Context, tx *sql.Tx, m *primitive.MessageE
 }
 
 // ship is the second step.
-func (s *sailor) ship(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+func (s *chaosWorker) ship(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 	return s.run(m, func() error {
 		return shipShop().book(ctx, tx, string(m.Body), func() error { return taking(usual())(ctx, m) })
 	})
 }
 
-// scribe notes what the broker is answered when it asks, and how late: it stores a
+// checkLogger notes what the broker is answered when it asks, and how late: it stores a
 // message anew with each question.
-type scribe struct {
+type checkLogger struct {
 	primitive.TransactionListener
-	sailor *sailor
+	sailor *chaosWorker
 }
 
-func (b scribe) CheckLocalTransaction(m *primitive.MessageExt) state {
+func (b checkLogger) CheckLocalTransaction(m *primitive.MessageExt) state {
 	answer := b.TransactionListener.CheckLocalTransaction(m)
 	kind := byte(leftOpen)
 	switch answer {

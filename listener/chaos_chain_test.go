@@ -23,21 +23,21 @@ const chainsPerSecond = 60
 // has an index that would keep a second row out.
 func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	d := soakTime(t, "DEDUP_TEST_CHAOS_CHAIN")
-	s := newScene(t, realBroker, chaosQueues)
+	s := newEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, "MySQL")
 	s.Transact, s.Next = true, s.Topic+"-next"
 	s.createTopic(s.Next, chaosQueues)
 	s.createGroup(s.Group + "-next")
 	first, second := openChaosShop(t, c.server.Addr(), bookShop()), openChaosShop(t, c.server.Addr(), shipShop())
 	rescued := rescueChain(t, s)
-	seed := c.befall(s, d, chainsPerSecond)
-	j := newChainJudge()
+	seed := c.run(s, d, chainsPerSecond)
+	j := newChainChecker()
 	c.finish(j.read, func() bool {
 		return first.booked() >= j.known && second.booked() >= j.known && j.settled()
 	})
 
-	booked, wrongBooked := first.audit(j.judge, s.Group)
-	shipped, wrongShipped := second.audit(j.judge, s.Group+"-next")
+	booked, wrongBooked := first.audit(j.checker, s.Group)
+	shipped, wrongShipped := second.audit(j.checker, s.Group+"-next")
 	j.compare(first.bookings(), second.bookings())
 	t.Logf("figure: chain store=MySQL seconds=%.0f seed=%d messages=%d keys=%d kills=%d pauses=%d restarts=%d hangs=%d "+
 		"cuts=%d joins=%d leaves=%d runs=%d runs_failed=%d runs_killed=%d skipped=%d deferred=%d dead=%d %v given_up=%d",
@@ -55,19 +55,19 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 		t.Errorf("got %d messages and %d shipments without their bookings, want none", j.strays, j.unbooked)
 	}
 	for _, n := range slices.Concat(wrongBooked, wrongShipped, j.wrong) {
-		t.Errorf("%s\n%s", n.key, c.story(n))
+		t.Errorf("%s\n%s", n.key, c.explain(n))
 	}
 }
 
 // rescueChain publishes what the broker gives up asking about, until the test ends.
-func rescueChain(t *testing.T, s *scene) *countingProducer {
+func rescueChain(t *testing.T, s *testEnv) *countingProducer {
 	t.Helper()
-	records, _, err := s.place.openMySQL()
+	records, _, err := s.deployment.openMySQL()
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &countingProducer{Producer: s.producer}
-	leave, err := s.place.joinRescue(records, p, "rescue")
+	leave, err := s.deployment.joinRescue(records, p, "rescue")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,28 +18,28 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sailorEnv is the environment variable that makes the test binary a consumer of
+// chaosWorkerEnv is the environment variable that makes the test binary a consumer of
 // a fleet: its sailorTask as JSON.
-const sailorEnv = "LISTENER_TEST_SAILOR"
+const chaosWorkerEnv = "LISTENER_TEST_SAILOR"
 
-type sailorTask struct {
-	Place  place
+type chaosWorkerTask struct {
+	Place  deployment
 	Diary  string // path
 	Number int
 }
 
-// sailor is that consumer.
-type sailor struct {
-	sailorTask
-	diary    diary
+// chaosWorker is that consumer.
+type chaosWorker struct {
+	chaosWorkerTask
+	diary    eventLog
 	runs     atomic.Int64
 	bookings atomic.Int64
 }
 
-// beSailor consumes until its standard input ends, and then drains and leaves.
-func beSailor(task string) {
-	s := &sailor{}
-	err := json.Unmarshal([]byte(task), &s.sailorTask)
+// runChaosWorker consumes until its standard input ends, and then drains and leaves.
+func runChaosWorker(task string) {
+	s := &chaosWorker{}
+	err := json.Unmarshal([]byte(task), &s.chaosWorkerTask)
 	if err == nil {
 		err = s.serve()
 	}
@@ -50,8 +50,8 @@ func beSailor(task string) {
 	os.Exit(0)
 }
 
-func (s *sailor) serve() (err error) {
-	if s.diary, err = openDiary(s.Diary); err != nil {
+func (s *chaosWorker) serve() (err error) {
+	if s.diary, err = openEventLog(s.Diary); err != nil {
 		return err
 	}
 	join := s.join
@@ -69,25 +69,25 @@ func (s *sailor) serve() (err error) {
 }
 
 // join joins the group and returns how to leave it.
-func (s *sailor) join() (leave func(context.Context) error, err error) {
+func (s *chaosWorker) join() (leave func(context.Context) error, err error) {
 	records, err := s.Place.openRecords()
 	if err != nil {
 		return nil, err
 	}
 	everything := consumer.MessageSelector{}
 	if s.Place.Transact { // a claim is no more than a part of the transaction
-		return s.enlist(s.Place, records, s, func(m *member) error {
+		return s.register(s.Place, records, s, func(m *member) error {
 			return m.SubscribeTx(m.client, s.Place.Topic, everything, s.book)
 		})
 	}
-	return s.enlist(s.Place, witness{records, s}, s, func(m *member) error {
+	return s.register(s.Place, loggingStore{records, s}, s, func(m *member) error {
 		return m.Subscribe(m.client, s.Place.Topic, everything, s.handle)
 	})
 }
 
-// enlist adds the process to the group at p.
-func (s *sailor) enlist(
-	p place, records store.Store, o dedup.Observer, subscribe func(*member) error,
+// register adds the process to the group at p.
+func (s *chaosWorker) register(
+	p deployment, records store.Store, o dedup.Observer, subscribe func(*member) error,
 ) (leave func(context.Context) error, err error) {
 	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
 		listener.Options{BatchSize: 32, Guard: dedup.Options{Observer: o}}, subscribe,
@@ -98,17 +98,17 @@ func (s *sailor) enlist(
 	return func(ctx context.Context) error { return m.Shutdown(ctx, m.client) }, nil
 }
 
-func (s *sailor) note(kind byte, run int, key string) {
-	s.diary.write(note{kind: kind, process: s.Number, run: run, key: key})
+func (s *chaosWorker) note(kind byte, run int, key string) {
+	s.diary.write(logEntry{kind: kind, process: s.Number, run: run, key: key})
 }
 
 // handle does as told by chance, and heeds its context.
-func (s *sailor) handle(ctx context.Context, m *primitive.MessageExt) error {
+func (s *chaosWorker) handle(ctx context.Context, m *primitive.MessageExt) error {
 	return s.run(m, func() error { return taking(usual())(ctx, m) })
 }
 
 // run notes a run, and fails some of them at their end.
-func (s *sailor) run(m *primitive.MessageExt, work func() error) error {
+func (s *chaosWorker) run(m *primitive.MessageExt, work func() error) error {
 	run, key := int(s.runs.Add(1)), string(m.Body)
 	s.note(runBegan, run, key)
 	err := work()
@@ -135,7 +135,7 @@ func usual() time.Duration {
 }
 
 // Observe notes what became of a delivery.
-func (s *sailor) Observe(_ context.Context, e dedup.Event) {
+func (s *chaosWorker) Observe(_ context.Context, e dedup.Event) {
 	kind := byte(deferred)
 	switch {
 	case e.Outcome == dedup.Ran && e.Unrecorded:
@@ -152,25 +152,25 @@ func (s *sailor) Observe(_ context.Context, e dedup.Event) {
 	s.note(kind, 0, e.Key.ID)
 }
 
-// witness is a store that notes the claims it grants, and which keys it has recorded as done.
-type witness struct {
+// loggingStore is a store that notes the claims it grants, and which keys it has recorded as done.
+type loggingStore struct {
 	store.Store
-	sailor *sailor
+	sailor *chaosWorker
 }
 
-func (w witness) Unwrap() store.Store { return w.Store }
+func (w loggingStore) Unwrap() store.Store { return w.Store }
 
-func (w witness) Claim(ctx context.Context, claims []store.Claim) {
+func (w loggingStore) Claim(ctx context.Context, claims []store.Claim) {
 	at := time.Now()
 	w.Store.Claim(ctx, claims)
 	for _, c := range claims {
 		if c.Err == nil && c.Result.State == store.Claimed {
-			w.sailor.diary.write(note{kind: granted, process: w.sailor.Number, key: c.Key.ID, at: at})
+			w.sailor.diary.write(logEntry{kind: granted, process: w.sailor.Number, key: c.Key.ID, at: at})
 		}
 	}
 }
 
-func (w witness) Settle(ctx context.Context, settlements []store.Settlement) {
+func (w loggingStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	w.Store.Settle(ctx, settlements)
 	for _, s := range settlements {
 		if s.End == store.Complete && s.Err == nil {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// figures are what a judge has counted.
+// figures are what a checker has counted.
 type figures struct {
 	messages, known, runs, reruns, failed, cutShort int
 	joins, leaves, kills, pauses                    int

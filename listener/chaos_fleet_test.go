@@ -17,9 +17,9 @@ import (
 // called by one goroutine.
 type fleet struct {
 	t       testing.TB
-	place   place
-	path    string // of the diary
-	diary   diary
+	place   deployment
+	path    string // of the event log
+	diary   eventLog
 	members []*process // that neither died nor were told to leave
 	started int
 	leaving sync.WaitGroup
@@ -38,11 +38,11 @@ type process struct {
 	wanted bool // it is to end; guarded by mu
 }
 
-func newFleet(t testing.TB, p place, size int) *fleet {
+func newFleet(t testing.TB, p deployment, size int) *fleet {
 	t.Helper()
 	f := &fleet{t: t, place: p, path: t.TempDir() + "/diary"}
 	var err error
-	if f.diary, err = openDiary(f.path); err != nil {
+	if f.diary, err = openEventLog(f.path); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -58,16 +58,16 @@ func newFleet(t testing.TB, p place, size int) *fleet {
 	return f
 }
 
-func (f *fleet) tell(kind byte, process int) { f.diary.write(note{kind: kind, process: process}) }
+func (f *fleet) tell(kind byte, process int) { f.diary.write(logEntry{kind: kind, process: process}) }
 
 // join adds a consumer.
 func (f *fleet) join() {
 	f.t.Helper()
 	f.started++
 	p := &process{Cmd: exec.Command(os.Args[0]), number: f.started, ended: make(chan struct{})}
-	task, err := json.Marshal(sailorTask{f.place, f.path, p.number})
+	task, err := json.Marshal(chaosWorkerTask{f.place, f.path, p.number})
 	if err == nil {
-		p.Env = append(os.Environ(), sailorEnv+"="+string(task))
+		p.Env = append(os.Environ(), chaosWorkerEnv+"="+string(task))
 		p.Stderr = os.Stderr
 		p.stdin, err = p.StdinPipe()
 	}

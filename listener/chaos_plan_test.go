@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// deed is one thing that chaos does, and undoes after a while.
-type deed struct {
-	kind  deedKind
+// chaosAction is one thing that chaos does, and undoes after a while.
+type chaosAction struct {
+	kind  chaosActionKind
 	at    time.Duration // since chaos began
 	lasts time.Duration
 	draw  int // chooses among what there is when it is done
 }
 
-type deedKind uint8
+type chaosActionKind uint8
 
 const (
-	doKill    deedKind = iota // a consumer, with kill -9; another joins
-	doPause                   // a consumer, for longer than its lease
-	doLeave                   // a consumer drains and leaves; another joins later
-	doRestart                 // the store dies, with kill -9, and comes back
-	doCut                     // the consumers lose the store or its replies
-	doHang                    // the store stops, and goes on with what it was sent meanwhile
-	doForget                  // the Redis in front of the store dies or stops, and comes back with no data
+	doKill    chaosActionKind = iota // a consumer, with kill -9; another joins
+	doPause                          // a consumer, for longer than its lease
+	doLeave                          // a consumer drains and leaves; another joins later
+	doRestart                        // the store dies, with kill -9, and comes back
+	doCut                            // the consumers lose the store or its replies
+	doHang                           // the store stops, and goes on with what it was sent meanwhile
+	doForget                         // the Redis in front of the store dies or stops, and comes back with no data
 )
 
-// habits say how often chaos does each deed, and between which times it undoes it.
-var habits = [...]struct{ every, shortest, longest time.Duration }{
+// chaosSchedule say how often chaos does each action, and between which times it undoes it.
+var chaosSchedule = [...]struct{ every, shortest, longest time.Duration }{
 	doKill:    {every: 5 * time.Second},
 	doPause:   {every: 10 * time.Second, shortest: lease * 11 / 10, longest: lease * 5 / 2},
 	doLeave:   {every: 20 * time.Second, shortest: time.Second, longest: 5 * time.Second},
@@ -39,44 +39,44 @@ var habits = [...]struct{ every, shortest, longest time.Duration }{
 	doForget:  {every: 5 * time.Second, shortest: 100 * time.Millisecond, longest: 2 * time.Second},
 }
 
-// newPlan says what chaos does in a time of d: each deed in its turn, at random
+// newPlan says what chaos does in a time of d: each action in its turn, at random
 // within it. The same seed plans the same.
-func newPlan(seed uint64, d time.Duration) (plan []deed) {
+func newPlan(seed uint64, d time.Duration) (plan []chaosAction) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d) + 1)) }
-	for kind, h := range habits {
+	for kind, h := range chaosSchedule {
 		for from := time.Duration(0); from+h.every <= d; from += h.every {
-			plan = append(plan, deed{
-				kind: deedKind(kind), at: from + upTo(h.every), lasts: h.shortest + upTo(h.longest-h.shortest),
+			plan = append(plan, chaosAction{
+				kind: chaosActionKind(kind), at: from + upTo(h.every), lasts: h.shortest + upTo(h.longest-h.shortest),
 				draw: random.IntN(1 << 30),
 			})
 		}
 	}
 	hangBefore(plan)
-	slices.SortStableFunc(plan, func(a, b deed) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(plan, func(a, b chaosAction) int { return cmp.Compare(a.at, b.at) })
 	return plan
 }
 
-// revival is how long a server may take until it is back.
-const revival = 3 * time.Second
+// restartTime is how long a server may take until it is back.
+const restartTime = 3 * time.Second
 
 // hangBefore puts each hang of a server that will be dead then, and cannot hang,
 // before its death.
-func hangBefore(plan []deed) {
+func hangBefore(plan []chaosAction) {
 	for i := range plan {
 		hang := &plan[i]
 		for _, death := range slices.Backward(plan) {
 			if hang.kind == doHang && death.kind == doRestart &&
-				death.at <= hang.at && hang.at < death.at+death.lasts+revival {
+				death.at <= hang.at && hang.at < death.at+death.lasts+restartTime {
 				hang.at = max(0, death.at-hang.lasts)
 			}
 		}
 	}
 }
 
-// carryOut does what the plan says when its time has come. do returns what
-// undoes a deed, or nil.
-func carryOut(plan []deed, do func(deed) (undo func())) {
+// runPlan does what the plan says when its time has come. do returns what
+// undoes an action, or nil.
+func runPlan(plan []chaosAction, do func(chaosAction) (undo func())) {
 	type step struct {
 		at  time.Duration
 		run func()
@@ -102,14 +102,14 @@ func carryOut(plan []deed, do func(deed) (undo func())) {
 	}
 }
 
-func TestAPlanOfChaosIsThatOfItsSeedAndHasWhatChaosNeeds(t *testing.T) {
+func TestAChaosPlanDependsOnItsSeedAndHasEveryAction(t *testing.T) {
 	t.Parallel()
 	for _, d := range []time.Duration{45 * time.Second, 2 * time.Minute, 10 * time.Minute} {
 		plan := newPlan(1, d)
 		if !slices.Equal(plan, newPlan(1, d)) || slices.Equal(plan, newPlan(2, d)) {
 			t.Error("want a plan for each seed")
 		}
-		count := map[deedKind]int{}
+		count := map[chaosActionKind]int{}
 		for _, deed := range plan {
 			count[deed.kind]++
 			if deed.at > d || deed.kind == doPause && deed.lasts <= lease {
@@ -135,7 +135,7 @@ func TestNoPlanHangsAServerThatIsDead(t *testing.T) {
 		for _, deed := range newPlan(seed, 10*time.Minute) {
 			switch {
 			case deed.kind == doRestart:
-				back = deed.at + deed.lasts + revival
+				back = deed.at + deed.lasts + restartTime
 			case deed.kind == doHang && deed.at < back:
 				t.Fatalf("seed %d: got a hang %v before the server is back", seed, back-deed.at)
 			}
@@ -143,7 +143,7 @@ func TestNoPlanHangsAServerThatIsDead(t *testing.T) {
 	}
 }
 
-func TestChaosKillsNoSleeperBeforeItsLeaseHasEnded(t *testing.T) {
+func TestChaosKillsNoPausedConsumerBeforeItsLeaseHasEnded(t *testing.T) {
 	t.Parallel()
 	awake, dozing := &process{number: 1}, &process{number: 2, asleep: time.Now()}
 	slept := &process{number: 3, asleep: time.Now().Add(-lease - time.Millisecond)}

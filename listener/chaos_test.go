@@ -71,10 +71,10 @@ func TestChaosOverMySQLLosesNoKeyAndGrantsNoneAfterItsRecord(t *testing.T) {
 
 // surviveChaos is chaos of d over a store of one of breakables.
 func surviveChaos(t *testing.T, d time.Duration, kind string) {
-	s := newScene(t, realBroker, chaosQueues)
+	s := newEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, kind)
-	seed := c.befall(s, d, perSecond)
-	j := newJudge(lease)
+	seed := c.run(s, d, perSecond)
+	j := newChecker(lease)
 	c.finish(j.read, func() bool { return j.lost == 0 })
 	t.Logf("figure: chaos store=%s seconds=%.0f seed=%d %v dead=%d", kind, d.Seconds(), seed, j.figures, s.dead())
 	for _, floor := range j.missing(d, perSecond) {
@@ -82,7 +82,7 @@ func surviveChaos(t *testing.T, d time.Duration, kind string) {
 	}
 	j.findLost()
 	for _, f := range j.findings {
-		t.Errorf("%s: %s\n%s", f.what, f.note.line(), c.story(f.note))
+		t.Errorf("%s: %s\n%s", f.what, f.note.line(), c.explain(f.note))
 	}
 	if j.bad() > 0 {
 		t.Error("want no key lost, none claimed after its record, and no two runs at once without a pause to blame")
@@ -90,7 +90,7 @@ func surviveChaos(t *testing.T, d time.Duration, kind string) {
 }
 
 // newChaos starts a store of one of breakables, which has the records of s.
-func newChaos(s *scene, kind string) *chaos {
+func newChaos(s *testEnv, kind string) *chaos {
 	s.t.Helper()
 	c := &chaos{server: breakables[kind].start(s.t)}
 	c.proxy = testserver.NewProxy(s.t, c.server.Addr())
@@ -98,16 +98,16 @@ func newChaos(s *scene, kind string) *chaos {
 	return c
 }
 
-// befall has a fleet consume while more than perSecond messages are sent and chaos
+// run has a fleet consume while more than perSecond messages are sent and chaos
 // goes on for d. It returns the seed of that.
-func (c *chaos) befall(s *scene, d time.Duration, perSecond int) (seed uint64) {
+func (c *chaos) run(s *testEnv, d time.Duration, perSecond int) (seed uint64) {
 	s.t.Helper()
 	seed = chaosSeed(s.t)
 	s.t.Logf("seed %d; repeat with DEDUP_TEST_CHAOS_SEED", seed)
-	c.fleet = newFleet(s.t, s.place, fleetSize)
+	c.fleet = newFleet(s.t, s.deployment, fleetSize)
 	tr := s.startTraffic(c.diary, seed, perSecond*11/10)
 	began := time.Now()
-	carryOut(newPlan(seed, d), c.do)
+	runPlan(newPlan(seed, d), c.do)
 	time.Sleep(d - time.Since(began))
 	tr.stop()
 	for range chaosQueues { // a queue is in order: once this has run, all of it was delivered
@@ -116,14 +116,14 @@ func (c *chaos) befall(s *scene, d time.Duration, perSecond int) (seed uint64) {
 	return seed
 }
 
-// finish waits until done, which is asked when judge has been told what is written,
-// lets all consumers leave, and tells judge the rest.
-func (c *chaos) finish(judge func(note), done func() bool) {
+// finish waits until done, which is asked when checker has been told what is written,
+// lets all consumers leave, and tells checker the rest.
+func (c *chaos) finish(judge func(logEntry), done func() bool) {
 	c.t.Helper()
 	var offset int64
 	read := func() {
 		var err error
-		if offset, err = readNotes(c.path, offset, judge); err != nil {
+		if offset, err = readLogEntries(c.path, offset, judge); err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -142,11 +142,11 @@ func (c *chaos) finish(judge func(note), done func() bool) {
 	read()
 }
 
-// story is what the diary tells of the key of n, and of all else that happened at
+// explain is what the event log tells of the key of n, and of all else that happened at
 // that time.
-func (c *chaos) story(n note) string {
+func (c *chaos) explain(n logEntry) string {
 	var b strings.Builder
-	_, err := readNotes(c.path, 0, func(other note) {
+	_, err := readLogEntries(c.path, 0, func(other logEntry) {
 		incident := strings.ContainsRune("jlkpczrhx", rune(other.kind))
 		if keyOf(other.key) == n.key || incident && n.at.Sub(other.at).Abs() < 6*lease {
 			b.Write(other.line())
@@ -158,8 +158,8 @@ func (c *chaos) story(n note) string {
 	return b.String()
 }
 
-// do does one deed and returns what undoes it.
-func (c *chaos) do(d deed) (undo func()) {
+// do does one action and returns what undoes it.
+func (c *chaos) do(d chaosAction) (undo func()) {
 	awake := c.awake()
 	if len(awake) == 0 && d.kind < doRestart {
 		c.t.Log("all consumers are asleep")
@@ -217,7 +217,7 @@ func (c *chaos) do(d deed) (undo func()) {
 }
 
 // putInFront has a Redis of its own know the latest keys of s.
-func (c *chaos) putInFront(s *scene) {
+func (c *chaos) putInFront(s *testEnv) {
 	c.front = testserver.Redis(s.t)
 	s.Layered, s.Redis = true, c.front.Addr()
 }

@@ -12,15 +12,15 @@ import (
 // traffic sends orders while a test goes on, and some of them again: as a new
 // message with the same key, as a business does.
 type traffic struct {
-	scene  *scene
-	diary  diary
+	scene  *testEnv
+	diary  eventLog
 	random *rand.Rand
 	keys   int
 	end    context.CancelFunc
 	over   chan struct{} // closed when nothing more is sent
 }
 
-func (s *scene) startTraffic(d diary, seed uint64, perSecond int) *traffic {
+func (s *testEnv) startTraffic(d eventLog, seed uint64, perSecond int) *traffic {
 	ctx, end := context.WithCancel(s.t.Context())
 	tr := &traffic{
 		scene: s, diary: d, random: rand.New(rand.NewPCG(seed, 1)), end: end, over: make(chan struct{}),
@@ -69,7 +69,7 @@ func (tr *traffic) send(n int) bool {
 		}
 	}
 	for _, id := range ids {
-		tr.diary.write(note{kind: sent, key: id})
+		tr.diary.write(logEntry{kind: sent, key: id})
 	}
 	return true
 }

@@ -21,7 +21,7 @@ func chaosShop() *shop { return &shop{orders: "orders", stock: "stock"} }
 
 // book is the handler of a consumer that transacts. It fails when everything is
 // written, too, and takes long enough for a kill to meet transactions half way.
-func (s *sailor) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+func (s *chaosWorker) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 	return s.run(m, func() error {
 		return chaosShop().book(ctx, tx, m.GetKeys(), func() error {
 			return taking(usual()+rand.N(200*time.Millisecond))(ctx, m)
@@ -42,15 +42,15 @@ func TestTransactionsUnderChaosAreExact(t *testing.T) {
 }
 
 func transactUnderChaos(t *testing.T, d time.Duration, layered bool) {
-	s := newScene(t, realBroker, chaosQueues)
+	s := newEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, "MySQL")
 	s.Transact = true
 	if layered {
 		c.putInFront(s)
 	}
 	shop := openChaosShop(t, c.server.Addr(), chaosShop())
-	seed := c.befall(s, d, ordersPerSecond)
-	j := newJudge(lease)
+	seed := c.run(s, d, ordersPerSecond)
+	j := newChecker(lease)
 	c.finish(j.read, func() bool { return shop.booked() >= j.known })
 
 	b, wrong := shop.audit(j, s.Group)
@@ -65,7 +65,7 @@ func transactUnderChaos(t *testing.T, d time.Duration, layered bool) {
 		t.Errorf("got  %v\nwant %v", b, want)
 	}
 	for _, n := range wrong {
-		t.Errorf("%s\n%s", n.key, c.story(n))
+		t.Errorf("%s\n%s", n.key, c.explain(n))
 	}
 }
 
@@ -102,7 +102,7 @@ func (b books) String() string {
 }
 
 // audit closes the books of a group's step, and returns the first keys that are wrong.
-func (s *shop) audit(j *judge, group string) (b books, wrong []note) {
+func (s *shop) audit(j *checker, group string) (b books, wrong []logEntry) {
 	s.t.Helper()
 	booked := map[string]int{}
 	for booking, n := range s.bookings() {
@@ -116,7 +116,7 @@ func (s *shop) audit(j *judge, group string) (b books, wrong []note) {
 			b.lost++
 		}
 		if n != 1 && len(wrong) < 5 {
-			wrong = append(wrong, note{key: key, at: h.sent})
+			wrong = append(wrong, logEntry{key: key, at: h.sent})
 		}
 	}
 	b.sold = s.sold()

@@ -16,7 +16,7 @@ import (
 
 // accepted calls play for every listener among many that its constructor accepts, and
 // wants that some are. Batches have up to size messages.
-func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *testing.T, r *rig, o listener.Options)) {
+func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *testing.T, r *fixture, o listener.Options)) {
 	t.Helper()
 	played := 0
 	for _, table := range [][]time.Duration{
@@ -30,7 +30,7 @@ func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *test
 				}
 				played++
 				t.Run(fmt.Sprint(table[:1], retries, p.Lease, p.Retention), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { play(t, newRig(t, o), o) })
+					synctest.Test(t, func(t *testing.T) { play(t, newFixture(t, o), o) })
 				})
 			}
 		}
@@ -48,12 +48,12 @@ func delay(o listener.Options, level int, retries int32) time.Duration {
 	return o.DelayLevels[min(level, len(o.DelayLevels))-1]
 }
 
-func TestACrashBuriesNoMessageUnderAnAcceptedLease(t *testing.T) {
+func TestACrashMakesNoDeadLetterUnderAnAcceptedLease(t *testing.T) {
 	var policies []dedup.Policy
 	for _, lease := range []time.Duration{time.Second, 30 * time.Second, 99 * time.Second, 101 * time.Second, time.Hour} {
 		policies = append(policies, dedup.Policy{Lease: lease})
 	}
-	accepted(t, 1, policies, func(t *testing.T, r *rig, o listener.Options) {
+	accepted(t, 1, policies, func(t *testing.T, r *fixture, o listener.Options) {
 		cb := r.Each(r.handler())
 		last := o.MaxReconsumeTimes
 		if o.Policy.Lease >= 100*time.Second { // which is warned of
@@ -75,12 +75,12 @@ func TestACrashBuriesNoMessageUnderAnAcceptedLease(t *testing.T) {
 	})
 }
 
-func TestNoCopyRunsAgainAfterAnAcceptedKeep(t *testing.T) {
+func TestNoDuplicateRunsAgainAfterAnAcceptedRetention(t *testing.T) {
 	var policies []dedup.Policy
 	for _, keep := range []time.Duration{2 * time.Second, 20 * time.Second, 61 * time.Second, 3 * time.Hour} {
 		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, Retention: keep})
 	}
-	accepted(t, 1, policies, func(t *testing.T, r *rig, o listener.Options) {
+	accepted(t, 1, policies, func(t *testing.T, r *fixture, o listener.Options) {
 		cb := r.Each(r.handler())
 		for retries := range o.MaxReconsumeTimes - 1 { // a copy that has failed so often meets the running original
 			id := fmt.Sprint("order-", retries)
@@ -97,13 +97,13 @@ func TestNoCopyRunsAgainAfterAnAcceptedKeep(t *testing.T) {
 	})
 }
 
-// All of a batch come again when one of them fails, with what is done or parked.
-func TestNoNeighbourHasAMessageRunAgainAfterAnAcceptedKeep(t *testing.T) {
+// All of a batch come again when one of them fails, with what is done or dead.
+func TestNoNeighbourHasAMessageRunAgainAfterAnAcceptedRetention(t *testing.T) {
 	var policies []dedup.Policy
 	for _, keep := range []time.Duration{20 * time.Second, 3 * time.Minute, 3 * time.Hour, 24 * time.Hour} {
 		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, MaxConsumeTime: time.Minute, Retention: keep})
 	}
-	accepted(t, 8, policies, func(t *testing.T, r *rig, o listener.Options) {
+	accepted(t, 8, policies, func(t *testing.T, r *fixture, o listener.Options) {
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			if m.GetKeys() == "fails" {
 				time.Sleep(59 * time.Second)

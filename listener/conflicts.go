@@ -11,7 +11,7 @@ import (
 
 // Conflict is a setting of a topic that does not fit the others.
 type Conflict struct {
-	Field string // the name of a field of dedup.Policy
+	Field string        // the name of a field of dedup.Policy
 	Value time.Duration // the value of that field
 	Text  string        // what happens, and what to change
 	Fatal bool          // messages are lost or run twice once one fails or a consumer crashes
@@ -32,19 +32,19 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 		return nil // validation reports these errors
 	}
 	table := levels(o.DelayLevels)
-	latest := table.latest(p.Lease, o.MaxReconsumeTimes)
+	latest := table.longestRetryDelay(p.Lease, o.MaxReconsumeTimes)
 	conflict := func(when, fatal bool, field string, value time.Duration, format string, args ...any) {
 		if when {
 			found = append(found, Conflict{field, value, fmt.Sprintf(format, args...), fatal})
 		}
 	}
-	patience, budget := table.patience(o.MaxReconsumeTimes, o.LastWait), table.totalDelay(o.MaxReconsumeTimes)
-	conflict(p.Lease >= patience, true, "Lease", p.Lease, "after a crash of its consumer a message is retried for %v "+
-		"at most, then it goes to the dead-letter queue without a run: shorten Lease or raise MaxReconsumeTimes", patience)
+	crashWait, budget := table.crashWait(o.MaxReconsumeTimes, o.LastWait), table.totalDelay(o.MaxReconsumeTimes)
+	conflict(p.Lease >= crashWait, true, "Lease", p.Lease, "after a crash of its consumer a message is retried for %v "+
+		"at most, then it goes to the dead-letter queue without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)
 	if !canSend {
-		conflict(p.Lease < patience && p.Lease >= o.LastWait, false, "Lease", p.Lease, "if a consumer crashes at the last "+
+		conflict(p.Lease < crashWait && p.Lease >= o.LastWait, false, "Lease", p.Lease, "if a consumer crashes at the last "+
 			"retry, its message waits only %v and goes to the dead-letter queue without another run: shorten Lease", o.LastWait)
-		conflict(p.Lease < patience && p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime, "all retries take "+
+		conflict(p.Lease < crashWait && p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime, "all retries take "+
 			"%v; if a message runs longer, its duplicate goes to the dead-letter queue: shorten MaxConsumeTime or raise "+
 			"MaxReconsumeTimes", budget)
 	}
@@ -104,7 +104,7 @@ func (o Options) eachConflict(canSend bool, f func(where string, c Conflict)) {
 
 // longestRetryDelay returns the longest time for which one retry can be delayed, whether the handler has failed or
 // the key was claimed by another consumer.
-func (l levels) latest(lease time.Duration, attempts int32) time.Duration {
+func (l levels) longestRetryDelay(lease time.Duration, attempts int32) time.Duration {
 	longest := l.covering(lease)
 	for n := range min(attempts, int32(len(l))) {
 		longest = l.longer(longest, l.brokerDefault(n))
@@ -114,6 +114,6 @@ func (l levels) latest(lease time.Duration, attempts int32) time.Duration {
 
 // crashWait returns how long a message can wait for the claim of a crashed consumer to expire before it becomes a
 // dead letter. That is the longest delay for every retry but the last, plus LastWait.
-func (l levels) patience(attempts int32, lastWait time.Duration) time.Duration {
+func (l levels) crashWait(attempts int32, lastWait time.Duration) time.Duration {
 	return addTimes(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
 }

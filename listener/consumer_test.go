@@ -35,7 +35,7 @@ func wantError(t *testing.T, err error, part string) {
 
 func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, listener.Options{})
+	r := newFixture(t, listener.Options{})
 	for want, option := range map[string]consumer.Option{
 		"NewDedupConcurrentListener":           consumer.WithGroupName("other"),
 		"Options.Namespace":                    consumer.WithNamespace("shop"),
@@ -60,7 +60,7 @@ func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 	if err := r.Shutdown(t.Context(), c); err != nil {
 		t.Errorf("got %v, want a consumer that never started to shut down", err)
 	}
-	wantError(t, newRig(t, listener.Options{}).Run(t.Context(), newPushConsumer(t, unstarted()...)), "ConsumerOptions")
+	wantError(t, newFixture(t, listener.Options{}).Run(t.Context(), newPushConsumer(t, unstarted()...)), "ConsumerOptions")
 }
 
 func newPushConsumer(t *testing.T, options ...consumer.Option) rocketmq.PushConsumer {
@@ -78,13 +78,13 @@ func TestSubscribeRefusesABroadcastingConsumer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = newRig(t, listener.Options{}).Subscribe(c, "orders", consumer.MessageSelector{}, succeed)
+	err = newFixture(t, listener.Options{}).Subscribe(c, "orders", consumer.MessageSelector{}, succeed)
 	wantError(t, err, "one consumer group for each instance")
 }
 
 func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, listener.Options{Namespace: "shop"})
+	r := newFixture(t, listener.Options{Namespace: "shop"})
 	created, paid := consumer.MessageSelector{Expression: "created"}, consumer.MessageSelector{Expression: "paid"}
 	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
 	if err := c.Subscribe("orders", created, r.Each(succeed)); err != nil {
@@ -125,7 +125,7 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 	}{"retry": {errBoom, 3}, "dead letter": {dedup.Permanent(errBoom), 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, inProcess, 1)
+			s := newEnv(t, inProcess, 1)
 			s.send("order")
 			s.rmq.RefuseSendBack(1000)
 			s.rmq.RefuseReplies(rmqtest.SendMessage, 1000, 16)

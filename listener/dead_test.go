@@ -16,29 +16,29 @@ import (
 
 func TestAPermanentFailureGoesStraightToTheDeadLetterQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error { return dedup.Permanent(errBoom) })
 		want(t, cb, retry, -1, orders("1")...)
-		want(t, cb, retry, -1, orders("1")...) // a copy of a parked message
+		want(t, cb, retry, -1, orders("1")...) // a copy of a dead message
 	})
 }
 
-func TestABatchOfHopelessMessagesGoesStraightToTheDeadLetterQueue(t *testing.T) {
+func TestABatchOfPermanentFailuresGoesStraightToTheDeadLetterQueue(t *testing.T) {
 	for name, p := range map[string]*producer{"the listener cannot send": nil, "its sends fail": {err: errBoom}} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, listener.Options{BatchSize: 8}).sendingTo(p)
+			r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
 			want(t, r.Each(r.handler()), success, 0, orders("done")...)
 			want(t, r.Each(permanent), retry, -1, orders("1", "2")...)
-			want(t, r.Each(permanent), retry, -1, orders("1", "2", "3")...) // two of them are parked
+			want(t, r.Each(permanent), retry, -1, orders("1", "2", "3")...) // two of them are dead
 			want(t, r.Each(permanent), retry, 3, orders("1", "2", "done")...)
 		})
 	}
 }
 
-func TestAPermanentFailureInABatchBuriesOnlyItself(t *testing.T) {
+func TestAPermanentFailureInABatchDeadLettersOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{BatchSize: 8}).sendingTo(p)
+		r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
 		h := func(ctx context.Context, m *primitive.MessageExt) error {
 			if m.GetKeys() == "2" {
 				return dedup.Permanent(errBoom)
@@ -51,12 +51,12 @@ func TestAPermanentFailureInABatchBuriesOnlyItself(t *testing.T) {
 			t.Fatalf("sent: got %v", p.sent)
 		}
 		p.err = errBoom
-		want(t, r.Each(h), retry, 3, orders("4", "2")...) // cannot be buried: deferred, until it comes alone
+		want(t, r.Each(h), retry, 3, orders("4", "2")...) // cannot be dead-lettered: deferred, until it comes alone
 	})
 }
 
 func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T) {
-	r := newRig(t, listener.Options{BatchSize: 8, MaxReconsumeTimes: 2})
+	r := newFixture(t, listener.Options{BatchSize: 8, MaxReconsumeTimes: 2})
 	cb := r.Wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		switch msgs[0].GetKeys() {
 		case "succeeds":

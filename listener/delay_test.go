@@ -53,7 +53,7 @@ func TestTheDelayCoversTheLeaseInAnyTable(t *testing.T) {
 
 func TestABatchTakesTheLongestOfItsDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{
+		r := newFixture(t, listener.Options{
 			BatchSize: 8, DelayLevels: []time.Duration{time.Hour, time.Second, 2 * time.Minute, 3 * time.Second},
 		})
 		claimFor(t, r.store, "long", 10*time.Minute)
@@ -66,7 +66,7 @@ func TestABatchTakesTheLongestOfItsDelays(t *testing.T) {
 
 func TestABusyMessageDoesNotHurryAFailingSibling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		claimFor(t, r.store, "busy", time.Second)
 		cb := r.Each(r.handler("fails"))
 		want(t, cb, retry, 9, delivered("orders", "fails", 6), delivered("orders", "busy", 0))

@@ -20,7 +20,7 @@ import (
 )
 
 // shutdownAfter drains r for at most limit and returns its error.
-func shutdownAfter(r *rig, limit time.Duration, c listener.Stopper) error {
+func shutdownAfter(r *fixture, limit time.Duration, c listener.Stopper) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	return r.Shutdown(ctx, c)
@@ -28,7 +28,7 @@ func shutdownAfter(r *rig, limit time.Duration, c listener.Stopper) error {
 
 func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8, Parallel: 1})
+		r := newFixture(t, listener.Options{BatchSize: 8, Parallel: 1})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			r.handler()(ctx, m)
 			time.Sleep(10 * time.Second) // whatever its context says
@@ -50,7 +50,7 @@ func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cause atomic.Value
-		r := newRig(t, listener.Options{Policy: dedup.Policy{
+		r := newFixture(t, listener.Options{Policy: dedup.Policy{
 			Verifier: func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
 				<-ctx.Done()
 				cause.Store(context.Cause(ctx))
@@ -72,7 +72,7 @@ func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 
 func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 1})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 1})
 		cb := r.Each(func(ctx context.Context, _ *primitive.MessageExt) error {
 			<-ctx.Done()
 			return ctx.Err()
@@ -81,7 +81,7 @@ func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 		var answered sync.WaitGroup
 		answered.Go(func() {
 			if result, _ := consume(t, cb, orders("1")...); result != retry || !c.stopped.Load() {
-				t.Errorf("answered %v with the consumer stopped: %t; before that it would be buried", result, c.stopped.Load())
+				t.Errorf("answered %v with the consumer stopped: %t; before that it would be dead-lettered", result, c.stopped.Load())
 			}
 		})
 		synctest.Wait()
@@ -94,7 +94,7 @@ func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 
 func TestAMessageThatFailsDuringADrainIsSentBackAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error {
 			time.Sleep(time.Second)
 			return errBoom
@@ -127,7 +127,7 @@ func TestAContextOfOnesOwnEndsWithTheDrainToo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{})
+				r := newFixture(t, listener.Options{})
 				cb := r.Each(func(ctx context.Context, _ *primitive.MessageExt) error {
 					<-ctx.Done()
 					if got := context.Cause(ctx); got != c.cause || ctx.Value(mark{}) != "value" {
@@ -163,7 +163,7 @@ func TestTheGateOpensWhateverTheConsumerDoes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{})
+				r := newFixture(t, listener.Options{})
 				go func() {
 					defer func() { _ = recover() }() // the consumer's own
 					r.Shutdown(t.Context(), stopFunc(stop))
@@ -177,7 +177,7 @@ func TestTheGateOpensWhateverTheConsumerDoes(t *testing.T) {
 
 func TestTheConsumerStopsAShortWhileAfterTheLastCallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		began := time.Now()
 		err := r.Shutdown(t.Context(), &stopper{err: errBoom})
 		if took := time.Since(began); took != 100*time.Millisecond {
@@ -192,7 +192,7 @@ func TestTheConsumerStopsAShortWhileAfterTheLastCallback(t *testing.T) {
 
 func TestAShutdownWithoutAConsumerClosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		if err := r.Shutdown(t.Context(), nil); err == nil {
 			t.Error("a nil consumer was shut down")
 		}

@@ -18,7 +18,7 @@ import (
 // has done must not be skipped by the other.
 func TestAMessageForAnotherGroupIsDeferredAndRunForItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 8})
+		r := newFixture(t, listener.Options{BatchSize: 8})
 		cb := r.Each(r.handler())
 		if got := consumeFor(t, "audit", cb, orders("1", "2", "1")...); got != retry {
 			t.Errorf("another group: got %v, want that all are sent back", got)
@@ -49,7 +49,7 @@ func TestAMessageForAnotherNamespaceIsDeferred(t *testing.T) {
 		{"", "billing", success}, {"NS", "NS%billing", success},
 		{"", "NS%billing", retry}, {"NS", "billing", retry}, {"NS", "OTHER%billing", retry},
 	} {
-		r := newRig(t, listener.Options{Namespace: c.told})
+		r := newFixture(t, listener.Options{Namespace: c.told})
 		if got := consumeFor(t, c.group, r.Each(r.handler()), orders("1")...); got != c.want {
 			t.Errorf("namespace %q, consumer group %q: got %v, want %v", c.told, c.group, got, c.want)
 		}

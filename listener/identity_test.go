@@ -19,7 +19,7 @@ import (
 
 func TestKeysSeparateTopicsTagsAndApplications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{Namespace: "NS1"})
+		r := newFixture(t, listener.Options{Namespace: "NS1"})
 		cb := r.Each(r.handler())
 		tagged := delivered("orders", "1", 0)
 		tagged.WithTag("eu")
@@ -41,7 +41,7 @@ func TestKeysSeparateTopicsTagsAndApplications(t *testing.T) {
 func TestAMessageWithoutAKeyTakesTheDefaultKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		none := func(*key.Message) (string, error) { return "", nil }
-		r := newRig(t, listener.Options{Key: none})
+		r := newFixture(t, listener.Options{Key: none})
 		cb := r.Each(r.handler())
 		for _, id := range []string{"1", "2", "1"} {
 			want(t, cb, success, 0, orders(id)...)
@@ -60,7 +60,7 @@ func TestAKeyFunctionThatFailsDefersTheMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{Topics: []listener.Topic{{Name: "orders", Key: f}}})
+				r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders", Key: f}}})
 				cb := r.Each(r.handler())
 				want(t, cb, retry, 3, orders("1")...)
 				want(t, cb, success, 0, delivered("refunds", "2", 0))
@@ -79,7 +79,7 @@ type shared struct{ store.Store }
 func (shared) SharesWithJava() bool { return true }
 
 func TestBesideTheJavaOriginalTheNamespaceIsNoPartOfTheKey(t *testing.T) {
-	r := newRigOn(t, listener.Options{Namespace: "NS1"}, func(mem *memstore.Store) store.Store { return shared{mem} })
+	r := newFixtureOn(t, listener.Options{Namespace: "NS1"}, func(mem *memstore.Store) store.Store { return shared{mem} })
 	want(t, r.Each(r.handler()), success, 0, delivered("NS1%orders", "1", 0))
 	if got := r.events[0].Key; got != (store.Key{Application: "billing", Topic: "orders", ID: "1"}) {
 		t.Errorf("got %+v, want the key of the original", got)

@@ -129,22 +129,22 @@ func TestAChangedKeyIsNoticedInTransactionsAndBehindANewIndex(t *testing.T) {
 	}
 }
 
-// noNotes is a store that answers for records, and for notes only while err is nil.
-type noNotes struct {
+// noMetadata is a store that answers for records, and for notes only while err is nil.
+type noMetadata struct {
 	*memstore.Store
 	err atomic.Pointer[store.Error]
 }
 
-func (s *noNotes) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
+func (s *noMetadata) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if err := s.err.Load(); err != nil {
 		return nil, err
 	}
 	return s.Store.GetMetadata(ctx, boards)
 }
 
-func TestARunningConsumerGoesOnWhileOnlyTheNotesAreUnreachable(t *testing.T) {
+func TestARunningConsumerGoesOnWhileOnlyTheMetadataIsUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &noNotes{Store: sure(memstore.New(memstore.Options{}))}
+		s := &noMetadata{Store: sure(memstore.New(memstore.Options{}))}
 		consume := deploy(t, s, "json:no")
 		got := consume()
 		s.err.Store(&store.Error{Class: store.NotApplied, Err: errBoom})

@@ -21,10 +21,10 @@ import (
 
 func permanent(context.Context, *primitive.MessageExt) error { return dedup.Permanent(errBoom) }
 
-func TestCopiesGoToTheTopicsOfTheNamespace(t *testing.T) {
+func TestRepublishedMessagesGoToTheTopicsOfTheNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{Namespace: "NS", MaxReconsumeTimes: 3, BatchSize: 8}).sendingTo(p)
+		r := newFixture(t, listener.Options{Namespace: "NS", MaxReconsumeTimes: 3, BatchSize: 8}).sendingTo(p)
 		claimKey(t, r.store, store.Key{Application: "NS%billing", Topic: "orders", ID: "busy"}, 2*time.Minute)
 		want(t, r.Each(permanent), success, 0, delivered("NS%orders", "busy", 2), delivered("NS%orders", "dead", 0))
 		if len(p.sent) != 2 || p.sent[0].Topic != "%RETRY%NS%billing" || p.sent[1].Topic != "%DLQ%NS%billing" {
@@ -36,10 +36,10 @@ func TestCopiesGoToTheTopicsOfTheNamespace(t *testing.T) {
 	})
 }
 
-func TestACopyRemembersTheTopicThatTheClientDidNotRestore(t *testing.T) {
+func TestARetryKeepsTheTopicThatTheClientDidNotRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3}).sendingTo(p)
 		claim(t, r.store, "1")
 		m := delivered("%RETRY%billing", "1", 2)
 		m.Flag = 42
@@ -53,7 +53,7 @@ func TestACopyRemembersTheTopicThatTheClientDidNotRestore(t *testing.T) {
 
 func TestAMessageThatCannotBePublishedWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 10 * time.Minute}).sendingTo(&producer{err: errBoom})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 10 * time.Minute}).sendingTo(&producer{err: errBoom})
 		claimFor(t, r.store, "1", 123*time.Second)
 		began := time.Now()
 		want(t, r.Each(r.handler()), success, 0, delivered("orders", "1", 2))
@@ -67,7 +67,7 @@ func TestAWaitingMessageRunsAlthoughItsSiblingStaysBusy(t *testing.T) {
 	for name, wrap := range map[string]bool{"each": false, "wrapped": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute, BatchSize: 8})
+				r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute, BatchSize: 8})
 				cb := r.Each(r.handler())
 				if wrap {
 					cb = r.Wrap(r.callback())
@@ -82,10 +82,10 @@ func TestAWaitingMessageRunsAlthoughItsSiblingStaysBusy(t *testing.T) {
 	}
 }
 
-func TestAVerifierIsNotPesteredByAWaitingMessage(t *testing.T) {
+func TestAWaitingMessageRarelyCallsTheVerifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3, Policy: dedup.Policy{
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, Policy: dedup.Policy{
 			Verifier: func(context.Context, store.Key) (dedup.Finding, error) { asked++; return dedup.Unknown, nil },
 		}})
 		cb := r.Each(r.handler("1"))
@@ -118,7 +118,7 @@ func (s *failingDatabase) Transact(
 
 func TestATransactionThatFailsInAnOutageOnItsLastTryIsNoDeadLetter(t *testing.T) {
 	p, db := &producer{}, &failingDatabase{}
-	r := newRigOn(t, listener.Options{MaxReconsumeTimes: 3}, func(s *memstore.Store) store.Store {
+	r := newFixtureOn(t, listener.Options{MaxReconsumeTimes: 3}, func(s *memstore.Store) store.Store {
 		db.Store = s
 		return db
 	}).sendingTo(p)
@@ -133,7 +133,7 @@ func TestATransactionThatFailsInAnOutageOnItsLastTryIsNoDeadLetter(t *testing.T)
 
 func TestOnlyTheLastDeliveryWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3})
 		claim(t, r.store, "1")
 		began := time.Now()
 		want(t, r.Each(r.handler()), retry, 7, delivered("orders", "1", 1))
@@ -143,11 +143,11 @@ func TestOnlyTheLastDeliveryWaits(t *testing.T) {
 	})
 }
 
-func TestNoWaitMendsAnUnusableMessage(t *testing.T) {
+func TestAnUnusableMessageDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
 		bad := func(*key.Message) (string, error) { return "", errBoom }
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 1, Key: bad}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 1, Key: bad}).sendingTo(p)
 		began := time.Now()
 		want(t, r.Each(r.handler()), retry, 3, orders("1")...)
 		if took := time.Since(began); took != 0 || len(p.sent) != 0 {
@@ -156,10 +156,10 @@ func TestNoWaitMendsAnUnusableMessage(t *testing.T) {
 	})
 }
 
-func TestADeadMessageIsBuriedOnceItsSiblingsAreFinished(t *testing.T) {
+func TestADeadMessageIsDeadLetteredOnceItsSiblingsAreFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{BatchSize: 8}).sendingTo(p)
+		r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
 		mixed := func(err error) listener.Callback {
 			return r.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				if m.GetKeys() == "dead" {
@@ -180,10 +180,10 @@ func TestADeadMessageIsBuriedOnceItsSiblingsAreFinished(t *testing.T) {
 	})
 }
 
-func TestABareMessageIsBuriedToo(t *testing.T) {
+func TestABareMessageIsDeadLetteredToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{BatchSize: 8}).sendingTo(p)
+		r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
 		bare := func(id string) *primitive.MessageExt {
 			return &primitive.MessageExt{Message: primitive.Message{Topic: "orders"}, OffsetMsgId: id}
 		}
@@ -196,7 +196,7 @@ func TestABareMessageIsBuriedToo(t *testing.T) {
 }
 
 // callback is a handler that succeeds as a callback for a whole batch.
-func (r *rig) callback() listener.Callback {
+func (r *fixture) callback() listener.Callback {
 	h := r.handler()
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		var errs []error

@@ -17,7 +17,7 @@ import (
 func TestABusyMessageOnItsLastDeliveryIsPublishedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3}).sendingTo(p)
 		var cb listener.Callback
 		cb = r.Each(func(context.Context, *primitive.MessageExt) error {
 			m := delivered("orders", "1", 2)
@@ -49,7 +49,7 @@ func TestABusyMessageOnItsLastDeliveryIsPublishedAgain(t *testing.T) {
 func TestAMessageIsPublishedAgainThreeTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute}).sendingTo(p)
 		claimFor(t, r.store, "1", time.Hour)
 		m := delivered("orders", "1", 2)
 		for range 3 {
@@ -68,7 +68,7 @@ func TestAMessageIsPublishedAgainThreeTimes(t *testing.T) {
 func TestACountCopiedFromAnotherMessageDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 1}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 1}).sendingTo(p)
 		claim(t, r.store, "1")
 		m := delivered("orders", "1", 0)
 		m.WithProperty("DEDUP_COPIES", "3") // as handlers do that forward all properties
@@ -81,7 +81,7 @@ func TestACountCopiedFromAnotherMessageDoesNotCount(t *testing.T) {
 
 func TestABusyMessageOnItsLastDeliveryWaitsForItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3})
 		var cb listener.Callback
 		last := make(chan consumer.ConsumeResult, 1)
 		cb = r.Each(func(context.Context, *primitive.MessageExt) error {
@@ -101,7 +101,7 @@ func TestABusyMessageOnItsLastDeliveryWaitsForItsKey(t *testing.T) {
 
 func TestAKeyThatStaysBusyIsReportedBeforeItsMessageIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 20 * time.Second, BatchSize: 8})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 20 * time.Second, BatchSize: 8})
 		var cb listener.Callback
 		cb = r.Each(func(context.Context, *primitive.MessageExt) error {
 			began := time.Now()

@@ -13,9 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-func TestACopyIsAcknowledgedWithoutARun(t *testing.T) {
+func TestADuplicateIsAcknowledgedWithoutARun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cb := r.Each(r.handler())
 		want(t, cb, success, 0, orders("1")...)
 		want(t, cb, success, 0, orders("1")...)
@@ -30,7 +30,7 @@ func TestAFailedMessageIsSentBackAndRunsAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{})
+				r := newFixture(t, listener.Options{})
 				want(t, r.Each(h), retry, 0, orders("1")...)
 				want(t, r.Each(r.handler()), success, 0, delivered("orders", "1", 1))
 				r.wantRan(t, "1")
@@ -39,9 +39,9 @@ func TestAFailedMessageIsSentBackAndRunsAgain(t *testing.T) {
 	}
 }
 
-func TestAnInFlightCopyIsDelayedPastTheLease(t *testing.T) {
+func TestAnInFlightDuplicateIsDelayedPastTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{Policy: dedup.Policy{Lease: 25 * time.Second}})
+		r := newFixture(t, listener.Options{Policy: dedup.Policy{Lease: 25 * time.Second}})
 		var cb listener.Callback
 		cb = r.Each(func(context.Context, *primitive.MessageExt) error {
 			want(t, cb, retry, 4, orders("1")...)              // 30 s cover the lease
@@ -56,7 +56,7 @@ func TestAnInFlightCopyIsDelayedPastTheLease(t *testing.T) {
 
 func TestAnEventTellsWhetherTheBrokerRepeatsItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		for n := range int32(3) {
 			want(t, r.Each(r.handler()), success, 0, delivered("orders", "1", n))
 			if got := r.events[n].Redelivered; got != (n > 0) {
@@ -68,7 +68,7 @@ func TestAnEventTellsWhetherTheBrokerRepeatsItself(t *testing.T) {
 
 func TestAnOrderlyConsumerLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cb := r.Each(r.handler("1"))
 		octx := primitive.NewConsumeOrderlyContext()
 		got, _ := cb(primitive.WithOrderlyCtx(context.Background(), octx), orders("1")...)

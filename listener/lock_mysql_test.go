@@ -16,7 +16,7 @@ import (
 // the record alone.
 func TestMySQLALockedRecordIsBusyAndNoOutage(t *testing.T) {
 	t.Parallel()
-	p := place{MySQL: breakables["MySQL"].start(t).Addr()}
+	p := deployment{MySQL: breakables["MySQL"].start(t).Addr()}
 	records, db, err := p.openMySQL()
 	if err == nil {
 		t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
@@ -27,7 +27,7 @@ func TestMySQLALockedRecordIsBusyAndNoOutage(t *testing.T) {
 	}
 	o := listener.Options{BatchSize: 32}
 	o.Guard.CallTimeout, o.Guard.ClaimTimeout = 5*time.Second, 5*time.Second
-	r := newRigOn(t, o, func(*memstore.Store) store.Store { return records })
+	r := newFixtureOn(t, o, func(*memstore.Store) store.Store { return records })
 	cb := r.Each(r.handler())
 	want(t, cb, success, 0, orders("locked")...)
 

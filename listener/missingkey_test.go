@@ -34,7 +34,7 @@ func TestAMessageWithoutItsKeyIsTreatedAsItsTopicSays(t *testing.T) {
 		{"a key that fails is buried at once", `no JSON`, key.MissingDeadLetter, 0, retry, buried},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, listener.Options{Topics: []listener.Topic{
+			r := newFixture(t, listener.Options{Topics: []listener.Topic{
 				{Name: "orders", Key: key.JSON("order.nr"), MissingKey: c.missing},
 			}})
 			m := delivered("orders", "1", c.retries)
@@ -55,7 +55,7 @@ func TestAMessageWithoutItsKeyIsTreatedAsItsTopicSays(t *testing.T) {
 	}
 }
 
-func TestAMessageThatIsBuriedUnrunIsAnErrorInTheLog(t *testing.T) {
+func TestADeadLetterThatNeverRanIsAnErrorInTheLog(t *testing.T) {
 	var lines strings.Builder
 	mem, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -93,7 +93,7 @@ func TestMissingKeysHaveNames(t *testing.T) {
 	if _, err := key.ParseMissing("drop"); err == nil || !strings.Contains(err.Error(), "default, retry or dead_letter") {
 		t.Errorf("another name: got %v, want those that there are", err)
 	}
-	mem := newRig(t, listener.Options{}).store
+	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		MissingKey: 4, Topics: []listener.Topic{{Name: "orders", MissingKey: 9}},
 	})
@@ -106,7 +106,7 @@ func TestMissingKeysHaveNames(t *testing.T) {
 
 func TestTheTagIsPartOfTheKeyUnlessTheTopicSaysOtherwise(t *testing.T) {
 	for without, runs := range map[bool]int{false: 2, true: 1} {
-		r := newRig(t, listener.Options{Topics: []listener.Topic{{Name: "orders", KeyWithoutTag: without}}})
+		r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders", KeyWithoutTag: without}}})
 		cb := r.Each(r.handler())
 		for _, tag := range []string{"paid", "created"} {
 			m := delivered("orders", "A-1", 0)
@@ -120,7 +120,7 @@ func TestTheTagIsPartOfTheKeyUnlessTheTopicSaysOtherwise(t *testing.T) {
 }
 
 func TestBesideTheJavaOriginalTheTagStaysInTheKey(t *testing.T) {
-	mem := newRig(t, listener.Options{}).store
+	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", shared{mem}, listener.Options{
 		Topics: []listener.Topic{{Name: "orders", KeyWithoutTag: true}},
 	})
@@ -130,7 +130,7 @@ func TestBesideTheJavaOriginalTheTagStaysInTheKey(t *testing.T) {
 }
 
 func TestADeliveryTellsTheKeyOfAMessage(t *testing.T) {
-	r := newRig(t, listener.Options{Namespace: "NS", Topics: []listener.Topic{
+	r := newFixture(t, listener.Options{Namespace: "NS", Topics: []listener.Topic{
 		{Name: "orders", Key: key.JSON("no"), KeyWithoutTag: true},
 		{Name: "strict", Key: key.JSON("no"), MissingKey: key.MissingDeadLetter},
 	}})

@@ -44,7 +44,7 @@ func (c wired) Write(b []byte) (int, error) {
 // so that a busy moment of the machine hits them alike.
 func BenchmarkMode(b *testing.B) {
 	w := &wire{}
-	m := benchMarket(b, w)
+	m := benchOrderDB(b, w)
 	plain := m.byHand(m.book)
 	for _, c := range []struct {
 		name string
@@ -79,7 +79,7 @@ func BenchmarkMode(b *testing.B) {
 	}
 }
 
-func benchMarket(b *testing.B, w *wire) *market {
+func benchOrderDB(b *testing.B, w *wire) *orderDB {
 	b.Helper()
 	config := mysql.NewConfig()
 	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", testserver.Shared(b, "DEDUP_TEST_MARIADB"), "dedup"
@@ -90,10 +90,10 @@ func benchMarket(b *testing.B, w *wire) *market {
 	if err != nil {
 		b.Fatal(err)
 	}
-	return newMarket(b, sql.OpenDB(mysqlstore.Connector(connector)))
+	return newOrderDB(b, sql.OpenDB(mysqlstore.Connector(connector)))
 }
 
-func (m *market) besideInRedis(w *wire) delivery {
+func (m *orderDB) besideInRedis(w *wire) delivery {
 	m.t.Helper()
 	client := redis.NewClient(&redis.Options{
 		Addr: testserver.Shared(m.t, "DEDUP_TEST_REDIS"), ContextTimeoutEnabled: true, ReadTimeout: time.Second,
@@ -114,7 +114,7 @@ func (m *market) besideInRedis(w *wire) delivery {
 const turnOrders = 200
 
 // turn delivers new orders and returns how long that takes.
-func (m *market) turn(d delivery) time.Duration {
+func (m *orderDB) turn(d delivery) time.Duration {
 	var all []string
 	for range turnOrders {
 		all = append(all, store.NewOwner().String())

@@ -12,7 +12,7 @@ import (
 
 // begun is a transaction that is rolled back at the end of the test if it has not
 // been committed.
-func (m *market) begun() *sql.Tx {
+func (m *orderDB) begun() *sql.Tx {
 	m.t.Helper()
 	tx, err := m.db.BeginTx(context.Background(), nil)
 	if err != nil {
@@ -22,17 +22,17 @@ func (m *market) begun() *sql.Tx {
 	return tx
 }
 
-func (m *market) ok(err error) {
+func (m *orderDB) ok(err error) {
 	m.t.Helper()
 	if err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-func TestACopyWaitsForARowLockAndIsRefusedThen(t *testing.T) {
+func TestADuplicateWaitsForARowLockAndIsRefusedThen(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "")
+		m := openOrderDB(t, address, "")
 		m.expect("a")
 		first := m.begun()
 		m.ok(m.bookLocked(t.Context(), first, "a"))
@@ -52,7 +52,7 @@ func TestACopyWaitsForARowLockAndIsRefusedThen(t *testing.T) {
 }
 
 // missing locks a row that is not there yet, to insert it then.
-func (m *market) missing(tx *sql.Tx, no string) {
+func (m *orderDB) missing(tx *sql.Tx, no string) {
 	m.t.Helper()
 	err := tx.QueryRow("SELECT status FROM "+m.orders+" WHERE no = ? FOR UPDATE", no).Scan(new(string))
 	if !errors.Is(err, sql.ErrNoRows) {
@@ -63,7 +63,7 @@ func (m *market) missing(tx *sql.Tx, no string) {
 func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "READ-COMMITTED")
+		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.execute("ALTER TABLE " + m.orders + " DROP PRIMARY KEY, ADD KEY (no)")
 		first, second := m.begun(), m.begun()
 		for _, tx := range []*sql.Tx{first, second} {
@@ -82,7 +82,7 @@ func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "REPEATABLE-READ")
+		m := openOrderDB(t, address, "REPEATABLE-READ")
 		first, second := m.begun(), m.begun()
 		m.missing(first, "a")
 		m.missing(second, "b") // the same gap
@@ -106,12 +106,12 @@ func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		for name, mode := range map[string]func(*market) delivery{
-			"a row lock": (*market).rowLock, "a condition": (*market).condition, "a version": (*market).versions,
+		for name, mode := range map[string]func(*orderDB) delivery{
+			"a row lock": (*orderDB).rowLock, "a condition": (*orderDB).condition, "a version": (*orderDB).versions,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m := openMarket(t, address, "READ-COMMITTED")
+				m := openOrderDB(t, address, "READ-COMMITTED")
 				m.expect("a")
 				heedless := m.begun()
 				status, _, err := m.look(t.Context(), heedless, "a")
@@ -132,8 +132,8 @@ func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
 func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		for name, mode := range map[string]func(*market) delivery{
-			"a row lock": func(m *market) delivery {
+		for name, mode := range map[string]func(*orderDB) delivery{
+			"a row lock": func(m *orderDB) delivery {
 				return m.byHand(func(ctx context.Context, tx *sql.Tx, no string) error {
 					query := "SELECT booked FROM " + m.orders + " WHERE no = ? FOR UPDATE"
 					if err := tx.QueryRowContext(ctx, query, no).Scan(new(int)); err != nil {
@@ -142,7 +142,7 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 					return m.book(ctx, tx, no)
 				})
 			},
-			"a version": func(m *market) delivery {
+			"a version": func(m *orderDB) delivery {
 				return m.byHand(func(ctx context.Context, tx *sql.Tx, no string) error {
 					_, version, err := m.look(ctx, tx, no)
 					if err != nil {
@@ -154,7 +154,7 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m := openMarket(t, address, "")
+				m := openOrderDB(t, address, "")
 				m.expect("a")
 				m.copies(mode(m), []string{"a"}, 8)
 				m.wantBooked(1, 8)
@@ -162,7 +162,7 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 		}
 		t.Run("a record does", func(t *testing.T) {
 			t.Parallel()
-			m := openMarket(t, address, "")
+			m := openOrderDB(t, address, "")
 			m.expect("a")
 			m.copies(m.together(), []string{"a"}, 8)
 			m.wantBooked(1, 1)
@@ -170,21 +170,21 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 	})
 }
 
-func TestAStateThatComesBackLetsALateCopyThrough(t *testing.T) {
+func TestAStateThatComesBackLetsALateDuplicateThrough(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {
-			mode func(*market) delivery
+			mode func(*orderDB) delivery
 			want int
 		}{
-			"a row lock":            {(*market).rowLock, 2},
-			"a condition":           {(*market).condition, 2},
-			"a version":             {(*market).versions, 2},
-			"one local transaction": {(*market).together, 1},
+			"a row lock":            {(*orderDB).rowLock, 2},
+			"a condition":           {(*orderDB).condition, 2},
+			"a version":             {(*orderDB).versions, 2},
+			"one local transaction": {(*orderDB).together, 1},
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m := openMarket(t, address, "")
+				m := openOrderDB(t, address, "")
 				m.expect("a")
 				d := c.mode(m)
 				m.untilDone(d, "a")
@@ -199,7 +199,7 @@ func TestAStateThatComesBackLetsALateCopyThrough(t *testing.T) {
 func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "READ-COMMITTED")
+		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.expect("a")
 		first, second := m.begun(), m.begun()
 		for _, tx := range []*sql.Tx{first, second} {
@@ -222,7 +222,7 @@ func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 func TestAConditionDoesNotTellADoneOrderFromAMissingOne(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "")
+		m := openOrderDB(t, address, "")
 		m.ok(m.condition()(t.Context(), "a")) // before the order is there
 		m.expect("a")
 		m.wantBooked(1, 0)

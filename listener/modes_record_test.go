@@ -15,8 +15,8 @@ import (
 
 // What a record beside the effect does and does not do.
 
-// stumbles lets the first run of every order fail, however far it has come.
-func stumbles() func(no string) error {
+// failOnce lets the first run of every order fail, however far it has come.
+func failOnce() func(no string) error {
 	var before sync.Map
 	return func(no string) error {
 		if _, again := before.LoadOrStore(no, true); again {
@@ -27,14 +27,14 @@ func stumbles() func(no string) error {
 }
 
 func failsLate(effect delivery) delivery {
-	stumble := stumbles()
+	stumble := failOnce()
 	return func(ctx context.Context, no string) error { return errors.Join(effect(ctx, no), stumble(no)) }
 }
 
 func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(sized(20, 50))
+		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		m.copies(m.besideThe(failsLate(m.byHand(m.book))), all, 4)
 		m.wantBooked(len(all), 2)
@@ -44,7 +44,7 @@ func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(sized(20, 50))
+		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		callee := m.byHand(func(ctx context.Context, tx *sql.Tx, key string) error {
 			fresh, err := affected(tx.ExecContext(ctx, "INSERT IGNORE INTO "+m.entries+" VALUES (?)", key))
@@ -61,7 +61,7 @@ func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(60)
+		m, all := openOrderDB(t, address, ""), numbers(60)
 		m.expect(all...)
 		for i, no := range all {
 			if i%3 == 2 {
@@ -94,7 +94,7 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 }
 
 // abandon is what remains of a process that died, after the effect or before it.
-func (m *market) abandon(no string, after bool) {
+func (m *orderDB) abandon(no string, after bool) {
 	m.t.Helper()
 	v, err := single.Of(m.records).Claim(context.Background(), store.Claim{
 		Key: store.Key{Application: "market", Topic: "orders", ID: no}, Owner: store.NewOwner(),
@@ -109,7 +109,7 @@ func (m *market) abandon(no string, after bool) {
 }
 
 // verify looks the order up.
-func (m *market) verify(ctx context.Context, k store.Key) (store.Finding, error) {
+func (m *orderDB) verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	var status string
 	err := m.db.QueryRowContext(ctx, "SELECT status FROM "+m.orders+" WHERE no = ?", k.ID).Scan(&status)
 	switch {

@@ -15,10 +15,10 @@ import (
 
 // openShards opens two databases, on different servers, and a store over both that
 // picks by the last digit of the order.
-func openShards(t *testing.T) (even, odd *market, records *mysqlstore.Sharded) {
+func openShards(t *testing.T) (even, odd *orderDB, records *mysqlstore.Sharded) {
 	t.Helper()
-	even = openMarket(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
-	odd = openMarket(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "")
+	even = openOrderDB(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
+	odd = openOrderDB(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "")
 	pick := func(k store.Key) int { return int(k.ID[len(k.ID)-1]) % 2 }
 	records, err := mysqlstore.NewSharded(pick, even.records, odd.records)
 	if err != nil {
@@ -31,7 +31,7 @@ func TestShardsBookEachOrderOnceInItsDatabase(t *testing.T) {
 	t.Parallel()
 	even, odd, records := openShards(t)
 	all := numbers(200)
-	shard := func(no string) *market { return []*market{even, odd}[int(no[len(no)-1])%2] }
+	shard := func(no string) *orderDB { return []*orderDB{even, odd}[int(no[len(no)-1])%2] }
 	for _, no := range all {
 		shard(no).expect(no)
 	}

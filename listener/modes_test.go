@@ -19,7 +19,7 @@ import (
 // What sample/README.md tells of each mode is shown here and in the other files
 // that begin with modes_. The modes first, then what each does not do.
 
-func (m *market) listener(records store.Store) *listener.DedupConcurrentListener {
+func (m *orderDB) listener(records store.Store) *listener.DedupConcurrentListener {
 	m.t.Helper()
 	l, err := listener.NewDedupConcurrentListener("market", records,
 		listener.Options{Key: key.Keys(), Guard: noLog})
@@ -33,7 +33,7 @@ func (m *market) listener(records store.Store) *listener.DedupConcurrentListener
 type change func(ctx context.Context, tx *sql.Tx, no string) error
 
 // byHand is a transaction that the library knows nothing of.
-func (m *market) byHand(do change) delivery {
+func (m *orderDB) byHand(do change) delivery {
 	return func(ctx context.Context, no string) error {
 		tx, err := m.db.BeginTx(ctx, nil)
 		if err != nil {
@@ -48,18 +48,18 @@ func (m *market) byHand(do change) delivery {
 }
 
 // beside keeps a record beside the business transaction.
-func (m *market) beside() delivery { return m.besideThe(m.byHand(m.book)) }
+func (m *orderDB) beside() delivery { return m.besideThe(m.byHand(m.book)) }
 
-func (m *market) besideThe(effect delivery) delivery {
+func (m *orderDB) besideThe(effect delivery) delivery {
 	return through(m.listener(m.records).Each(func(ctx context.Context, msg *primitive.MessageExt) error {
 		return effect(ctx, msg.GetKeys())
 	}))
 }
 
 // together commits the record with the business change.
-func (m *market) together() delivery { return m.togetherWith(m.book) }
+func (m *orderDB) together() delivery { return m.togetherWith(m.book) }
 
-func (m *market) togetherWith(do change) delivery {
+func (m *orderDB) togetherWith(do change) delivery {
 	return through(m.listener(m.records).Tx(func(ctx context.Context, tx *sql.Tx, msg *primitive.MessageExt) error {
 		return do(ctx, tx, msg.GetKeys())
 	}))
@@ -67,7 +67,7 @@ func (m *market) togetherWith(do change) delivery {
 
 // byIndex has the business's own unique index for a record. The library's own
 // records are all lost: every delivery finds a store with nothing in it.
-func (m *market) byIndex() delivery {
+func (m *orderDB) byIndex() delivery {
 	effect := m.byHand(m.bookIndexed)
 	return func(ctx context.Context, no string) error {
 		empty, err := memstore.New(memstore.Options{})
@@ -80,7 +80,7 @@ func (m *market) byIndex() delivery {
 	}
 }
 
-func (m *market) bookIndexed(ctx context.Context, tx *sql.Tx, no string) error {
+func (m *orderDB) bookIndexed(ctx context.Context, tx *sql.Tx, no string) error {
 	_, err := tx.ExecContext(ctx, "INSERT INTO "+m.entries+" VALUES (?)", no)
 	if isNumber(err, duplicateEntry) {
 		return dedup.AlreadyDone(err)
@@ -104,9 +104,9 @@ func isNumber(err error, n uint16) bool {
 }
 
 // rowLock locks the order and looks at its state.
-func (m *market) rowLock() delivery { return m.byHand(m.bookLocked) }
+func (m *orderDB) rowLock() delivery { return m.byHand(m.bookLocked) }
 
-func (m *market) bookLocked(ctx context.Context, tx *sql.Tx, no string) error {
+func (m *orderDB) bookLocked(ctx context.Context, tx *sql.Tx, no string) error {
 	var status string
 	err := tx.QueryRowContext(ctx, "SELECT status FROM "+m.orders+" WHERE no = ? FOR UPDATE", no).Scan(&status)
 	if err != nil || status != "new" {
@@ -116,9 +116,9 @@ func (m *market) bookLocked(ctx context.Context, tx *sql.Tx, no string) error {
 }
 
 // condition changes the order only while it is new.
-func (m *market) condition() delivery { return m.byHand(m.bookNew) }
+func (m *orderDB) condition() delivery { return m.byHand(m.bookNew) }
 
-func (m *market) bookNew(ctx context.Context, tx *sql.Tx, no string) error {
+func (m *orderDB) bookNew(ctx context.Context, tx *sql.Tx, no string) error {
 	changed, err := affected(tx.ExecContext(ctx,
 		"UPDATE "+m.orders+" SET status = 'booked', booked = booked + 1 WHERE no = ? AND status = 'new'", no))
 	if err != nil || changed == 0 {
@@ -128,7 +128,7 @@ func (m *market) bookNew(ctx context.Context, tx *sql.Tx, no string) error {
 }
 
 // versions reads the order, and writes it if it is still the one that was read.
-func (m *market) versions() delivery {
+func (m *orderDB) versions() delivery {
 	return m.byHand(func(ctx context.Context, tx *sql.Tx, no string) error {
 		status, version, err := m.look(ctx, tx, no)
 		if err != nil || status != "new" {
@@ -138,7 +138,7 @@ func (m *market) versions() delivery {
 	})
 }
 
-func (m *market) look(ctx context.Context, tx *sql.Tx, no string) (status string, version int, err error) {
+func (m *orderDB) look(ctx context.Context, tx *sql.Tx, no string) (status string, version int, err error) {
 	err = tx.QueryRowContext(ctx, "SELECT status, version FROM "+m.orders+" WHERE no = ?", no).Scan(&status, &version)
 	return status, version, err
 }
@@ -146,7 +146,7 @@ func (m *market) look(ctx context.Context, tx *sql.Tx, no string) (status string
 // errConflict is an order that somebody else has changed meanwhile.
 var errConflict = errors.New("changed meanwhile")
 
-func (m *market) bookVersion(ctx context.Context, tx *sql.Tx, no string, version int) error {
+func (m *orderDB) bookVersion(ctx context.Context, tx *sql.Tx, no string, version int) error {
 	changed, err := affected(tx.ExecContext(ctx, "UPDATE "+m.orders+
 		" SET status = 'booked', booked = booked + 1, version = version + 1 WHERE no = ? AND version = ?", no, version))
 	if err != nil {
@@ -165,20 +165,20 @@ func affected(r sql.Result, err error) (int64, error) {
 	return r.RowsAffected()
 }
 
-func TestEveryModeBooksEachOrderOnceWhateverCopiesCome(t *testing.T) {
+func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		for name, mode := range map[string]func(*market) delivery{
-			"a record beside the effect": (*market).beside,
-			"one local transaction":      (*market).together,
-			"a unique index":             (*market).byIndex,
-			"a row lock":                 (*market).rowLock,
-			"a condition":                (*market).condition,
-			"a version":                  (*market).versions,
+		for name, mode := range map[string]func(*orderDB) delivery{
+			"a record beside the effect": (*orderDB).beside,
+			"one local transaction":      (*orderDB).together,
+			"a unique index":             (*orderDB).byIndex,
+			"a row lock":                 (*orderDB).rowLock,
+			"a condition":                (*orderDB).condition,
+			"a version":                  (*orderDB).versions,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m, all := openMarket(t, address, ""), numbers(sized(50, 200))
+				m, all := openOrderDB(t, address, ""), numbers(sized(50, 200))
 				m.expect(all...)
 				m.copies(mode(m), all, 8)
 				m.wantBooked(len(all), 1)
@@ -188,10 +188,10 @@ func TestEveryModeBooksEachOrderOnceWhateverCopiesCome(t *testing.T) {
 }
 
 // Without it nobody would know that the test above delivers copies at all.
-func TestWithoutAModeEveryCopyIsBooked(t *testing.T) {
+func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all := openMarket(t, address, ""), numbers(sized(50, 200))
+		m, all := openOrderDB(t, address, ""), numbers(sized(50, 200))
 		m.expect(all...)
 		m.copies(m.byHand(m.book), all, 8)
 		m.wantBooked(len(all), 8)
@@ -204,7 +204,7 @@ func TestOneLocalTransactionIsExactUnderEveryIsolationLevel(t *testing.T) {
 		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {
 			t.Run(level, func(t *testing.T) {
 				t.Parallel()
-				m, all := openMarket(t, address, level), numbers(50)
+				m, all := openOrderDB(t, address, level), numbers(50)
 				m.expect(all...)
 				m.copies(m.together(), all, 8)
 				m.wantBooked(len(all), 1)

@@ -16,7 +16,7 @@ import (
 func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m, all, stumble := openMarket(t, address, ""), numbers(50), stumbles()
+		m, all, stumble := openOrderDB(t, address, ""), numbers(50), failOnce()
 		m.expect(all...)
 		m.copies(m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
 			return errors.Join(m.book(ctx, tx, no), stumble(no))
@@ -28,7 +28,7 @@ func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 func TestACallFromATransactionHappensAgainWhenItIsRolledBack(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "")
+		m := openOrderDB(t, address, "")
 		m.expect("a")
 		calls := 0
 		d := m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
@@ -51,12 +51,12 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
 		t.Run("over a Connector", func(t *testing.T) {
-			m := openMarket(t, address, "")
+			m := openOrderDB(t, address, "")
 			m.meetLock(true, errBack)
 			m.wantBooked(1, 0)
 		})
 		t.Run("not without one", func(t *testing.T) {
-			m := newMarket(t, sql.OpenDB(connectorTo(t, address, marketParams)))
+			m := newOrderDB(t, sql.OpenDB(connectorTo(t, address, orderDBParams)))
 			m.meetLock(true, nil)
 			booked, left := m.number("SELECT SUM(booked) FROM "+m.orders), m.number("SELECT MIN(left_over) FROM "+m.stock)
 			if booked != 1 || left != stockEach {
@@ -64,7 +64,7 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 			}
 		})
 		t.Run("nor by returning it", func(t *testing.T) {
-			m := newMarket(t, sql.OpenDB(connectorTo(t, address, marketParams)))
+			m := newOrderDB(t, sql.OpenDB(connectorTo(t, address, orderDBParams)))
 			m.meetLock(false, errBack)
 			m.wantBooked(1, 0)
 		})
@@ -73,7 +73,7 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 
 // meetLock delivers an order whose item is locked to a handler that ignores that,
 // or does not, and wants this error.
-func (m *market) meetLock(ignore bool, want error) {
+func (m *orderDB) meetLock(ignore bool, want error) {
 	m.t.Helper()
 	m.expect("a")
 	other := m.begun()
@@ -99,7 +99,7 @@ func (m *market) meetLock(ignore bool, want error) {
 func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "READ-COMMITTED")
+		m := openOrderDB(t, address, "READ-COMMITTED")
 		meeting := make(chan bool)
 		d := m.togetherWith(func(ctx context.Context, tx *sql.Tx, _ string) error {
 			var left int
@@ -133,10 +133,10 @@ func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.
 	})
 }
 
-func TestACopyThatWaitsHoldsAConnection(t *testing.T) {
+func TestADuplicateThatWaitsHoldsAConnection(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, address string) {
-		m := openMarket(t, address, "")
+		m := openOrderDB(t, address, "")
 		var d delivery
 		var copies sync.WaitGroup
 		running := false
@@ -173,7 +173,7 @@ func TestARowThatManyShareHoldsThemUpUnlessItIsWrittenLast(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m := openMarket(t, address, "")
+				m := openOrderDB(t, address, "")
 				m.expect("a", "b")
 				var meanwhile error
 				d := m.sharing(c.sharedFirst, func(other delivery) { meanwhile = other(context.Background(), "b") })
@@ -192,7 +192,7 @@ func TestARowThatManyShareHoldsThemUpUnlessItIsWrittenLast(t *testing.T) {
 
 // sharing delivers orders that all take from one row of the stock. The work of
 // order a, between its two writes, is given the delivery itself.
-func (m *market) sharing(sharedFirst bool, work func(delivery)) (d delivery) {
+func (m *orderDB) sharing(sharedFirst bool, work func(delivery)) (d delivery) {
 	shared := func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "UPDATE "+m.stock+" SET left_over = left_over - 1 WHERE item = 0")
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-func TestNoticesAboutTopicsHaveAnEnd(t *testing.T) {
+func TestWarningsAboutTopicsAreLimited(t *testing.T) {
 	var lines strings.Builder // slog serialises its writes
 	l, err := listener.NewDedupConcurrentListener("billing", busy{}, listener.Options{
 		Key: key.Property("ORDER"), Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))},

@@ -43,7 +43,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 }
 
 func TestKeysThatNoMessageCanHaveAreRefused(t *testing.T) {
-	mem := newRig(t, listener.Options{}).store
+	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		Key: key.Property(""),
 		Topics: []listener.Topic{
@@ -63,7 +63,7 @@ func TestKeysThatNoMessageCanHaveAreRefused(t *testing.T) {
 }
 
 func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
-	mem := newRig(t, listener.Options{}).store
+	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		Policy: dedup.Policy{MaxConsumeTime: time.Minute}, // each is sound alone
 		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
@@ -183,7 +183,7 @@ func TestWithoutALoggerTheDefaultOneWarns(t *testing.T) {
 }
 
 func TestANilCallbackAcknowledgesNothing(t *testing.T) {
-	r := newRig(t, listener.Options{})
+	r := newFixture(t, listener.Options{})
 	want(t, r.Each(nil), retry, 0, orders("1")...)
 	want(t, r.Wrap(nil), retry, 0, orders("1")...)
 	if err := r.Subscribe(subscriptions{}, "orders", consumer.MessageSelector{}, nil); err == nil {

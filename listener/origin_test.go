@@ -29,7 +29,7 @@ func TestDefaultKeyIsWhereTheMessageWasFirstStoredAndItsID(t *testing.T) {
 	republished.Queue = &primitive.MessageQueue{Topic: "%RETRY%billing"}
 	sentAnew := at("O7", 1, "UNIQ_KEY", "U1", "ORIGIN_MESSAGE_ID", "O1")
 	sentAnew.BornTimestamp = 8
-	r, numbers := newRig(t, listener.Options{Key: listener.DefaultKey()}), map[uint64]string{}
+	r, numbers := newFixture(t, listener.Options{Key: listener.DefaultKey()}), map[uint64]string{}
 	for name, c := range map[string]struct {
 		msg  *primitive.MessageExt
 		want string // "": an error

@@ -15,7 +15,7 @@ import (
 
 func TestMessagesReachTheHandlerOfTheirOwnTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 32})
+		r := newFixture(t, listener.Options{BatchSize: 32})
 		subs := subscriptions{}
 		for _, topic := range []string{"orders", "refunds"} {
 			err := r.Subscribe(subs, topic, consumer.MessageSelector{},
@@ -39,7 +39,7 @@ func TestMessagesReachTheHandlerOfTheirOwnTopic(t *testing.T) {
 
 func TestACallbackSubscribedByHandIsKnownByItsFirstMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 32})
+		r := newFixture(t, listener.Options{BatchSize: 32})
 		first, second := r.Each(r.handler()), r.Each(r.handler())
 		want(t, first, retry, 4, delivered("orders", "1", 1), delivered("refunds", "2", 1))
 		r.wantRan(t, "1")
@@ -51,7 +51,7 @@ func TestACallbackSubscribedByHandIsKnownByItsFirstMessage(t *testing.T) {
 
 func TestABatchMayMixWrappedCallbacksAndHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{BatchSize: 32})
+		r := newFixture(t, listener.Options{BatchSize: 32})
 		wrapped, each := r.Wrap(r.callback()), r.Each(r.handler())
 		want(t, each, success, 0, delivered("refunds", "0", 0))
 		want(t, wrapped, success, 0, delivered("orders", "0", 0))
@@ -62,9 +62,9 @@ func TestABatchMayMixWrappedCallbacksAndHandlers(t *testing.T) {
 }
 
 func TestASingleCallbackTakesEveryTopic(t *testing.T) {
-	for name, subscribe := range map[string]func(*rig) listener.Callback{
-		"by hand": func(r *rig) listener.Callback { return r.Each(r.handler()) },
-		"by Subscribe": func(r *rig) listener.Callback {
+	for name, subscribe := range map[string]func(*fixture) listener.Callback{
+		"by hand": func(r *fixture) listener.Callback { return r.Each(r.handler()) },
+		"by Subscribe": func(r *fixture) listener.Callback {
 			subs := subscriptions{}
 			if err := r.Subscribe(subs, "orders", consumer.MessageSelector{}, r.handler()); err != nil {
 				t.Error(err)
@@ -74,7 +74,7 @@ func TestASingleCallbackTakesEveryTopic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, listener.Options{BatchSize: 8})
+				r := newFixture(t, listener.Options{BatchSize: 8})
 				want(t, subscribe(r), success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
 				r.wantRan(t, "1", "2")
 			})
@@ -84,7 +84,7 @@ func TestASingleCallbackTakesEveryTopic(t *testing.T) {
 
 func TestATopicWithoutAKeyOfItsOwnTakesTheListeners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{Topics: []listener.Topic{{Name: "orders"}}})
+		r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders"}}})
 		want(t, r.Each(r.handler()), success, 0, orders("1")...)
 		if got := r.events[0].Key.ID; got != "1" {
 			t.Errorf("key: got %q, want 1 from KEYS", got)
@@ -93,7 +93,7 @@ func TestATopicWithoutAKeyOfItsOwnTakesTheListeners(t *testing.T) {
 }
 
 func TestRoutesAreLearnedByManyAtOnce(t *testing.T) {
-	r := newRig(t, listener.Options{BatchSize: 8})
+	r := newFixture(t, listener.Options{BatchSize: 8})
 	var all sync.WaitGroup
 	for n := range 8 {
 		all.Go(func() {

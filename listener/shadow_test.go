@@ -13,9 +13,9 @@ import (
 
 // In shadow mode a consumer does what it did without the listener: each message runs,
 // copies too, one without a key, and one whose batch holds its copy.
-func TestBrokerShadowModeRunsEverythingAndCountsTheCopies(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+func TestBrokerShadowModeRunsEverythingAndCountsTheDuplicates(t *testing.T) {
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		s.sendTogether("a", "a", "b")
 		s.deliver(primitive.NewMessage(s.Topic, []byte("no key")))
 		s.send("b", "c")

@@ -17,7 +17,7 @@ import (
 
 func TestShutdownWaitsForRunningCallbacksAndHoldsNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			time.Sleep(10 * time.Second)
 			return r.handler()(ctx, m)
@@ -61,7 +61,7 @@ func (p *pausing) Shutdown() error {
 // something while its Shutdown closes the queues.
 func TestShutdownEndsPullingBeforeItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c, began := newRig(t, listener.Options{}), &pausing{}, time.Now()
+		r, c, began := newFixture(t, listener.Options{}), &pausing{}, time.Now()
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error {
 			time.Sleep(10 * time.Second)
 			return nil
@@ -80,7 +80,7 @@ func TestShutdownEndsPullingBeforeItWaits(t *testing.T) {
 
 func TestShutdownOutOfTimeCancelsWhatStillRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{})
+		r := newFixture(t, listener.Options{})
 		cause := make(chan error, 1)
 		cb := r.Each(func(ctx context.Context, _ *primitive.MessageExt) error {
 			<-ctx.Done()
@@ -105,7 +105,7 @@ func TestShutdownOutOfTimeCancelsWhatStillRuns(t *testing.T) {
 
 func TestADrainEndsTheWaitOfALastDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, listener.Options{MaxReconsumeTimes: 1})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 1})
 		claim(t, r.store, "1")
 		answered := make(chan consumer.ConsumeResult, 1)
 		c := &stopper{}

@@ -25,9 +25,11 @@ func TestAfterAnOutageOfARealStoreNoFinishedKeyRunsAgain(t *testing.T) {
 	if *outageCount > 0 {
 		n, lease, callTimeout = *outageCount, settings.Lease, 0
 	}
-	for name, start := range map[string]func(*testing.T) place{
-		"Redis":   func(t *testing.T) place { return place{Redis: testserver.Redis(t).Addr()} },
-		"MariaDB": func(t *testing.T) place { return place{MySQL: testserver.MariaDB(t, "--max-connections=2000").Addr()} },
+	for name, start := range map[string]func(*testing.T) deployment{
+		"Redis": func(t *testing.T) deployment { return deployment{Redis: testserver.Redis(t).Addr()} },
+		"MariaDB": func(t *testing.T) deployment {
+			return deployment{MySQL: testserver.MariaDB(t, "--max-connections=2000").Addr()}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -51,16 +53,16 @@ func TestAfterAnOutageOfARealStoreNoFinishedKeyRunsAgain(t *testing.T) {
 }
 
 // guardsBehind returns three consumers, each with a client of its own that goes through the proxy.
-func guardsBehind(t *testing.T, p place, proxy *testserver.Proxy, callTimeout time.Duration) (all []*dedup.Guard) {
+func guardsBehind(t *testing.T, p deployment, proxy *testserver.Proxy, callTimeout time.Duration) (all []*dedup.Guard) {
 	for range 3 {
 		var records store.Store
 		if p.MySQL == "" {
-			s, client, err := place{Redis: proxy.Addr()}.openRedis()
+			s, client, err := deployment{Redis: proxy.Addr()}.openRedis()
 			must(t, err)
 			t.Cleanup(func() { _ = client.Close() }) // nothing is left to lose
 			records = s
 		} else {
-			s, db, err := place{MySQL: proxy.Addr()}.openMySQL()
+			s, db, err := deployment{MySQL: proxy.Addr()}.openMySQL()
 			must(t, err)
 			t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
 			must(t, s.Migrate(t.Context()))

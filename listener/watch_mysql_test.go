@@ -66,10 +66,10 @@ func (p *primary) records(t *testing.T) *mysqlstore.Store {
 }
 
 // watchedIn starts the watch of a store, and returns the losses that it sees and
-// a number of pulses that have been answered.
-func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lookout, pulses func() int) {
+// a number of heartbeats that have been answered.
+func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lossObserver, pulses func() int) {
 	t.Helper()
-	l = &lookout{records: countPulses(records), losses: make(chan seenLoss, 100)}
+	l = &lossObserver{records: countHeartbeats(records), losses: make(chan seenLoss, 100)}
 	var err error
 	l.DedupConcurrentListener, err = listener.NewDedupConcurrentListener("billing", l.records, listener.Options{
 		Key: key.Keys(), Guard: dedup.Options{Observer: l, Logger: slog.New(slog.DiscardHandler)},
@@ -86,21 +86,21 @@ func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lookout, pulses func
 	return l, func() int { return int(l.records.answered.Load()) }
 }
 
-// countedPulses counts the pulses that have been answered.
-type countedPulses struct {
+// heartbeatCounter counts the heartbeats that have been answered.
+type heartbeatCounter struct {
 	store.Store
 	store.Monitor
 	answered atomic.Int64
 }
 
-func countPulses(s store.Store) *countedPulses {
+func countHeartbeats(s store.Store) *heartbeatCounter {
 	monitor, _ := store.As[store.Monitor](s)
-	return &countedPulses{Store: s, Monitor: monitor}
+	return &heartbeatCounter{Store: s, Monitor: monitor}
 }
 
-func (c *countedPulses) Unwrap() store.Store { return c.Store }
+func (c *heartbeatCounter) Unwrap() store.Store { return c.Store }
 
-func (c *countedPulses) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+func (c *heartbeatCounter) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	beats, err := c.Monitor.Heartbeat(ctx, p)
 	if err == nil {
 		c.answered.Add(1)
@@ -121,12 +121,12 @@ func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *
 			p.move(old)
 			must(t, records.Migrate(t.Context()))
 			l, pulses := watchedIn(t, records)
-			eventually(t, "pulses", func() bool { return pulses() >= 2 })
+			eventually(t, "heartbeats", func() bool { return pulses() >= 2 })
 
 			old.Kill()
 			old.Start()
 			before := pulses()
-			eventually(t, "pulses after the restart", func() bool { return pulses() >= before+2 })
+			eventually(t, "heartbeats after the restart", func() bool { return pulses() >= before+2 })
 			select {
 			case loss := <-l.losses:
 				t.Errorf("after a restart: got %v, want no loss", loss)
@@ -138,7 +138,7 @@ func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *
 			select {
 			case loss := <-l.losses:
 				if loss.Missing < 2 || !loss.Replaced {
-					t.Errorf("got %+v, want missing pulses and another server", loss)
+					t.Errorf("got %+v, want missing heartbeats and another server", loss)
 				}
 			case <-time.After(30 * time.Second):
 				t.Error("the failover was not told")

@@ -18,36 +18,36 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// lookout is a listener that watches servers, and the losses that it saw.
-type lookout struct {
+// lossObserver is a listener that watches servers, and the losses that it saw.
+type lossObserver struct {
 	*listener.DedupConcurrentListener
 	client  redis.UniversalClient
-	records *countedPulses
+	records *heartbeatCounter
 	losses  chan seenLoss
 }
 
-// seenLoss is a loss, and how many pulses had been answered when it was seen.
+// seenLoss is a loss, and how many heartbeats had been answered when it was seen.
 type seenLoss struct {
 	dedup.Loss
 	answered int64
 }
 
-func (l *lookout) Observe(context.Context, dedup.Event) {}
+func (l *lossObserver) Observe(context.Context, dedup.Event) {}
 
-func (l *lookout) ObserveLoss(_ context.Context, loss dedup.Loss) {
+func (l *lossObserver) ObserveLoss(_ context.Context, loss dedup.Loss) {
 	l.losses <- seenLoss{loss, l.records.answered.Load()}
 }
 
 // watchedOver starts the watch of a store over client, and returns when it has had
-// some pulses answered.
-func watchedOver(t *testing.T, client redis.UniversalClient) *lookout {
+// some heartbeats answered.
+func watchedOver(t *testing.T, client redis.UniversalClient) *lossObserver {
 	t.Helper()
 	t.Cleanup(func() { client.Close() })
 	records, err := redisstore.New(client, redisstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lookout{client: client, records: countPulses(records), losses: make(chan seenLoss, 100)}
+	l := &lossObserver{client: client, records: countHeartbeats(records), losses: make(chan seenLoss, 100)}
 	l.DedupConcurrentListener, err = listener.NewDedupConcurrentListener("billing", l.records, listener.Options{
 		Key: key.Keys(), Guard: dedup.Options{Observer: l, Logger: slog.New(slog.DiscardHandler)},
 	})
@@ -62,12 +62,12 @@ func watchedOver(t *testing.T, client redis.UniversalClient) *lookout {
 		}
 	})
 	t.Cleanup(func() { cancel(); running.Wait() })
-	l.pulses(t, 3)
+	l.awaitHeartbeats(t, 3)
 	return l
 }
 
-// pulses waits until a server remembers pulse n, or a later one.
-func (l *lookout) pulses(t *testing.T, n int64) {
+// awaitHeartbeats waits until a server remembers heartbeat n, or a later one.
+func (l *lossObserver) awaitHeartbeats(t *testing.T, n int64) {
 	t.Helper()
 	var latest atomic.Int64
 	look := func(ctx context.Context, server *redis.Client) error {
@@ -79,7 +79,7 @@ func (l *lookout) pulses(t *testing.T, n int64) {
 		}
 		return names.Err()
 	}
-	eventually(t, "pulses", func() bool {
+	eventually(t, "heartbeats", func() bool {
 		if cluster, ok := l.client.(*redis.ClusterClient); ok {
 			must(t, cluster.ForEachMaster(t.Context(), look))
 		} else {
@@ -92,21 +92,21 @@ func (l *lookout) pulses(t *testing.T, n int64) {
 // moment is when a store was back or lost records.
 type moment struct {
 	at       time.Time
-	answered int64 // pulses until then
+	answered int64 // heartbeats until then
 }
 
-func (l *lookout) now() moment { return moment{time.Now(), l.records.answered.Load()} }
+func (l *lossObserver) now() moment { return moment{time.Now(), l.records.answered.Load()} }
 
-// flagged waits for a loss and wants it to be seen by the second pulse that the
+// flagged waits for a loss and wants it to be seen by the second heartbeat that the
 // store answered since: the first may have been under way. How soon they are sent is
 // tested where time does not depend on the machine.
-func (l *lookout) flagged(t *testing.T, since moment) dedup.Loss {
+func (l *lossObserver) flagged(t *testing.T, since moment) dedup.Loss {
 	t.Helper()
 	select {
 	case loss := <-l.losses:
 		t.Logf("after %v: %v", time.Since(since.at).Round(time.Millisecond), loss.Loss)
 		if pulses := loss.answered - since.answered; pulses > 2 {
-			t.Errorf("flagged by pulse %d that was answered, want the second at the latest", pulses)
+			t.Errorf("flagged by heartbeat %d that was answered, want the second at the latest", pulses)
 		}
 		if l.Healthy() == nil {
 			t.Error("healthy, want the loss")
@@ -118,10 +118,10 @@ func (l *lookout) flagged(t *testing.T, since moment) dedup.Loss {
 	}
 }
 
-// quiet wants no loss while so many pulses more are answered.
-func (l *lookout) quiet(t *testing.T, pulses int64) {
+// quiet wants no loss while so many heartbeats more are answered.
+func (l *lossObserver) quiet(t *testing.T, pulses int64) {
 	t.Helper()
-	l.pulses(t, pulses)
+	l.awaitHeartbeats(t, pulses)
 	select {
 	case loss := <-l.losses:
 		t.Errorf("got %v, want no loss", loss)
@@ -150,7 +150,7 @@ func redisCluster(c *testserver.RedisCluster) *redis.ClusterClient {
 }
 
 // promoted waits until a replica is a master, and returns when that was.
-func (l *lookout) promoted(t *testing.T, replica *testserver.RedisServer) moment {
+func (l *lossObserver) promoted(t *testing.T, replica *testserver.RedisServer) moment {
 	t.Helper()
 	client := redisAt(replica.Addr())
 	defer client.Close()
@@ -172,7 +172,7 @@ func TestAFailoverIsFlagged(t *testing.T) {
 			if lagging { // a wrong password keeps it from coming back
 				must(t, replica.ConfigSet(t.Context(), "masterauth", "wrong").Err())
 				must(t, replica.Do(t.Context(), "client", "kill", "type", "master").Err())
-				l.pulses(t, 6)
+				l.awaitHeartbeats(t, 6)
 			}
 			set.Watch()
 			set.Master.Kill()
@@ -251,12 +251,12 @@ func TestSlotsThatMoveAreNoLoss(t *testing.T) {
 	defer to.Close()
 	ctx := t.Context()
 	fromID, toID := from.Do(ctx, "cluster", "myid").Val(), to.Do(ctx, "cluster", "myid").Val()
-	const slot = 0 // the first master's pulses are there
+	const slot = 0 // the first master's heartbeats are there
 	must(t, to.Do(ctx, "cluster", "setslot", slot, "importing", fromID).Err())
 	must(t, from.Do(ctx, "cluster", "setslot", slot, "migrating", toID).Err())
 	names := from.Do(ctx, "cluster", "getkeysinslot", slot, 10).Val().([]any)
 	if len(names) != 1 {
-		t.Fatalf("got the names %v in the slot, want that of a pulse", names)
+		t.Fatalf("got the names %v in the slot, want that of a heartbeat", names)
 	}
 	host, port, _ := strings.Cut(c.Masters[1].Addr(), ":")
 	must(t, from.Do(ctx, "migrate", host, port, names[0], 0, 1000).Err())

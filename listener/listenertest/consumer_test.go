@@ -61,7 +61,7 @@ func order(id string) *primitive.Message {
 	return primitive.NewMessage("orders", []byte(id)).WithKeys([]string{id})
 }
 
-func TestAnAnswerTellsTheFateOfTheMessage(t *testing.T) {
+func TestAnAnswerTellsTheDispositionOfTheMessage(t *testing.T) {
 	panics := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) { panic(errBoom) }
 	leaves := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		runtime.Goexit()
@@ -161,7 +161,7 @@ func TestTheCallbackGetsWhatTheClientGives(t *testing.T) {
 	}
 }
 
-func TestCopiesThatComeAtOnceRunOnce(t *testing.T) {
+func TestDuplicatesThatComeAtOnceRunOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := make(chan string, 10)
 		c, _ := listening(t, listener.Options{}, func(_ context.Context, m *primitive.MessageExt) error {

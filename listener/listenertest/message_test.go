@@ -54,7 +54,7 @@ func TestAMessageHasItsIdentity(t *testing.T) {
 	})
 }
 
-func TestARetryKeepsTheMessageAndMovesTheCopy(t *testing.T) {
+func TestARetryKeepsTheMessageAndChangesItsOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &listenertest.Consumer{Group: "billing"}
 		first := c.Message(order("7"))
@@ -87,7 +87,7 @@ func TestARetryKeepsTheMessageAndMovesTheCopy(t *testing.T) {
 	})
 }
 
-func TestAResendIsAnotherCopyWithTheSameID(t *testing.T) {
+func TestAResendIsAnotherDuplicateWithTheSameID(t *testing.T) {
 	var c listenertest.Consumer
 	m := order("7")
 	first, again, anew := c.Message(m), c.Message(m), c.Message(order("7"))

@@ -36,7 +36,7 @@ func nothing() error { return nil }
 
 const hour = time.Hour
 
-func TestPlacesAreNumbered(t *testing.T) {
+func TestFaultPointsAreNumbered(t *testing.T) {
 	var runs []string
 	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 		runs = append(runs, r.String())
@@ -176,7 +176,7 @@ func TestAPermanentErrorIsDead(t *testing.T) {
 
 // An account that takes the latest write as it comes is spoilt by an owner that
 // has lost its lease, unless it compares fences.
-func TestAFenceKeepsALateOwnerOut(t *testing.T) {
+func TestAFencingTokenKeepsALateOwnerOut(t *testing.T) {
 	for _, fenced := range []bool{true, false} {
 		err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 			w, owners, owner, highest := &world{Run: r}, 0, 0, int64(0)

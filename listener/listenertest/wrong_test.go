@@ -172,7 +172,7 @@ func TestEveryKindOfPointCatchesAWrongProgram(t *testing.T) {
 	}
 }
 
-func TestATestWithoutPlacesFails(t *testing.T) {
+func TestATestWithoutFaultPointsFails(t *testing.T) {
 	err := listenertest.TestCrashes(func(*listenertest.Run) error { return nil })
 	if err == nil {
 		t.Error("a test that tests nothing has passed")

@@ -16,7 +16,7 @@ import (
 // A consumer that returns gets what it had not finished and what has come since.
 // The first one leaves after a retry: the client that is shut down while it still
 // looks at its topics tells the broker once more that it is there.
-func playRestart(s *stage) {
+func playRestart(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	for i := range 4 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
@@ -53,7 +53,7 @@ func playRestart(s *stage) {
 }
 
 // A group that is new to a young topic gets everything, whatever it asks for.
-func playFirstStart(s *stage) {
+func playFirstStart(s *contractEnv) {
 	p := s.produceWith()
 	for i := range 3 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
@@ -109,7 +109,7 @@ func (h *holders) queues() map[string][]int {
 	return queues
 }
 
-func playRebalance(s *stage) {
+func playRebalance(s *contractEnv) {
 	p, h := s.produceWith(), &holders{of: map[int]string{}}
 	share := func(names ...string) {
 		s.t.Helper()
@@ -138,7 +138,7 @@ func playRebalance(s *stage) {
 
 // One queue: what is suspended comes again before what follows it, and goes to the
 // dead letters when it failed too often.
-func playOrderly(s *stage) {
+func playOrderly(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	for i := range 4 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithShardingKey("customer 7"))

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-func playSingle(s *stage) {
+func playSingle(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	rich := message(s.topic, "A-0", "two apples").WithTag("paid").WithShardingKey("customer 7")
 	rich.WithProperty("colour", "red")
@@ -29,7 +29,7 @@ func playSingle(s *stage) {
 	s.show(in.take(s.t, 5)...)
 }
 
-func playGoBatch(s *stage) {
+func playGoBatch(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	batch := []*primitive.Message{
 		message(s.topic, "A-0", "two apples").WithTag("paid"), message(s.topic, "A-1", "one pear"),
@@ -43,7 +43,7 @@ func playGoBatch(s *stage) {
 }
 
 // The Java client gives each message of a batch a UNIQ_KEY and the batch another.
-func playJavaBatch(s *stage) {
+func playJavaBatch(s *contractEnv) {
 	in := newInbox()
 	var batch []byte
 	for i := range 3 {
@@ -65,7 +65,7 @@ func playJavaBatch(s *stage) {
 	s.show(in.take(s.t, 3)...)
 }
 
-func playTags(s *stage) {
+func playTags(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	for i, tag := range []string{"paid", "", "shipped", "returned", "Paid", "paid || shipped", "paid"} {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithTag(tag))
@@ -79,7 +79,7 @@ func playTags(s *stage) {
 
 // A message is stored in its queue when its level's delay is over, whatever was
 // sent before it.
-func playDelayed(s *stage) {
+func playDelayed(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	for _, level := range []int{3, 1, 2, 0} {
 		m := message(s.topic, fmt.Sprint("level ", level), "").WithDelayTimeLevel(level)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-func playLocks(s *stage) {
+func playLocks(s *contractEnv) {
 	say := func(what string, r rmqtest.Request, client string, queues ...int) {
 		s.t.Helper()
 		var set []any
@@ -42,7 +42,7 @@ func playLocks(s *stage) {
 	say("two gets that", remoting.LockQueues, "two", 0, 1)
 }
 
-func playOffsets(s *stage) {
+func playOffsets(s *contractEnv) {
 	show := func(what string) {
 		s.t.Helper()
 		answer := s.ask(remoting.QueryOffset, s.about(), nil)
@@ -73,7 +73,7 @@ func playOffsets(s *stage) {
 	show("after the commit")
 }
 
-func (s *stage) pulling(from int, more ...string) map[string]string {
+func (s *contractEnv) pulling(from int, more ...string) map[string]string {
 	return s.about(append([]string{
 		"queueOffset", strconv.Itoa(from), "maxMsgNums", "32", "sysFlag", "4", "commitOffset", "0",
 		"suspendTimeoutMillis", "0", "subscription", "*", "subVersion", "0", "expressionType", "TAG",
@@ -81,7 +81,7 @@ func (s *stage) pulling(from int, more ...string) map[string]string {
 }
 
 // beat makes the group have a member for the rest of the scenario.
-func (s *stage) beat() {
+func (s *contractEnv) beat() {
 	s.t.Helper()
 	beat := map[string]any{"clientID": "127.0.0.1@" + s.group, "consumerDataSet": []any{map[string]any{
 		"groupName": s.group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
@@ -92,7 +92,7 @@ func (s *stage) beat() {
 	s.say("heartbeat: code %d", dialTo(s.t, s.broker).ask(rmqtest.Heartbeat, nil, asJSON(s.t, beat)).Code)
 }
 
-func playPulls(s *stage) {
+func playPulls(s *contractEnv) {
 	pull := func(what string, from int, more ...string) {
 		s.t.Helper()
 		answer := s.ask(rmqtest.PullMessage, s.pulling(from, more...), nil)
@@ -123,7 +123,7 @@ func playPulls(s *stage) {
 	s.say("members: %s", strings.ReplaceAll(string(s.ask(remoting.ConsumerIDs, s.about(), nil).Body), " ", ""))
 }
 
-func playRefusals(s *stage) {
+func playRefusals(s *contractEnv) {
 	born := strconv.FormatInt(time.Now().UnixMilli(), 10)
 	sending := func(more ...string) map[string]string {
 		return s.about(append([]string{
@@ -179,7 +179,7 @@ func creating(topic string) map[string]string {
 		"topicFilterType", "SINGLE_TAG", "topicSysFlag", "0", "order", "false")
 }
 
-func playNewTopics(s *stage) {
+func playNewTopics(s *contractEnv) {
 	show := func(what, topic string) {
 		s.t.Helper()
 		answer := dialTo(s.t, s.nameServer).ask(rmqtest.GetRoute, fields("topic", topic), nil)

@@ -13,7 +13,7 @@ import (
 
 // Every kind of message fails three times: sent back at the level that the broker
 // chooses, then at one of the consumer's choice, then to the dead letters.
-func playRetries(s *stage) {
+func playRetries(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	single := message(s.topic, "single", "two apples").WithTag("paid")
 	single.WithProperty("colour", "red")
@@ -30,7 +30,7 @@ func playRetries(s *stage) {
 	in.wantNone(s.t)
 }
 
-func playRejected(s *stage) {
+func playRejected(s *contractEnv) {
 	p, in := s.produceWith(), newInbox()
 	send(s.t, p, message(s.topic, "A-0", "two apples"))
 	s.consume(in.reject(-1))
@@ -43,7 +43,7 @@ func playRejected(s *stage) {
 // The broker notes late how a transaction ended. Until then it asks about it, even
 // if the producer has told, and each answer delivers the message once more. That
 // is left to chance, so that only the first copies are in the trace.
-func playTransactions(s *stage) {
+func playTransactions(s *contractEnv) {
 	in, k := newInbox(), steadyBank{&bank{first: map[string]primitive.LocalTransactionState{
 		"committed": primitive.CommitMessageState, "rolled back": primitive.RollbackMessageState,
 		"unknown": primitive.UnkonwnState,
@@ -76,7 +76,7 @@ func (k steadyBank) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 	return primitive.CommitMessageState
 }
 
-func (s *stage) startBank(k primitive.TransactionListener) rocketmq.TransactionProducer {
+func (s *contractEnv) startBank(k primitive.TransactionListener) rocketmq.TransactionProducer {
 	s.t.Helper()
 	p, err := producer.NewTransactionProducer(k, producer.WithNameServer(primitive.NamesrvAddr{s.nameServer}),
 		producer.WithGroupName(s.group+"-bank"), producer.WithInstanceName(instance()))

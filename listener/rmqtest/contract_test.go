@@ -19,7 +19,7 @@ var record = flag.Bool("record", false, "write testdata/contract anew, as the br
 type scenario struct {
 	name   string
 	queues int // of its topic
-	play   func(*stage)
+	play   func(*contractEnv)
 	races  string // what of the client races with itself then, if anything
 }
 
@@ -121,7 +121,7 @@ func (s scenario) trace(t *testing.T, nameServer string, levels []time.Duration)
 	if s.races != "" {
 		skipRacyClient(t, s.races)
 	}
-	stage := newStage(t, nameServer, levels, s.queues)
+	stage := newContractEnv(t, nameServer, levels, s.queues)
 	s.play(stage)
 	return stage.lines
 }

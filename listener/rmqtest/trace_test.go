@@ -13,14 +13,14 @@ import (
 
 // say adds a line to the trace. The names of the scenario's topic and group, which
 // are new each time, are replaced.
-func (s *stage) say(format string, args ...any) {
+func (s *contractEnv) say(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	s.lines = append(s.lines, strings.NewReplacer(s.topic, "TOPIC", s.group, "GROUP").Replace(line))
 }
 
 // id replaces an id by its number, in the order in which ids are met: equal ids
 // stay equal and different ones different.
-func (s *stage) id(v string) string {
+func (s *contractEnv) id(v string) string {
 	if v == "" {
 		return "none"
 	}
@@ -32,7 +32,7 @@ func (s *stage) id(v string) string {
 
 // show tells what messages the client was given, in the order of their keys and
 // deliveries.
-func (s *stage) show(msgs ...*primitive.MessageExt) {
+func (s *contractEnv) show(msgs ...*primitive.MessageExt) {
 	for _, m := range inOrder(msgs) {
 		s.showMessage(m)
 	}
@@ -47,7 +47,7 @@ func inOrder(msgs []*primitive.MessageExt) []*primitive.MessageExt {
 	})
 }
 
-func (s *stage) showMessage(m *primitive.MessageExt) {
+func (s *contractEnv) showMessage(m *primitive.MessageExt) {
 	s.say("message %s, delivery %d", m.GetKeys(), m.ReconsumeTimes)
 	s.say("  topic %s, in queue %d of %s at %s", m.Topic, m.Queue.QueueId, m.Queue.Topic, s.place(m))
 	s.say("  id %s, offset id %s, transaction %s", s.id(m.MsgId), s.id(m.OffsetMsgId), s.id(m.TransactionId))
@@ -62,7 +62,7 @@ func (s *stage) showMessage(m *primitive.MessageExt) {
 }
 
 // place is where in its queue a message is, unless that is left to chance.
-func (s *stage) place(m *primitive.MessageExt) string {
+func (s *contractEnv) place(m *primitive.MessageExt) string {
 	if m.Queue.Topic != s.topic || m.GetProperty(primitive.PropertyTransactionPrepared) != "" {
 		return "some place"
 	}
@@ -70,7 +70,7 @@ func (s *stage) place(m *primitive.MessageExt) string {
 }
 
 // property masks what differs from broker to broker and from time to time.
-func (s *stage) property(name, value string) string {
+func (s *contractEnv) property(name, value string) string {
 	switch name {
 	case primitive.PropertyUniqueClientMessageIdKeyIndex, primitive.PropertyOriginMessageId, "__transactionId__":
 		return s.id(value)
@@ -82,7 +82,7 @@ func (s *stage) property(name, value string) string {
 	return value
 }
 
-func (s *stage) isPlaceOf(m *primitive.MessageExt) bool {
+func (s *contractEnv) isPlaceOf(m *primitive.MessageExt) bool {
 	place, err := primitive.UnmarshalMsgID([]byte(m.OffsetMsgId))
 	return err == nil && fmt.Sprintf("%s:%d", place.Addr, place.Port) == s.broker &&
 		place.Offset == m.CommitLogOffset && m.StoreHost == s.broker
@@ -96,7 +96,7 @@ func short(body []byte) string {
 }
 
 // showSent tells what a producer was told.
-func (s *stage) showSent(what string, r *primitive.SendResult) {
+func (s *contractEnv) showSent(what string, r *primitive.SendResult) {
 	var offsetIDs []string
 	for id := range strings.SplitSeq(r.OffsetMsgID, ",") {
 		offsetIDs = append(offsetIDs, s.id(id))

@@ -22,8 +22,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// oracle is a store that tells of one record.
-type oracle struct {
+// fakeStore is a store that tells of one record.
+type fakeStore struct {
 	*memstore.Store
 	token  store.Owner // of the latest transaction
 	commit error       // what becomes of it
@@ -31,13 +31,13 @@ type oracle struct {
 	asked  []store.Key
 }
 
-func (o *oracle) Transact(ctx context.Context, r store.TxRequest,
+func (o *fakeStore) Transact(ctx context.Context, r store.TxRequest,
 	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	o.token = r.Owner
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, errors.Join(do(ctx, nil, 1), o.commit)
 }
 
-func (o *oracle) Get(ctx context.Context, k store.Key) (store.Record, error) {
+func (o *fakeStore) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	o.asked = append(o.asked, k)
 	return o.get(ctx, k)
 }
@@ -46,7 +46,7 @@ func (o *oracle) Get(ctx context.Context, k store.Key) (store.Record, error) {
 type fixture struct {
 	*txmsg.Publisher
 	l       *listener.DedupConcurrentListener
-	records *oracle
+	records *fakeStore
 	log     bytes.Buffer
 }
 
@@ -56,7 +56,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &fixture{records: &oracle{Store: mem}}
+	b := &fixture{records: &fakeStore{Store: mem}}
 	b.l, err = listener.NewDedupConcurrentListener("shop", b.records, listener.Options{
 		Key:   key.Keys(),
 		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&b.log, nil))},
@@ -65,7 +65,7 @@ func newFixture(t *testing.T) *fixture {
 		b.Publisher, err = txmsg.New(b.l)
 	}
 	if err == nil {
-		err = b.Start(t.Context(), &local{listener: b}, "next")
+		err = b.Start(t.Context(), &fakeProducer{listener: b}, "next")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -73,9 +73,9 @@ func newFixture(t *testing.T) *fixture {
 	return b
 }
 
-// local is a producer whose broker takes every half. Its end is what the listener
+// fakeProducer is a producer whose broker takes every half. Its end is what the listener
 // has answered.
-type local struct {
+type fakeProducer struct {
 	listener primitive.TransactionListener
 	startErr error
 	sendErr  error
@@ -86,14 +86,14 @@ type local struct {
 	ends   []primitive.LocalTransactionState
 }
 
-func (p *local) Shutdown() error { return nil }
+func (p *fakeProducer) Shutdown() error { return nil }
 
-func (p *local) Start() error {
+func (p *fakeProducer) Start() error {
 	p.started = true
 	return p.startErr
 }
 
-func (p *local) SendMessageInTransaction(
+func (p *fakeProducer) SendMessageInTransaction(
 	_ context.Context, m *primitive.Message,
 ) (*primitive.TransactionSendResult, error) {
 	if p.sendErr != nil {
@@ -112,7 +112,7 @@ func (p *local) SendMessageInTransaction(
 // half has a step send one message and returns what the broker would ask about.
 func (b *fixture) half(t *testing.T, key string) *primitive.MessageExt {
 	t.Helper()
-	p := &local{listener: b}
+	p := &fakeProducer{listener: b}
 	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{primitive.NewMessage("next", []byte("body"))}, nil
 	}))
@@ -236,7 +236,7 @@ func TestMessagesOfOthersAreLeftToThem(t *testing.T) {
 func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	p := &local{listener: b}
+	p := &fakeProducer{listener: b}
 	if err := b.Start(t.Context(), p, "next", "other"); err != nil || !p.started {
 		t.Fatalf("got %v, started %v", err, p.started)
 	}
@@ -253,7 +253,7 @@ func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 	if b.log.Len() > 0 || len(b.records.asked) > 0 {
 		t.Errorf("got the log %s and questions about %v, want neither", b.log.String(), b.records.asked)
 	}
-	for name, broken := range map[string]*local{
+	for name, broken := range map[string]*fakeProducer{
 		"does not start": {listener: b, startErr: errBoom}, "does not send": {listener: b, sendErr: errBoom},
 	} {
 		if err := b.Start(t.Context(), broken, "next"); !errors.Is(err, errBoom) {
@@ -267,8 +267,8 @@ func TestAStartThatCannotBeRightIsRefused(t *testing.T) {
 	b, other := newFixture(t), newFixture(t)
 	for want, err := range map[string]error{
 		"the producer is nil": b.Start(t.Context(), nil, "next"),
-		"no topics":           b.Start(t.Context(), &local{listener: b}),
-		"this is not the listener of the producer": b.Start(t.Context(), &local{listener: other}, "next"),
+		"no topics":           b.Start(t.Context(), &fakeProducer{listener: b}),
+		"this is not the listener of the producer": b.Start(t.Context(), &fakeProducer{listener: other}, "next"),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -279,7 +279,7 @@ func TestAStartThatCannotBeRightIsRefused(t *testing.T) {
 func TestATopicThatStartWasNotGivenIsWarnedOfOnce(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	p := sender(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
+	p := producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
 		b.ExecuteLocalTransaction(m)
 		return &primitive.TransactionSendResult{}, nil
 	})
@@ -322,7 +322,7 @@ func FuzzTxID(f *testing.F) {
 func TestAKeyThatFitsIntoNoPropertySendsNothing(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	p := &local{listener: b}
+	p := &fakeProducer{listener: b}
 	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 	}))
@@ -334,7 +334,7 @@ func TestAKeyThatFitsIntoNoPropertySendsNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyAStoreThatTransactsAndReadsHandsOver(t *testing.T) {
+func TestNewNeedsAStoreWithTransactionsAndReads(t *testing.T) {
 	t.Parallel()
 	mem, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -348,7 +348,7 @@ func TestOnlyAStoreThatTransactsAndReadsHandsOver(t *testing.T) {
 		"no records to read": {struct {
 			store.Store
 			store.Transactor
-		}{mem, &oracle{}}, nil},
+		}{mem, &fakeStore{}}, nil},
 	} {
 		l, err := listener.NewDedupConcurrentListener("shop", c.records, listener.Options{Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}})
 		if err != nil {

@@ -14,14 +14,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// deaf is a producer whose broker never answers.
-type deaf struct{}
+// hangingProducer is a producer whose broker never answers.
+type hangingProducer struct{}
 
-func (deaf) Shutdown() error { return nil }
+func (hangingProducer) Shutdown() error { return nil }
 
-func (deaf) Start() error { return nil }
+func (hangingProducer) Start() error { return nil }
 
-func (deaf) SendMessageInTransaction(
+func (hangingProducer) SendMessageInTransaction(
 	ctx context.Context, _ *primitive.Message,
 ) (*primitive.TransactionSendResult, error) {
 	<-ctx.Done()
@@ -29,7 +29,7 @@ func (deaf) SendMessageInTransaction(
 }
 
 // A bubble wants every goroutine to have ended.
-func TestStepsThatFailLeaveNothingBehind(t *testing.T) {
+func TestFailingHandlersLeakNoGoroutines(t *testing.T) {
 	t.Parallel()
 	next := func(n int) []*primitive.Message {
 		all := make([]*primitive.Message, n)
@@ -39,7 +39,7 @@ func TestStepsThatFailLeaveNothingBehind(t *testing.T) {
 		return all
 	}
 	for name, c := range map[string]struct {
-		send   sender
+		send   producerFunc
 		next   []*primitive.Message
 		result error
 	}{
@@ -65,14 +65,14 @@ func TestStepsThatFailLeaveNothingBehind(t *testing.T) {
 	}
 }
 
-func TestAMessageThatTheBrokerWouldDropFailsTheStepBeforeItsCommit(t *testing.T) {
+func TestAMessageThatTheBrokerWouldDropFailsTheHandlerBeforeItsCommit(t *testing.T) {
 	t.Parallel()
 	for name, value := range map[string]string{
 		"DELAY": "3", "TIMER_DELIVER_MS": "1900000000000", "TIMER_DELAY_SEC": "60", "TIMER_DELAY_MS": "60000",
 		"__STARTDELIVERTIME": "1900000000000", "separator": "a\x02b", "large": strings.Repeat("x", 32<<10-100),
 	} {
 		b := newFixture(t)
-		p := &local{listener: b}
+		p := &fakeProducer{listener: b}
 		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			m := primitive.NewMessage("next", []byte("cancel if unpaid"))
 			m.WithProperty(name, value)
@@ -89,7 +89,7 @@ func TestMessagesBesideAnErrorAreNotSent(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []error{errBoom, dedup.AlreadyDone(errBoom), dedup.Permanent(errBoom)} {
 		b := newFixture(t)
-		p := &local{listener: b}
+		p := &fakeProducer{listener: b}
 		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, failure
 		}))
@@ -100,7 +100,7 @@ func TestMessagesBesideAnErrorAreNotSent(t *testing.T) {
 }
 
 // A step around steps may do better or worse than they.
-func TestAHandlerMayTakeSeveralStepsAndFailAfterThem(t *testing.T) {
+func TestAHandlerMaySendSeveralTimesAndFailAfterwards(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		failure error
@@ -114,7 +114,7 @@ func TestAHandlerMayTakeSeveralStepsAndFailAfterThem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newFixture(t)
-			p := &local{listener: b}
+			p := &fakeProducer{listener: b}
 			step := b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 				return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 			})
@@ -136,11 +136,11 @@ func TestAHandlerMayTakeSeveralStepsAndFailAfterThem(t *testing.T) {
 	}
 }
 
-func TestAStepThatWaitsForTheBrokerEndsWithItsDelivery(t *testing.T) {
+func TestAHandlerThatWaitsForTheBrokerEndsWithItsDelivery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
-		cb := b.l.Tx(b.Wrap(deaf{}, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
+		cb := b.l.Tx(b.Wrap(hangingProducer{}, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 		}))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -25,7 +25,7 @@ func TestTheBrokerIsToldHowATransactionEnded(t *testing.T) {
 		if class != 0 {
 			b.records.commit = &store.Error{Driver: "test", Op: "transact", Class: class, Err: errBoom}
 		}
-		p := &local{listener: b}
+		p := &fakeProducer{listener: b}
 		cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 		}))
@@ -37,7 +37,7 @@ func TestTheBrokerIsToldHowATransactionEnded(t *testing.T) {
 }
 
 // A message that a step has not sent is nobody's transaction.
-func TestAMessageOfNoStepIsRolledBack(t *testing.T) {
+func TestAMessageOfAnotherSenderIsRolledBack(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	if got := b.ExecuteLocalTransaction(primitive.NewMessage("next", nil)); got != primitive.RollbackMessageState {
@@ -45,20 +45,20 @@ func TestAMessageOfNoStepIsRolledBack(t *testing.T) {
 	}
 }
 
-// sender is a producer that does with a half what it is told to.
-type sender func(*primitive.Message) (*primitive.TransactionSendResult, error)
+// producerFunc is a producer that does with a half what it is told to.
+type producerFunc func(*primitive.Message) (*primitive.TransactionSendResult, error)
 
-func (s sender) Shutdown() error { return nil }
+func (s producerFunc) Shutdown() error { return nil }
 
-func (s sender) Start() error { return nil }
+func (s producerFunc) Start() error { return nil }
 
-func (s sender) SendMessageInTransaction(
+func (s producerFunc) SendMessageInTransaction(
 	_ context.Context, m *primitive.Message,
 ) (*primitive.TransactionSendResult, error) {
 	return s(m)
 }
 
-func TestAHalfThatGoesWrongFailsItsStep(t *testing.T) {
+func TestAFailedHalfMessageFailsItsHandler(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		send func(*fixture, *primitive.Message) (*primitive.TransactionSendResult, error)
@@ -95,7 +95,7 @@ func TestAHalfThatGoesWrongFailsItsStep(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				b := newFixture(t)
-				p := sender(func(m *primitive.Message) (*primitive.TransactionSendResult, error) { return c.send(b, m) })
+				p := producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) { return c.send(b, m) })
 				cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 					return []*primitive.Message{primitive.NewMessage("next", nil), order("next", "last")}, nil
 				}))
@@ -110,10 +110,10 @@ func TestAHalfThatGoesWrongFailsItsStep(t *testing.T) {
 	}
 }
 
-func TestAStepOutsideOfATransactionFails(t *testing.T) {
+func TestAHandlerOutsideOfATransactionFails(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	var h listener.TxHandler = b.Wrap(&local{listener: b},
+	var h listener.TxHandler = b.Wrap(&fakeProducer{listener: b},
 		func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 			return []*primitive.Message{primitive.NewMessage("next", nil)}, nil
 		})
@@ -124,10 +124,10 @@ func TestAStepOutsideOfATransactionFails(t *testing.T) {
 
 // A message that a handler returns stays as it is: what the client writes into it
 // would tie the next one to the same transaction.
-func TestTheMessagesOfAStepStayAsTheyAre(t *testing.T) {
+func TestTheMessagesOfAHandlerStayAsTheyAre(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	p := &local{listener: b}
+	p := &fakeProducer{listener: b}
 	kept := primitive.NewMessage("next", []byte("body")).WithKeys([]string{"A-1"}).WithTag("paid")
 	kept.Flag, kept.Queue = 7, &primitive.MessageQueue{QueueId: 3}
 	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {

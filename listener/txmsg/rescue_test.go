@@ -32,7 +32,7 @@ func (b *fixture) finds(r store.Record, err error) {
 	b.records.get = func(context.Context, store.Key) (store.Record, error) { return r, err }
 }
 
-func TestACommittedMessageThatWasGivenUpIsPublishedAsTheStepReturnedIt(t *testing.T) {
+func TestACommittedMessageThatWasGivenUpIsPublishedAsTheHandlerReturnedIt(t *testing.T) {
 	t.Parallel()
 	b, p := newFixture(t), &producer{}
 	m := b.givenUp(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestAStepHandsOverExactlyWhatItHasBooked(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+func TestTxMsgPublishesExactlyWhatWasCommitted(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
 		c := newChain(t, on)
 		c.ships()
 		var runs atomic.Int32
@@ -43,8 +43,8 @@ func TestAStepHandsOverExactlyWhatItHasBooked(t *testing.T) {
 	})
 }
 
-func TestAStepMayHandOverSeveralMessagesOrNone(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
+func TestTxMsgHandlerMayReturnSeveralMessagesOrNone(t *testing.T) {
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		c := newChain(t, on)
 		c.ships()
 		c.books(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
@@ -67,8 +67,8 @@ func TestAStepMayHandOverSeveralMessagesOrNone(t *testing.T) {
 }
 
 // The answer to the broker may be lost, and then it asks.
-func TestAStepWhoseAnswerIsLostIsAskedFor(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
+func TestTxMsgLostOutcomeIsRecoveredByACheckBack(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
 		c := newChain(t, on)
 		c.ships()
 		c.books(c.book, true)
@@ -82,7 +82,7 @@ func TestAStepWhoseAnswerIsLostIsAskedFor(t *testing.T) {
 	})
 }
 
-func TestACommitThatFailsOrWhoseAnswerIsLostHandsOverOnce(t *testing.T) {
+func TestTxMsgIsPublishedOnceAfterAFailedOrUnknownCommit(t *testing.T) {
 	for name, c := range map[string]struct {
 		class  store.ErrorClass
 		after  bool // the commit has happened
@@ -94,7 +94,7 @@ func TestACommitThatFailsOrWhoseAnswerIsLostHandsOverOnce(t *testing.T) {
 		"committed, but it was silent": {0, true, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onBrokers(t, func(t *testing.T, on stage) {
+			onBrokers(t, func(t *testing.T, on brokerKind) {
 				chain := newChain(t, on)
 				var failed atomic.Bool
 				fail := func() error {
@@ -104,9 +104,9 @@ func TestACommitThatFailsOrWhoseAnswerIsLostHandsOverOnce(t *testing.T) {
 					return &store.Error{Driver: "test", Op: "transact", Class: c.class, Err: errBoom}
 				}
 				none := func() error { return nil }
-				b := brittle{chain.records, fail, none}
+				b := txFaultStore{chain.records, fail, none}
 				if c.after {
-					b = brittle{chain.records, none, fail}
+					b = txFaultStore{chain.records, none, fail}
 				}
 				chain.records = b
 				chain.books(chain.book, false)
@@ -122,7 +122,7 @@ func TestACommitThatFailsOrWhoseAnswerIsLostHandsOverOnce(t *testing.T) {
 	}
 }
 
-func TestAStepIsNotCommittedBeforeTheBrokerHasItsMessage(t *testing.T) {
+func TestTxMsgIsNotCommittedBeforeTheBrokerHasTheMessage(t *testing.T) {
 	t.Parallel()
 	c := newChain(t, inProcess)
 	c.ships()

@@ -13,7 +13,7 @@ import (
 // Messages come in all the time while the store is away for several times as long
 // as one of them may be held. It is not parallel: it measures time, at the pace of
 // the real broker.
-func TestALongOutageUnderHoldLosesNothingAndCostsFewRetries(t *testing.T) {
+func TestALongOutageLosesNothingAndCostsFewRetries(t *testing.T) {
 	d := soakTime(t, "DEDUP_TEST_OUTAGE")
 	for kind := range breakables {
 		t.Run(kind, func(t *testing.T) { surviveOutage(t, d, kind) })
@@ -22,7 +22,7 @@ func TestALongOutageUnderHoldLosesNothingAndCostsFewRetries(t *testing.T) {
 
 // surviveOutage is an outage of d of a store of one of breakables.
 func surviveOutage(t *testing.T, d time.Duration, kind string) {
-	s := newScene(t, realBroker, 4)
+	s := newEnv(t, realBroker, 4)
 	server := breakables[kind].start(t)
 	breakables[kind].keep(s, server.Addr())
 	o := listener.Options{
@@ -64,7 +64,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 
 // drainsIn wants m to leave within limit although the store is away, with nothing
 // left that runs or is held. What ended when the store went may be unrecorded.
-func (s *scene) drainsIn(m *member, limit time.Duration) (took time.Duration) {
+func (s *testEnv) drainsIn(m *member, limit time.Duration) (took time.Duration) {
 	s.t.Helper()
 	began := time.Now()
 	err := m.drain(limit)
@@ -79,11 +79,11 @@ func (m *member) held() int { return m.Stats().WaitingForStore }
 
 // inside are the bodies that were delivered to other members than left, and how
 // often, where not every delivery has its outcome yet.
-func (l *ledger) inside(left string) map[string]int {
+func (l *recorder) inside(left string) map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	inside := map[string]int{}
-	for body, all := range l.sightings {
+	for body, all := range l.seen {
 		for _, one := range all {
 			if one.by == left {
 				inside[body] = -len(all) // it may wait at the gate for ever
@@ -95,7 +95,7 @@ func (l *ledger) inside(left string) map[string]int {
 		inside[e.Key.ID]--
 	}
 	for body, open := range inside {
-		if inside[body] = len(l.sightings[body]); open <= 0 {
+		if inside[body] = len(l.seen[body]); open <= 0 {
 			delete(inside, body)
 		}
 	}
@@ -103,7 +103,7 @@ func (l *ledger) inside(left string) map[string]int {
 }
 
 // settled reports whether each body has that many outcomes.
-func (l *ledger) settled(deliveries map[string]int) bool {
+func (l *recorder) settled(deliveries map[string]int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	outcomes := map[string]int{}
@@ -119,11 +119,11 @@ func (l *ledger) settled(deliveries map[string]int) bool {
 }
 
 // retries is the largest number of retries that one of bodies has cost.
-func (l *ledger) retries(bodies []string) (most int32) {
+func (l *recorder) retries(bodies []string) (most int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, body := range bodies {
-		for _, one := range l.sightings[body] {
+		for _, one := range l.seen[body] {
 			most = max(most, one.reconsumed)
 		}
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// ledger notes what happens to messages, by their bodies, where no store can
+// recorder notes what happens to messages, by their bodies, where no store can
 // tell it what to write.
-type ledger struct {
-	mu        sync.Mutex // guards what follows
-	started   map[string][]*run
-	sightings map[string][]sighting
-	events    []dedup.Event
-	overlaps  []string // bodies of which two runs were on at once
+type recorder struct {
+	mu       sync.Mutex // guards what follows
+	started  map[string][]*run
+	seen     map[string][]seenDelivery
+	events   []dedup.Event
+	overlaps []string // bodies of which two runs were on at once
 }
 
 // run is one call of a handler.
@@ -32,8 +32,8 @@ type run struct {
 	finished     bool      // it returned no error
 }
 
-// sighting is one delivery by the client.
-type sighting struct {
+// seenDelivery is one delivery by the client.
+type seenDelivery struct {
 	by         string
 	at         time.Time
 	reconsumed int32
@@ -42,7 +42,7 @@ type sighting struct {
 }
 
 // counted is h with its runs noted.
-func (l *ledger) counted(by string, h listener.Handler) listener.Handler {
+func (l *recorder) counted(by string, h listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) (err error) {
 		r, returned := l.begin(by, string(m.Body)), false
 		defer func() { l.end(r, returned && err == nil) }()
@@ -52,7 +52,7 @@ func (l *ledger) counted(by string, h listener.Handler) listener.Handler {
 	}
 }
 
-func (l *ledger) begin(by, body string) *run {
+func (l *recorder) begin(by, body string) *run {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.started == nil {
@@ -66,14 +66,14 @@ func (l *ledger) begin(by, body string) *run {
 	return r
 }
 
-func (l *ledger) end(r *run, finished bool) {
+func (l *recorder) end(r *run, finished bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.ended, r.finished = time.Now(), finished
 }
 
 // Observe notes an event of the engine.
-func (l *ledger) Observe(_ context.Context, e dedup.Event) {
+func (l *recorder) Observe(_ context.Context, e dedup.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.events = append(l.events, e)
@@ -82,29 +82,29 @@ func (l *ledger) Observe(_ context.Context, e dedup.Event) {
 // watched is a subscriber that notes what the client delivers.
 type watched struct {
 	listener.Subscriber
-	ledger *ledger
+	ledger *recorder
 	by     string
 }
 
-// Subscribe puts the ledger between the client and f.
+// Subscribe puts the recorder between the client and f.
 func (w watched) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
 	return w.Subscriber.Subscribe(topic, selector, w.ledger.watching(w.by, f))
 }
 
-func (l *ledger) watching(by string, cb listener.Callback) listener.Callback {
+func (l *recorder) watching(by string, cb listener.Callback) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		var topics []string
 		for _, m := range msgs {
 			topics = append(topics, m.Topic)
 		}
 		l.mu.Lock()
-		if l.sightings == nil {
-			l.sightings = map[string][]sighting{}
+		if l.seen == nil {
+			l.seen = map[string][]seenDelivery{}
 		}
 		for _, m := range msgs {
-			l.sightings[string(m.Body)] = append(l.sightings[string(m.Body)],
-				sighting{by, time.Now(), m.ReconsumeTimes, m.Queue.Topic, topics})
+			l.seen[string(m.Body)] = append(l.seen[string(m.Body)],
+				seenDelivery{by, time.Now(), m.ReconsumeTimes, m.Queue.Topic, topics})
 		}
 		l.mu.Unlock()
 		return cb(ctx, msgs...)
@@ -112,21 +112,21 @@ func (l *ledger) watching(by string, cb listener.Callback) listener.Callback {
 }
 
 // runs is how many runs of body have begun.
-func (l *ledger) runs(body string) int {
+func (l *recorder) runs(body string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.started[body])
 }
 
 // deliveries are those of body so far, in order.
-func (l *ledger) deliveries(body string) []sighting {
+func (l *recorder) deliveries(body string) []seenDelivery {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.sightings[body])
+	return slices.Clone(l.seen[body])
 }
 
 // find returns the events so far that are as described.
-func (l *ledger) find(is func(dedup.Event) bool) (found []dedup.Event) {
+func (l *recorder) find(is func(dedup.Event) bool) (found []dedup.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.events {
@@ -137,7 +137,7 @@ func (l *ledger) find(is func(dedup.Event) bool) (found []dedup.Event) {
 	return found
 }
 
-func (l *ledger) count(is func(dedup.Event) bool) int { return len(l.find(is)) }
+func (l *recorder) count(is func(dedup.Event) bool) int { return len(l.find(is)) }
 
 func outcome(o dedup.Outcome) func(dedup.Event) bool {
 	return func(e dedup.Event) bool { return e.Outcome == o }
@@ -150,7 +150,7 @@ func because(err error) func(dedup.Event) bool {
 func acknowledged(e dedup.Event) bool { return e.Outcome.Finished() }
 
 // runsOf counts the runs of a member, and those that are still on.
-func (l *ledger) runsOf(m *member) (begun, on int) {
+func (l *recorder) runsOf(m *member) (begun, on int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, runs := range l.started {
@@ -169,7 +169,7 @@ func (l *ledger) runsOf(m *member) (begun, on int) {
 
 // tally counts the bodies without a finished run and the finished runs beyond
 // the first of a body.
-func (l *ledger) tally(bodies []string) (lost, extra int) {
+func (l *recorder) tally(bodies []string) (lost, extra int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, body := range bodies {
@@ -189,7 +189,7 @@ func (l *ledger) tally(bodies []string) (lost, extra int) {
 
 // wantRuns wants every body to have had n runs, of which one finished, and no
 // two of them at once.
-func (l *ledger) wantRuns(t testing.TB, n int, bodies ...string) {
+func (l *recorder) wantRuns(t testing.TB, n int, bodies ...string) {
 	t.Helper()
 	if lost, extra := l.tally(bodies); lost > 0 || extra > 0 {
 		t.Errorf("got lost=%d extra=%d, want 0 and 0", lost, extra)

@@ -21,9 +21,9 @@ import (
 
 var errBoom = errors.New("boom")
 
-// rig is a listener on a fresh store that takes the key from KEYS, and what its
+// fixture is a listener on a fresh store that takes the key from KEYS, and what its
 // callbacks and its observer saw.
-type rig struct {
+type fixture struct {
 	*listener.DedupConcurrentListener
 	store *memstore.Store
 
@@ -32,16 +32,16 @@ type rig struct {
 	events []dedup.Event
 }
 
-func newRig(t *testing.T, o listener.Options) *rig { return newRigOn(t, o, nil) }
+func newFixture(t *testing.T, o listener.Options) *fixture { return newFixtureOn(t, o, nil) }
 
-// newRigOn puts wrap, if it is not nil, between the listener and its store.
-func newRigOn(t *testing.T, o listener.Options, wrap func(*memstore.Store) store.Store) *rig {
+// newFixtureOn puts wrap, if it is not nil, between the listener and its store.
+func newFixtureOn(t *testing.T, o listener.Options, wrap func(*memstore.Store) store.Store) *fixture {
 	t.Helper()
 	mem, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, s := &rig{store: mem}, store.Store(mem)
+	r, s := &fixture{store: mem}, store.Store(mem)
 	if wrap != nil {
 		s = wrap(mem)
 	}
@@ -62,7 +62,7 @@ func newRigOn(t *testing.T, o listener.Options, wrap func(*memstore.Store) store
 }
 
 // handler notes the runs and fails for the ids given.
-func (r *rig) handler(failing ...string) listener.Handler {
+func (r *fixture) handler(failing ...string) listener.Handler {
 	return func(_ context.Context, m *primitive.MessageExt) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -76,7 +76,7 @@ func (r *rig) handler(failing ...string) listener.Handler {
 	}
 }
 
-func (r *rig) wantRan(t *testing.T, want ...string) {
+func (r *fixture) wantRan(t *testing.T, want ...string) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,7 +184,7 @@ func (p *producer) SendSync(_ context.Context, msgs ...*primitive.Message) (*pri
 }
 
 // sendingTo has the listener send its single messages to p, if that is not nil.
-func (r *rig) sendingTo(p *producer) *rig {
+func (r *fixture) sendingTo(p *producer) *fixture {
 	if p != nil {
 		r.SendWith(func(ctx context.Context, m *primitive.Message, _ int32) error {
 			_, err := p.SendSync(ctx, m)

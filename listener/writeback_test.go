@@ -19,8 +19,8 @@ import (
 // brief holds messages for a second.
 func brief() dedup.Policy { return dedup.Policy{StoreWait: time.Second} }
 
-// losing loses l when a callback of its rig has run.
-func (r *rig) losing(l *losable, failing ...string) listener.Handler {
+// losing loses l when a callback of its fixture has run.
+func (r *fixture) losing(l *switchableStore, failing ...string) listener.Handler {
 	h := r.handler(failing...)
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		err := h(ctx, m)
@@ -31,7 +31,7 @@ func (r *rig) losing(l *losable, failing ...string) listener.Handler {
 
 func TestASuccessThatTheStoreDoesNotTakeIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newLosable(t, listener.Options{BatchSize: 8, Policy: brief()})
+		r, l := newSwitchableStore(t, listener.Options{BatchSize: 8, Policy: brief()})
 		cb := r.Each(r.losing(l))
 		want(t, cb, success, 0, orders("1", "2")...)
 		want(t, cb, retry, 3, orders("2", "1")...) // duplicates wait for the records
@@ -47,7 +47,7 @@ func TestASuccessThatTheStoreDoesNotTakeIsAcknowledged(t *testing.T) {
 
 func TestAnUnrecordedSuccessComesBackAfterItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newLosable(t, listener.Options{BatchSize: 8, Policy: brief()})
+		r, l := newSwitchableStore(t, listener.Options{BatchSize: 8, Policy: brief()})
 		cb := r.Each(r.losing(l, "bad"))
 		want(t, cb, retry, 4, orders("good", "bad")...) // 30 s; a failure alone asks for nothing
 		l.lost.Store(false)
@@ -62,7 +62,7 @@ func TestWithAVerifierAnUnrecordedSuccessIsDelayedByItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := brief()
 		p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, nil }
-		r, l := newLosable(t, listener.Options{Policy: p})
+		r, l := newSwitchableStore(t, listener.Options{Policy: p})
 		cb := r.Each(r.losing(l))
 		want(t, cb, retry, 4, orders("1")...)
 		l.lost.Store(false)
@@ -83,7 +83,7 @@ func TestADrainRecordsWhatItCanAndReportsTheRest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, l := newLosable(t, listener.Options{BatchSize: 8})
+				r, l := newSwitchableStore(t, listener.Options{BatchSize: 8})
 				cb := r.Each(func(context.Context, *primitive.MessageExt) error { l.lost.Store(true); return nil })
 				var answered sync.WaitGroup
 				answered.Go(func() { want(t, cb, retry, 4, orders("1", "2")...) })

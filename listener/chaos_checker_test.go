@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// judge reads a diary, note by note in its order, and finds what consumers with
+// checker reads an event log, note by note in its order, and finds what consumers with
 // the library must not do.
-type judge struct {
-	lease    time.Duration         // of all consumers
-	keys     map[string]*History   // by key
-	naps     map[int][]*nap        // by process
-	open     map[int]map[int]*open // by process and run
-	findings []finding             // the first ones
+type checker struct {
+	lease    time.Duration          // of all consumers
+	keys     map[string]*keyHistory // by key
+	naps     map[int][]*pause       // by process
+	open     map[int]map[int]*open  // by process and run
+	findings []finding              // the first ones
 	figures
 }
 
-// History is what became of one key.
-type History struct {
+// keyHistory is what became of one key.
+type keyHistory struct {
 	sent      time.Time // zero until then, as recorded
 	recorded  time.Time // when it was first known to be done
 	succeeded bool
-	claims    []note // granted, and no run yet
+	claims    []logEntry // granted, and no run yet
 	begun     int
 	open      []*open
 }
@@ -31,21 +31,21 @@ type History struct {
 type open struct {
 	process int
 	claimed time.Time
-	key     *History
-	slept   int // naps of its process that were over when it began
+	key     *keyHistory
+	slept   int // pauses of its process that were over when it began
 }
 
 // finding is something that must not be.
 type finding struct {
 	what string
-	note note
+	note logEntry
 }
 
-func newJudge(lease time.Duration) *judge {
-	return &judge{lease: lease, keys: map[string]*History{}, naps: map[int][]*nap{}, open: map[int]map[int]*open{}}
+func newChecker(lease time.Duration) *checker {
+	return &checker{lease: lease, keys: map[string]*keyHistory{}, naps: map[int][]*pause{}, open: map[int]map[int]*open{}}
 }
 
-func (j *judge) read(n note) {
+func (j *checker) read(n logEntry) {
 	switch n.kind {
 	case sent:
 		j.send(n)
@@ -75,7 +75,7 @@ func (j *judge) read(n note) {
 		j.wake(n)
 		j.gone(n.process)
 	case frozen:
-		j.naps[n.process] = append(j.naps[n.process], &nap{from: n.at})
+		j.naps[n.process] = append(j.naps[n.process], &pause{from: n.at})
 	case thawed:
 		j.wake(n)
 	case restarted:
@@ -87,16 +87,16 @@ func (j *judge) read(n note) {
 	}
 }
 
-func (j *judge) history(key string) *History {
+func (j *checker) history(key string) *keyHistory {
 	h := j.keys[key]
 	if h == nil {
-		h = &History{}
+		h = &keyHistory{}
 		j.keys[key] = h
 	}
 	return h
 }
 
-func (j *judge) send(n note) {
+func (j *checker) send(n logEntry) {
 	j.messages++
 	if h := j.history(n.key); h.sent.IsZero() {
 		h.sent = n.at
@@ -107,7 +107,7 @@ func (j *judge) send(n note) {
 	}
 }
 
-func (j *judge) grant(n note) {
+func (j *checker) grant(n logEntry) {
 	h := j.history(n.key)
 	h.claims = append(h.claims, n)
 	if !h.recorded.IsZero() && n.at.After(h.recorded) {
@@ -116,7 +116,7 @@ func (j *judge) grant(n note) {
 	}
 }
 
-func (j *judge) begin(n note) {
+func (j *checker) begin(n logEntry) {
 	h := j.history(n.key)
 	j.runs++
 	if h.begun++; h.begun > 1 {
@@ -142,8 +142,8 @@ func (j *judge) begin(n note) {
 }
 
 // claimOf takes the claim of the run that n begins, and returns when it was sent.
-func (j *judge) claimOf(n note, h *History) time.Time {
-	i := slices.IndexFunc(h.claims, func(claim note) bool { return claim.process == n.process })
+func (j *checker) claimOf(n logEntry, h *keyHistory) time.Time {
+	i := slices.IndexFunc(h.claims, func(claim logEntry) bool { return claim.process == n.process })
 	if i < 0 {
 		j.unclaimed++
 		j.find("a run without a claim", n)
@@ -154,7 +154,7 @@ func (j *judge) claimOf(n note, h *History) time.Time {
 	return claim.at
 }
 
-func (j *judge) end(n note) {
+func (j *checker) end(n logEntry) {
 	r := j.open[n.process][n.run]
 	if r == nil {
 		j.find("an end without a begin", n)
@@ -173,7 +173,7 @@ func (j *judge) end(n note) {
 }
 
 // gone ends the runs of a process that is no more.
-func (j *judge) gone(process int) {
+func (j *checker) gone(process int) {
 	for _, r := range j.open[process] {
 		j.close(r)
 		j.cutShort++
@@ -181,21 +181,21 @@ func (j *judge) gone(process int) {
 	delete(j.open, process)
 }
 
-func (j *judge) close(r *open) {
+func (j *checker) close(r *open) {
 	r.key.open = slices.DeleteFunc(r.key.open, func(other *open) bool { return other == r })
 }
 
-func (j *judge) find(what string, n note) {
+func (j *checker) find(what string, n logEntry) {
 	if len(j.findings) < 5 {
 		j.findings = append(j.findings, finding{what, n})
 	}
 }
 
 // findLost finds keys that have not run.
-func (j *judge) findLost() {
+func (j *checker) findLost() {
 	for key, h := range j.keys {
 		if !h.sent.IsZero() && !h.succeeded {
-			j.find("no run succeeded", note{key: key, at: h.sent})
+			j.find("no run succeeded", logEntry{key: key, at: h.sent})
 		}
 	}
 }

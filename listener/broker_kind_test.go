@@ -10,12 +10,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// stage is the broker on which a test plays its scenes.
-type stage string
+// brokerKind is the broker on which a test plays its tests.
+type brokerKind string
 
 const (
-	realBroker stage = "real"    // skips the test where there is none
-	inProcess  stage = "rmqtest" // always there, with delay levels of milliseconds
+	realBroker brokerKind = "real"    // skips the test where there is none
+	inProcess  brokerKind = "rmqtest" // always there, with delay levels of milliseconds
 )
 
 // full selects the long form of the tests: both brokers, whole matrices and more orders.
@@ -44,7 +44,7 @@ func skipIfShort(t *testing.T) {
 }
 
 // onBrokers runs a test on the real broker if there is one, and otherwise on rmqtest.
-func onBrokers(t *testing.T, test func(*testing.T, stage)) {
+func onBrokers(t *testing.T, test func(*testing.T, brokerKind)) {
 	if os.Getenv("DEDUP_TEST_NAMESRV") == "" && os.Getenv("DEDUP_TEST_STRICT") != "1" {
 		runOn(t, inProcess, test)
 		return
@@ -54,12 +54,12 @@ func onBrokers(t *testing.T, test func(*testing.T, stage)) {
 
 // onRmqtest runs a test on rmqtest. That is enough where the test relies only on broker behaviour that rmqtest's
 // contract tests or the suite in internal/brokertest check on real brokers.
-func onRmqtest(t *testing.T, test func(*testing.T, stage)) { runOn(t, inProcess, test) }
+func onRmqtest(t *testing.T, test func(*testing.T, brokerKind)) { runOn(t, inProcess, test) }
 
 // runOn runs a test on its usual broker, or on both if DEDUP_TEST_FULL is 1.
-func runOn(t *testing.T, usual stage, test func(*testing.T, stage)) {
+func runOn(t *testing.T, usual brokerKind, test func(*testing.T, brokerKind)) {
 	t.Parallel()
-	for _, on := range []stage{realBroker, inProcess} {
+	for _, on := range []brokerKind{realBroker, inProcess} {
 		if on == usual || full {
 			t.Run(string(on), func(t *testing.T) {
 				t.Parallel()
@@ -69,8 +69,8 @@ func runOn(t *testing.T, usual stage, test func(*testing.T, stage)) {
 	}
 }
 
-// brief is d, or a part of it where the delay levels are short.
-func (on stage) brief(d time.Duration) time.Duration {
+// scaled is d, or a part of it where the delay levels are short.
+func (on brokerKind) scaled(d time.Duration) time.Duration {
 	if on == inProcess {
 		return d / 4
 	}
@@ -79,18 +79,18 @@ func (on stage) brief(d time.Duration) time.Duration {
 
 // longLease is longer than what the broker would choose for a first retry. A busy
 // machine renews it early enough on both.
-func (on stage) longLease() time.Duration {
+func (on brokerKind) longLease() time.Duration {
 	if on == inProcess {
 		return lease
 	}
 	return 5 * time.Second
 }
 
-// enter finds the servers of the scene's stage. In process the records are in
+// findServers finds the servers of the environment's stage. In process the records are in
 // memory.
-func (s *scene) enter() {
+func (s *testEnv) findServers() {
 	s.t.Helper()
-	if s.stage == realBroker {
+	if s.brokerKind == realBroker {
 		s.NameServer, s.Levels = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV"), testLevels()
 		s.keepRecordsIn(testserver.Shared(s.t, "DEDUP_TEST_REDIS"))
 		return
@@ -104,11 +104,11 @@ func (s *scene) enter() {
 	s.records = records
 }
 
-// needRedis returns the address of the Redis with the scene's records, a private
+// needRedis returns the address of the Redis with the environment's records, a private
 // one in process.
-func (s *scene) needRedis() string {
+func (s *testEnv) needRedis() string {
 	s.t.Helper()
-	if s.stage == inProcess {
+	if s.brokerKind == inProcess {
 		s.Redis = testserver.Redis(s.t).Addr()
 	}
 	return s.Redis

@@ -20,9 +20,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// market is business data in the database of the records. Its orders are there,
+// orderDB is business data in the database of the records. Its orders are there,
 // with a state, before their messages come.
-type market struct {
+type orderDB struct {
 	t       testing.TB
 	db      *sql.DB
 	records *mysqlstore.Store
@@ -44,14 +44,14 @@ func onDatabases(t *testing.T, test func(t *testing.T, address string)) {
 	}
 }
 
-// openMarket opens one with this isolation level, or with the server's.
-func openMarket(t testing.TB, address, isolation string) *market {
+// openOrderDB opens one with this isolation level, or with the server's.
+func openOrderDB(t testing.TB, address, isolation string) *orderDB {
 	t.Helper()
-	params := marketParams
+	params := orderDBParams
 	if isolation != "" {
 		params += "&" + isolationName(t, address) + "=%27" + isolation + "%27"
 	}
-	return newMarket(t, sql.OpenDB(mysqlstore.Connector(connectorTo(t, address, params))))
+	return newOrderDB(t, sql.OpenDB(mysqlstore.Connector(connectorTo(t, address, params))))
 }
 
 // isolationName is what the server calls tx_isolation: MySQL 8 has renamed it.
@@ -68,7 +68,7 @@ func isolationName(t testing.TB, address string) (name string) {
 	return name
 }
 
-const marketParams = "&interpolateParams=true"
+const orderDBParams = "&interpolateParams=true"
 
 func connectorTo(t testing.TB, address, params string) driver.Connector {
 	t.Helper()
@@ -83,12 +83,12 @@ func connectorTo(t testing.TB, address, params string) driver.Connector {
 	return connector
 }
 
-func newMarket(t testing.TB, db *sql.DB) *market {
+func newOrderDB(t testing.TB, db *sql.DB) *orderDB {
 	t.Helper()
 	db.SetMaxOpenConns(24)
 	db.SetMaxIdleConns(24)
 	name := "market_" + store.NewOwner().String()
-	m := &market{t: t, db: db, name: name, orders: name + "_o", stock: name + "_s", entries: name + "_e"}
+	m := &orderDB{t: t, db: db, name: name, orders: name + "_o", stock: name + "_s", entries: name + "_e"}
 	records, err := mysqlstore.New(db, mysqlstore.Options{Table: name + "_r"})
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func newMarket(t testing.TB, db *sql.DB) *market {
 
 // drop waits longer than others for a lock: servers keep statistics of tables in
 // tables, which other tests lock, too.
-func (m *market) drop() {
+func (m *orderDB) drop() {
 	conn, err := m.db.Conn(context.Background())
 	if err != nil {
 		m.t.Error(err)
@@ -132,14 +132,14 @@ func (m *market) drop() {
 	}
 }
 
-func (m *market) execute(statement string) {
+func (m *orderDB) execute(statement string) {
 	m.t.Helper()
 	if _, err := m.db.ExecContext(context.Background(), statement); err != nil {
 		m.t.Fatalf("%s: %v", statement, err)
 	}
 }
 
-func (m *market) number(query string) (n int) {
+func (m *orderDB) number(query string) (n int) {
 	m.t.Helper()
 	if err := m.db.QueryRowContext(context.Background(), query).Scan(&n); err != nil {
 		m.t.Fatalf("%s: %v", query, err)
@@ -148,7 +148,7 @@ func (m *market) number(query string) (n int) {
 }
 
 // expect makes orders that wait for their messages.
-func (m *market) expect(numbers ...string) {
+func (m *orderDB) expect(numbers ...string) {
 	m.t.Helper()
 	m.execute("INSERT INTO " + m.orders + " (no) VALUES ('" + strings.Join(numbers, "'), ('") + "')")
 }
@@ -161,7 +161,7 @@ func numbers(n int) (all []string) {
 }
 
 // book is the business change: the order, and one item less in stock.
-func (m *market) book(ctx context.Context, tx *sql.Tx, no string) error {
+func (m *orderDB) book(ctx context.Context, tx *sql.Tx, no string) error {
 	_, err := tx.ExecContext(ctx, "UPDATE "+m.orders+" SET status = 'booked', booked = booked + 1 WHERE no = ?", no)
 	if err != nil {
 		return err
@@ -169,14 +169,14 @@ func (m *market) book(ctx context.Context, tx *sql.Tx, no string) error {
 	return m.take(ctx, tx, no)
 }
 
-func (m *market) take(ctx context.Context, tx *sql.Tx, no string) error {
+func (m *orderDB) take(ctx context.Context, tx *sql.Tx, no string) error {
 	_, err := tx.ExecContext(ctx, "UPDATE "+m.stock+" SET left_over = left_over - 1 WHERE item = ?",
 		crc32.ChecksumIEEE([]byte(no))%stockItems)
 	return err
 }
 
 // wantBooked wants so many orders, each booked so often, and the stock to agree.
-func (m *market) wantBooked(orders, times int) {
+func (m *orderDB) wantBooked(orders, times int) {
 	m.t.Helper()
 	right := m.number(fmt.Sprintf("SELECT COUNT(*) FROM %s WHERE booked = %d", m.orders, times))
 	wrong := m.number(fmt.Sprintf("SELECT COUNT(*) FROM %s WHERE booked <> %d", m.orders, times))
@@ -204,7 +204,7 @@ func through(cb listener.Callback) delivery {
 }
 
 // copies delivers every order so often, copies at about the same time.
-func (m *market) copies(d delivery, orders []string, copies int) {
+func (m *orderDB) copies(d delivery, orders []string, copies int) {
 	var all sync.WaitGroup
 	for range copies {
 		all.Go(func() {
@@ -217,7 +217,7 @@ func (m *market) copies(d delivery, orders []string, copies int) {
 }
 
 // untilDone plays a broker that delivers again what is not acknowledged.
-func (m *market) untilDone(d delivery, no string) {
+func (m *orderDB) untilDone(d delivery, no string) {
 	err := errBack
 	for until := time.Now().Add(time.Minute); err != nil && time.Now().Before(until); {
 		err = d(context.Background(), no)

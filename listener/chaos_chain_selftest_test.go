@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Each story is a diary: kind, process and booking of every note. The orders A and
+// Each story is an event log: kind, process and booking of every note. The orders A and
 // B are booked in it, by process 1.
-func TestAJudgeOfAChainFindsWhatWasPublishedWithoutABooking(t *testing.T) {
+func TestTheChainCheckerFindsMessagesWithoutABooking(t *testing.T) {
 	t.Parallel()
 	const a, b, other = "A@1.1", "B@1.2", "A@1.3"
 	for name, c := range map[string]struct {
@@ -48,9 +48,9 @@ func TestAJudgeOfAChainFindsWhatWasPublishedWithoutABooking(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			j := newChainJudge()
+			j := newChainChecker()
 			for _, word := range strings.Fields(c.story) {
-				j.read(note{kind: word[0], process: int(word[1] - '0'), key: word[2:], at: time.Unix(0, 0)})
+				j.read(logEntry{kind: word[0], process: int(word[1] - '0'), key: word[2:], at: time.Unix(0, 0)})
 			}
 			shipped := map[string]int{}
 			for _, booking := range c.shipped {
@@ -67,7 +67,7 @@ func TestAJudgeOfAChainFindsWhatWasPublishedWithoutABooking(t *testing.T) {
 	}
 }
 
-func TestAChainOfWhichTheBrokerDidNotAskHasMissedWhatItIsFor(t *testing.T) {
+func TestTheChainCheckerRequiresCheckBacks(t *testing.T) {
 	t.Parallel()
 	for want, f := range map[int]chainFigures{
 		0: {published: 1, withdrawn: 1, byOthers: 1}, 1: {published: 1, withdrawn: 1}, 3: {leftOpen: 1},

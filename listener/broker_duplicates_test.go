@@ -24,8 +24,8 @@ func ids(name string, n int) (all []string) {
 }
 
 func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 4)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 4)
 		s.join(listener.Options{}, succeed)
 		s.join(listener.Options{}, succeed)
 		keys := ids("order", 20)
@@ -40,10 +40,10 @@ func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
 	})
 }
 
-func TestBrokerAnInFlightCopyWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
+func TestBrokerAnInFlightDuplicateWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
 	skipIfShort(t)
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		done := make(chan struct{})
 		s.join(listener.Options{Policy: dedup.Policy{Lease: on.longLease()}},
 			func(ctx context.Context, _ *primitive.MessageExt) error {
@@ -76,8 +76,8 @@ func TestBrokerAnInFlightCopyWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
 }
 
 func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		s.ClientConsumer = true // NewPushConsumer would refuse it
 		audit := s.Group + "-audit"
 		s.createGroup(audit)
@@ -93,16 +93,16 @@ func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testi
 }
 
 func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		for name, application := range map[string]string{"by the group": "", "by an application": "billing"} {
 			t.Run(name, func(t *testing.T) {
-				a := newSceneIn(t, on, "tenantA", 1)
+				a := newEnvIn(t, on, "tenantA", 1)
 				b := a.inNamespace("tenantB")
-				for _, s := range []*scene{a, b} {
+				for _, s := range []*testEnv{a, b} {
 					s.join(listener.Options{Application: application}, succeed)
 					s.send("order-7", "order-7")
 				}
-				for _, s := range []*scene{a, b} {
+				for _, s := range []*testEnv{a, b} {
 					eventually(t, "both copies are acknowledged", func() bool { return s.count(acknowledged) >= 2 })
 					s.wantRuns(t, 1, "order-7")
 				}
@@ -112,15 +112,15 @@ func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
 }
 
 func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newSceneIn(t, on, "tenantA", 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnvIn(t, on, "tenantA", 1)
 		s.ClientConsumer = true // NewPushConsumer would refuse it
 		s.send("order")
-		told := s.place.Namespace
-		s.place.Namespace = ""
+		told := s.deployment.Namespace
+		s.deployment.Namespace = ""
 		s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
 			consumer.WithNamespace(told))
-		s.place.Namespace = told
+		s.deployment.Namespace = told
 		refused := func(e dedup.Event) bool {
 			return errors.Is(e.Err, listener.ErrGroup) && strings.Contains(e.Err.Error(), `Options.Namespace`)
 		}
@@ -133,9 +133,9 @@ func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
 
 // inNamespace is a topic and a group with the names and the records of s, in
 // another namespace.
-func (s *scene) inNamespace(namespace string) *scene {
+func (s *testEnv) inNamespace(namespace string) *testEnv {
 	s.t.Helper()
-	other := &scene{t: s.t, stage: s.stage, place: s.place, broker: s.broker, records: s.records, producer: s.producer}
+	other := &testEnv{t: s.t, brokerKind: s.brokerKind, deployment: s.deployment, broker: s.broker, records: s.records, producer: s.producer}
 	other.Namespace, other.members = namespace, 100 // members have names of their own
 	other.createTopic(s.Topic, 1)
 	other.createGroup(s.Group)
@@ -144,8 +144,8 @@ func (s *scene) inNamespace(namespace string) *scene {
 
 // A batch send of the Java client gives all its messages one UNIQ_KEY.
 func TestBrokerSiblingsWithOneUniqKeyAllRun(t *testing.T) {
-	onRmqtest(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 8}, failingFirst(1))
 		keys := ids("sibling", 6)
 		var batch []*primitive.Message
@@ -161,8 +161,8 @@ func TestBrokerSiblingsWithOneUniqKeyAllRun(t *testing.T) {
 }
 
 func TestBrokerEqualMessagesOfAJavaBatchAllRun(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		if output, err := javatest.Command(t, s.NameServer, s.Topic, s.Group, "5", "tick").Output(); err != nil {
 			t.Fatalf("%v\n%s", err, output)
 		}
@@ -182,7 +182,7 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRefused(t *testing.T) {
 	for name, unique := range map[string]string{"one UNIQ_KEY": "7F00000100000000000000000000", "no UNIQ_KEY": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, inProcess, 1)
+			s := newEnv(t, inProcess, 1)
 			batch := make([]*primitive.Message, 5)
 			for i := range batch {
 				batch[i] = primitive.NewMessage(s.Topic, []byte("tick"))
@@ -209,8 +209,8 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRefused(t *testing.T) {
 // A batch send of the Go client gives its messages no UNIQ_KEY at all: what
 // stays over retries is the offset of the first stored copy.
 func TestBrokerABatchWithoutUniqKeyIsRecognisedOnRetries(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		keys := ids("member", 4)
 		var batch []*primitive.Message
 		for _, body := range keys {

@@ -21,8 +21,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// onRedis is a rig whose records are in server.
-func onRedis(t *testing.T, server *testserver.RedisServer, o listener.Options) *rig {
+// onRedis is a fixture whose records are in server.
+func onRedis(t *testing.T, server *testserver.RedisServer, o listener.Options) *fixture {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: server.Addr(), ReadTimeout: time.Second, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { client.Close() })
@@ -30,12 +30,12 @@ func onRedis(t *testing.T, server *testserver.RedisServer, o listener.Options) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newRigOn(t, o, func(*memstore.Store) store.Store { return s })
+	return newFixtureOn(t, o, func(*memstore.Store) store.Store { return s })
 }
 
 // They are not deferred, which they were after the hold limit. How soon they resume
 // is tested where time does not depend on the machine.
-func TestRedisHeldMessagesResumeWhenTheServerIsBack(t *testing.T) {
+func TestRedisWaitingMessagesResumeWhenTheServerIsBack(t *testing.T) {
 	t.Parallel()
 	for name, ways := range map[string]struct{ lose, find func(*testserver.RedisServer) }{
 		"killed": {(*testserver.RedisServer).Kill, (*testserver.RedisServer).Restart},
@@ -110,7 +110,7 @@ func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
 	})
 	want(t, cb, success, 0, orders("1", "2")...)
 	if got := r.Stats().PendingWrites; got != 2 {
-		t.Errorf("journal: got %d, want 2", got)
+		t.Errorf("write-back queue: got %d, want 2", got)
 	}
 	server.Restart()
 	eventually(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })

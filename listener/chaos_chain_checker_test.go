@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// chainJudge reads the diary of a chain. It takes the notes about bookings, which
-// the second step and the broker's questions leave, and has its judge read the
+// chainChecker reads the event log of a chain. It takes the notes about bookings, which
+// the second step and the broker's questions leave, and has its checker read the
 // others.
-type chainJudge struct {
-	*judge
-	killed   map[int]bool    // processes
-	arrivals map[string]note // the first one of each booking
-	orphans  map[string]bool // bookings of killed processes that have been counted
-	opened   map[string]int  // how often nobody knew yet how a booking had ended
-	stirred  time.Time       // when a note about a booking was written last
-	wrong    []note          // the first strays
+type chainChecker struct {
+	*checker
+	killed   map[int]bool        // processes
+	arrivals map[string]logEntry // the first one of each booking
+	orphans  map[string]bool     // bookings of killed processes that have been counted
+	opened   map[string]int      // how often nobody knew yet how a booking had ended
+	stirred  time.Time           // when a note about a booking was written last
+	wrong    []logEntry          // the first strays
 	chainFigures
 }
 
@@ -33,19 +33,19 @@ type chainFigures struct {
 	unbooked int // shipments whose booking is not there
 }
 
-func newChainJudge() *chainJudge {
-	return &chainJudge{
-		judge: newJudge(lease), killed: map[int]bool{}, arrivals: map[string]note{}, orphans: map[string]bool{},
+func newChainChecker() *chainChecker {
+	return &chainChecker{
+		checker: newChecker(lease), killed: map[int]bool{}, arrivals: map[string]logEntry{}, orphans: map[string]bool{},
 		opened: map[string]int{},
 	}
 }
 
-func (j *chainJudge) read(n note) {
+func (j *chainChecker) read(n logEntry) {
 	if keyOf(n.key) == n.key {
 		if n.kind == killed {
 			j.killed[n.process] = true
 		}
-		j.judge.read(n)
+		j.checker.read(n)
 		return
 	}
 	j.stirred = n.at
@@ -65,7 +65,7 @@ func (j *chainJudge) read(n note) {
 }
 
 // answer counts an answer, and whose it is.
-func (j *chainJudge) answer(n note) {
+func (j *chainChecker) answer(n logEntry) {
 	j.slowest = max(j.slowest, n.run)
 	by := bookedBy(n.key)
 	if by != n.process {
@@ -95,17 +95,17 @@ func (j *chainJudge) answer(n note) {
 
 // settled reports whether nothing has arrived for a while, nor has the broker asked:
 // it asks about each open message every second.
-func (j *chainJudge) settled() bool { return time.Since(j.stirred) > 5*time.Second }
+func (j *chainChecker) settled() bool { return time.Since(j.stirred) > 5*time.Second }
 
 // compare finds messages and shipments whose booking is not there. Its arguments
 // are how many rows each step has of a booking.
-func (j *chainJudge) compare(booked, shipped map[string]int) {
+func (j *chainChecker) compare(booked, shipped map[string]int) {
 	for booking, n := range j.arrivals {
 		if booked[booking] > 0 {
 			continue
 		}
 		if j.strays++; len(j.wrong) < 5 {
-			j.wrong = append(j.wrong, note{key: keyOf(booking), at: n.at})
+			j.wrong = append(j.wrong, logEntry{key: keyOf(booking), at: n.at})
 		}
 	}
 	for booking := range shipped {

@@ -20,9 +20,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-// stage is where a scenario plays: a broker of any kind, a topic and a group of
+// contractEnv is where a scenario plays: a broker of any kind, a topic and a group of
 // its own, and the trace of what clients see.
-type stage struct {
+type contractEnv struct {
 	t            *testing.T
 	nameServer   string
 	broker       string // host:port
@@ -33,10 +33,10 @@ type stage struct {
 	lines        []string
 }
 
-func newStage(t *testing.T, nameServer string, levels []time.Duration, queues int) *stage {
+func newContractEnv(t *testing.T, nameServer string, levels []time.Duration, queues int) *contractEnv {
 	t.Helper()
 	n := rand.Uint64()
-	s := &stage{
+	s := &contractEnv{
 		t: t, nameServer: nameServer, topic: fmt.Sprintf("contract-t-%x", n), group: fmt.Sprintf("contract-g-%x", n),
 		levels: levels, ids: map[string]string{},
 	}
@@ -54,9 +54,9 @@ func newStage(t *testing.T, nameServer string, levels []time.Duration, queues in
 }
 
 // NameServer makes it served.
-func (s *stage) NameServer() string { return s.nameServer }
+func (s *contractEnv) NameServer() string { return s.nameServer }
 
-func (s *stage) findBroker() {
+func (s *contractEnv) findBroker() {
 	s.t.Helper()
 	body, err := remoting.Caller{}.Call(s.t.Context(), s.nameServer, int(remoting.GetCluster), nil)
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *stage) findBroker() {
 
 // deleteAtTheEnd is to leave a broker that stays as it was. The answers are of no
 // use: a broker without timers deletes a topic and then reports an error of its own.
-func (s *stage) deleteAtTheEnd(topics ...string) {
+func (s *contractEnv) deleteAtTheEnd(topics ...string) {
 	s.t.Cleanup(func() {
 		for _, topic := range topics {
 			_, _ = remoting.Caller{}.Call(context.Background(), s.broker, int(remoting.DeleteTopic), fields("topic", topic))
@@ -82,14 +82,14 @@ func (s *stage) deleteAtTheEnd(topics ...string) {
 	})
 }
 
-func (s *stage) consume(cb callback, o ...consumer.Option) rocketmq.PushConsumer {
+func (s *contractEnv) consume(cb callback, o ...consumer.Option) rocketmq.PushConsumer {
 	s.t.Helper()
 	c, _ := consume(s.t, s, s.group, s.topic, cb, o...)
 	return c
 }
 
 // readDead waits for dead letters, each named as by deliveryOf.
-func (s *stage) readDead(names ...string) {
+func (s *contractEnv) readDead(names ...string) {
 	s.t.Helper()
 	eventually(s.t, "the dead letter topic", func() bool { return s.queues("%DLQ%"+s.group) > 0 })
 	in := newInbox()
@@ -111,13 +111,13 @@ func (i inbox) first(t *testing.T, names ...string) []*primitive.MessageExt {
 	return got
 }
 
-func (s *stage) produceWith(o ...producer.Option) rocketmq.Producer {
+func (s *contractEnv) produceWith(o ...producer.Option) rocketmq.Producer {
 	s.t.Helper()
 	return produceWith(s.t, s, append([]producer.Option{producer.WithGroupName(s.group)}, o...)...)
 }
 
 // queues asks the name server for the number of queues, 0 without a route.
-func (s *stage) queues(topic string) int {
+func (s *contractEnv) queues(topic string) int {
 	s.t.Helper()
 	answer := dialTo(s.t, s.nameServer).ask(rmqtest.GetRoute, fields("topic", topic), nil)
 	if answer.Code != remoting.Success {
@@ -131,19 +131,19 @@ func (s *stage) queues(topic string) int {
 }
 
 // about is the fields of a request about queue 0 of the topic.
-func (s *stage) about(more ...string) map[string]string {
+func (s *contractEnv) about(more ...string) map[string]string {
 	return fields(append([]string{
 		"consumerGroup", s.group, "topic", s.topic, "queueId", "0", "bname", s.brokerName,
 	}, more...)...)
 }
 
 // ask sends a request to the broker without a client.
-func (s *stage) ask(r rmqtest.Request, fields map[string]string, body []byte) *remoting.Command {
+func (s *contractEnv) ask(r rmqtest.Request, fields map[string]string, body []byte) *remoting.Command {
 	s.t.Helper()
 	return dialTo(s.t, s.broker).ask(r, fields, body)
 }
 
-func (s *stage) offset(r rmqtest.Request, more ...string) int64 {
+func (s *contractEnv) offset(r rmqtest.Request, more ...string) int64 {
 	s.t.Helper()
 	answer := s.ask(r, s.about(more...), nil)
 	n, err := strconv.ParseInt(answer.ExtFields["offset"], 10, 64)

@@ -20,10 +20,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-// chain is a scene of two steps: orders are booked, then shipped. Both are rows
+// chain is an environment of two steps: orders are booked, then shipped. Both are rows
 // of one table, which no index keeps copies out of.
 type chain struct {
-	*scene
+	*testEnv
 	*shop
 	t       *testing.T
 	records store.Store // of the members that join from now on
@@ -38,7 +38,7 @@ type chain struct {
 
 type state = primitive.LocalTransactionState
 
-func newChain(t *testing.T, on stage) *chain {
+func newChain(t *testing.T, on brokerKind) *chain {
 	t.Helper()
 	c := &chain{t: t, arrived: map[string][]string{}, answers: map[string][]state{}}
 	if on == inProcess {
@@ -46,7 +46,7 @@ func newChain(t *testing.T, on stage) *chain {
 	} else {
 		c.shop, c.records = openShop(t)
 	}
-	c.scene = newScene(t, on, 4)
+	c.testEnv = newEnv(t, on, 4)
 	c.next = c.Topic + "-next"
 	c.createTopic(c.next, 2)
 	c.createGroup(c.Group + "-next")
@@ -91,13 +91,13 @@ func (c *chain) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) (
 // broker nothing before that asks.
 func (c *chain) books(h txmsg.Handler, mute bool) {
 	c.t.Helper()
-	c.scene.records = c.records
+	c.testEnv.records = c.records
 	c.joinWith(listener.Options{}, func(m *member) error {
 		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
-		p, err := c.newOut(clerk{out, c, mute, c.deaf}, m.name)
+		p, err := c.newOut(recordingListener{out, c, mute, c.deaf}, m.name)
 		if err != nil {
 			return err
 		}
@@ -112,15 +112,15 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 	})
 }
 
-// clerk notes what the listener of a producer says.
-type clerk struct {
+// recordingListener notes what the listener of a producer says.
+type recordingListener struct {
 	primitive.TransactionListener
 	c    *chain
 	mute bool
 	deaf bool
 }
 
-func (k clerk) ExecuteLocalTransaction(m *primitive.Message) state {
+func (k recordingListener) ExecuteLocalTransaction(m *primitive.Message) state {
 	if m.GetKeys() != "" { // else it was sent to be known
 		k.c.mu.Lock()
 		k.c.halves++
@@ -133,7 +133,7 @@ func (k clerk) ExecuteLocalTransaction(m *primitive.Message) state {
 	return answer
 }
 
-func (k clerk) CheckLocalTransaction(m *primitive.MessageExt) state {
+func (k recordingListener) CheckLocalTransaction(m *primitive.MessageExt) state {
 	answer := k.TransactionListener.CheckLocalTransaction(m)
 	k.c.mu.Lock()
 	defer k.c.mu.Unlock()
@@ -159,7 +159,7 @@ func (c *chain) stored() int {
 	return c.halves
 }
 
-func (p place) newOut(l primitive.TransactionListener, name string) (rocketmq.TransactionProducer, error) {
+func (p deployment) newOut(l primitive.TransactionListener, name string) (rocketmq.TransactionProducer, error) {
 	return rocketmq.NewTransactionProducer(l,
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
 		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(p.instance(name+"-out")),
@@ -170,10 +170,10 @@ func (p place) newOut(l primitive.TransactionListener, name string) (rocketmq.Tr
 // ships adds a consumer for the second step.
 func (c *chain) ships() {
 	c.t.Helper()
-	p := c.place
+	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return m.SubscribeTx(noting{m.client, c.note}, c.next, consumer.MessageSelector{},
+		return m.SubscribeTx(recordingSubscriber{m.client, c.note}, c.next, consumer.MessageSelector{},
 			func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
 			})
@@ -216,13 +216,13 @@ func (c *chain) shipped(ids ...string) {
 	}
 }
 
-// noting is a consumer whose deliveries are noted.
-type noting struct {
+// recordingSubscriber is a consumer whose deliveries are noted.
+type recordingSubscriber struct {
 	listener.Subscriber
 	note func(*primitive.MessageExt)
 }
 
-func (n noting) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
+func (n recordingSubscriber) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
 	return n.Subscriber.Subscribe(topic, selector,
 		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
@@ -233,16 +233,16 @@ func (n noting) Subscribe(topic string, selector consumer.MessageSelector, f fun
 		})
 }
 
-// brittle is a store whose transactions may be stopped before their commit and
+// txFaultStore is a store whose transactions may be stopped before their commit and
 // after it.
-type brittle struct {
+type txFaultStore struct {
 	store.Store
 	before, after func() error
 }
 
-func (b brittle) Unwrap() store.Store { return b.Store }
+func (b txFaultStore) Unwrap() store.Store { return b.Store }
 
-func (b brittle) Transact(ctx context.Context, r store.TxRequest,
+func (b txFaultStore) Transact(ctx context.Context, r store.TxRequest,
 	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	v, err := b.Store.(store.Transactor).Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		if err := do(ctx, tx, attempt); err != nil {

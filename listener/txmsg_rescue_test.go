@@ -19,7 +19,7 @@ import (
 
 // Nobody tells the broker how the transaction ended, until it asks no more. Then it
 // does not take what is published at first, so that the message comes again.
-func TestBrokerWhatItHasGivenUpIsRescued(t *testing.T) {
+func TestTxMsgThatTheBrokerHasGivenUpIsRescued(t *testing.T) {
 	t.Parallel()
 	c := newChain(t, realBroker)
 	c.deaf = true
@@ -34,7 +34,7 @@ func TestBrokerWhatItHasGivenUpIsRescued(t *testing.T) {
 func (c *chain) rescues() {
 	c.t.Helper()
 	c.createGroup(c.Group + "-rescue")
-	stop, err := c.place.joinRescue(c.records, &stumbling{Producer: c.scene.producer}, "rescues")
+	stop, err := c.deployment.joinRescue(c.records, &flakyProducer{Producer: c.testEnv.producer}, "rescues")
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -45,13 +45,13 @@ func (c *chain) rescues() {
 	})
 }
 
-// stumbling is a producer that fails at first.
-type stumbling struct {
+// flakyProducer is a producer that fails at first.
+type flakyProducer struct {
 	rocketmq.Producer
 	tries atomic.Int64
 }
 
-func (p *stumbling) SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
+func (p *flakyProducer) SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
 	if p.tries.Add(1) <= 2 {
 		return nil, errBoom
 	}
@@ -59,7 +59,7 @@ func (p *stumbling) SendSync(ctx context.Context, msgs ...*primitive.Message) (*
 }
 
 // joinRescue starts a consumer of what the broker has given up of the first step.
-func (p place) joinRescue(
+func (p deployment) joinRescue(
 	records store.Store, to rocketmq.Producer, name string,
 ) (stop func(context.Context) error, err error) {
 	l, err := listener.NewDedupConcurrentListener(p.Group, records, listener.Options{

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Each story is a diary: kind, process, key and the second of every note. A run
+// Each story is an event log: kind, process, key and the second of every note. A run
 // is preceded by its claim. The lease is 3 s.
-func TestAJudgeFindsWhatMustNotBeAndExcusesSleepers(t *testing.T) {
+func TestTheCheckerFindsViolationsAndExcusesPausedConsumers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		story string
@@ -79,9 +79,9 @@ func TestAJudgeFindsWhatMustNotBeAndExcusesSleepers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			j := newJudge(3 * time.Second)
+			j := newChecker(3 * time.Second)
 			for _, word := range strings.Fields(c.story) {
-				n := note{kind: word[0], process: int(word[1] - '0'), at: time.Unix(int64(word[3]-'0'), 0)}
+				n := logEntry{kind: word[0], process: int(word[1] - '0'), at: time.Unix(int64(word[3]-'0'), 0)}
 				if key := word[2:3]; key != "-" {
 					n.key, n.run = key, int(key[0])
 				}
@@ -89,7 +89,7 @@ func TestAJudgeFindsWhatMustNotBeAndExcusesSleepers(t *testing.T) {
 				case 'n': // a run alone
 					n.kind = runBegan
 				case runBegan: // with its claim, unless that was told
-					claim, own := n, func(claim note) bool { return claim.process == n.process }
+					claim, own := n, func(claim logEntry) bool { return claim.process == n.process }
 					if claim.kind = granted; !slices.ContainsFunc(j.history(n.key).claims, own) {
 						j.read(claim)
 					}
@@ -106,10 +106,10 @@ func TestAJudgeFindsWhatMustNotBeAndExcusesSleepers(t *testing.T) {
 	}
 }
 
-func TestDiaryTellsEveryNoteInOrder(t *testing.T) {
+func TestTheEventLogReturnsEveryEntryInOrder(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/diary"
-	d, err := openDiary(path)
+	d, err := openEventLog(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,10 +118,10 @@ func TestDiaryTellsEveryNoteInOrder(t *testing.T) {
 	for round := range 3 {
 		const n = 3000 // more than is read at one time
 		for i := range n {
-			d.write(note{kind: runBegan, process: round, run: i, key: "order"})
+			d.write(logEntry{kind: runBegan, process: round, run: i, key: "order"})
 		}
 		want := 0
-		offset, err = readNotes(path, offset, func(got note) {
+		offset, err = readLogEntries(path, offset, func(got logEntry) {
 			if got.kind != runBegan || got.process != round || got.run != want || got.key != "order" || got.at.IsZero() {
 				t.Fatalf("got %+v, want run %d of process %d", got, want, round)
 			}

@@ -15,24 +15,24 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// losable is a store whose claims and completes fail while it is lost.
-type losable struct {
+// switchableStore is a store whose claims and completes fail while it is lost.
+type switchableStore struct {
 	store.Store
 	lost atomic.Bool
 }
 
-func (l *losable) wrap(s *memstore.Store) store.Store { l.Store = s; return l }
+func (l *switchableStore) wrap(s *memstore.Store) store.Store { l.Store = s; return l }
 
-func (l *losable) Unwrap() store.Store { return l.Store }
+func (l *switchableStore) Unwrap() store.Store { return l.Store }
 
-func (l *losable) err() error {
+func (l *switchableStore) err() error {
 	if l.lost.Load() {
 		return &store.Error{Driver: "losable", Class: store.NotApplied, Err: errBoom}
 	}
 	return nil
 }
 
-func (l *losable) Claim(ctx context.Context, claims []store.Claim) {
+func (l *switchableStore) Claim(ctx context.Context, claims []store.Claim) {
 	err := l.err()
 	if err == nil {
 		l.Store.Claim(ctx, claims)
@@ -43,7 +43,7 @@ func (l *losable) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-func (l *losable) Settle(ctx context.Context, settlements []store.Settlement) {
+func (l *switchableStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		if err := l.err(); err != nil && settlements[i].End == store.Complete {
 			settlements[i].Err = err
@@ -53,14 +53,14 @@ func (l *losable) Settle(ctx context.Context, settlements []store.Settlement) {
 	}
 }
 
-func newLosable(t *testing.T, o listener.Options) (*rig, *losable) {
-	l := &losable{}
-	return newRigOn(t, o, l.wrap), l
+func newSwitchableStore(t *testing.T, o listener.Options) (*fixture, *switchableStore) {
+	l := &switchableStore{}
+	return newFixtureOn(t, o, l.wrap), l
 }
 
 func TestAnOutageOfTheStoreCostsNoRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newLosable(t, listener.Options{BatchSize: 8})
+		r, l := newSwitchableStore(t, listener.Options{BatchSize: 8})
 		l.lost.Store(true)
 		time.AfterFunc(90*time.Second, func() { l.lost.Store(false) })
 		var answered sync.WaitGroup
@@ -80,7 +80,7 @@ func TestAnOutageOfTheStoreCostsNoRetry(t *testing.T) {
 
 func TestAnOutageOfFiveMinutesCostsThreeRetriesAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newLosable(t, listener.Options{BatchSize: 8})
+		r, l := newSwitchableStore(t, listener.Options{BatchSize: 8})
 		l.lost.Store(true)
 		var back time.Time
 		time.AfterFunc(5*time.Minute, func() { back = time.Now(); l.lost.Store(false) })
@@ -111,7 +111,7 @@ func TestAnOutageOfFiveMinutesCostsThreeRetriesAtMost(t *testing.T) {
 	})
 }
 
-func TestAMessageIsHeldSoLongThatItsCallbackHasItsTime(t *testing.T) {
+func TestWaitingForTheStoreLeavesTheHandlerItsTime(t *testing.T) {
 	const lease, maxConsume = 30 * time.Second, 5 * time.Minute
 	for name, c := range map[string]struct {
 		timeout, limit, want time.Duration
@@ -129,7 +129,7 @@ func TestAMessageIsHeldSoLongThatItsCallbackHasItsTime(t *testing.T) {
 					"all":   {ConsumeTimeout: c.timeout, Policy: p},
 					"topic": {ConsumeTimeout: c.timeout, Topics: []listener.Topic{{Name: "orders", Policy: p}}},
 				} {
-					r, l := newLosable(t, o)
+					r, l := newSwitchableStore(t, o)
 					l.lost.Store(true)
 					began := time.Now()
 					if result, _ := consume(t, r.Each(r.handler()), orders("1")...); result != retry {
@@ -144,11 +144,11 @@ func TestAMessageIsHeldSoLongThatItsCallbackHasItsTime(t *testing.T) {
 	}
 }
 
-func TestADrainSendsHeldMessagesToTheGateAtOnce(t *testing.T) {
+func TestADrainSendsWaitingMessagesToTheGateAtOnce(t *testing.T) {
 	for name, reconsumed := range map[string]int32{"first delivery": 0, "last delivery": 15} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, l := newLosable(t, listener.Options{BatchSize: 8})
+				r, l := newSwitchableStore(t, listener.Options{BatchSize: 8})
 				l.lost.Store(true)
 				c := &slowStopper{}
 				var answered sync.WaitGroup
@@ -179,9 +179,9 @@ func TestADrainSendsHeldMessagesToTheGateAtOnce(t *testing.T) {
 	}
 }
 
-func TestAMessageOnItsLastDeliveryIsHeldUntilLastWaitIsOver(t *testing.T) {
+func TestAMessageOnItsLastDeliveryWaitsForTheStoreUntilLastWaitIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newLosable(t, listener.Options{MaxReconsumeTimes: 1, LastWait: 2 * time.Minute})
+		r, l := newSwitchableStore(t, listener.Options{MaxReconsumeTimes: 1, LastWait: 2 * time.Minute})
 		claim(t, r.store, "1")
 		time.AfterFunc(10*time.Second, func() { l.lost.Store(true) })
 		began := time.Now()

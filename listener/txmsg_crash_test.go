@@ -17,23 +17,23 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// stepTask is the environment variable that makes the test binary a consumer of
+// publisherEnv is the environment variable that makes the test binary a consumer of
 // the first step, to be killed in it: its dangerousStep as JSON.
-const stepTask = "LISTENER_TEST_STEP"
+const publisherEnv = "LISTENER_TEST_STEP"
 
-// dangerousStep is where a consumer runs the first step and stops, in a form that
+// publisherTask is where a consumer runs the first step and stops, in a form that
 // another process can be told.
-type dangerousStep struct {
-	Place           place
+type publisherTask struct {
+	Place           deployment
 	Orders, Records string // tables
 	Next            string // topic
 	Point           string // where it stops
 }
 
-// beStep prints the transaction id of the half message at the point where it
+// runPublisher prints the transaction id of the half message at the point where it
 // stops. It ends with its standard input, should nobody kill it.
-func beStep(task string) {
-	var d dangerousStep
+func runPublisher(task string) {
+	var d publisherTask
 	err := json.Unmarshal([]byte(task), &d)
 	if err == nil {
 		err = d.join()
@@ -46,7 +46,7 @@ func beStep(task string) {
 	os.Exit(0)
 }
 
-func (d *dangerousStep) join() error {
+func (d *publisherTask) join() error {
 	_, db, err := d.Place.openMySQL()
 	if err != nil {
 		return err
@@ -66,13 +66,13 @@ func (d *dangerousStep) join() error {
 		}
 	}
 	c := &chain{shop: &shop{db: db, orders: d.Orders}, next: d.Next}
-	s := brittle{records, at(beforeCommit), at(afterCommit)}
+	s := txFaultStore{records, at(beforeCommit), at(afterCommit)}
 	_, err = newMember(d.Place, "victim", s, listener.Options{}, func(m *member) error {
 		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
 		}
-		p, err := d.Place.newOut(tattler{out, half}, m.name)
+		p, err := d.Place.newOut(halfReporter{out, half}, m.name)
 		if err == nil {
 			err = p.Start()
 		}
@@ -84,13 +84,13 @@ func (d *dangerousStep) join() error {
 	return err
 }
 
-// tattler tells the transaction id of the half that is stored.
-type tattler struct {
+// halfReporter tells the transaction id of the half that is stored.
+type halfReporter struct {
 	primitive.TransactionListener
 	half chan<- string
 }
 
-func (l tattler) ExecuteLocalTransaction(m *primitive.Message) state {
+func (l halfReporter) ExecuteLocalTransaction(m *primitive.Message) state {
 	l.half <- m.TransactionId
 	return l.TransactionListener.ExecuteLocalTransaction(m)
 }
@@ -103,7 +103,7 @@ const (
 
 // A process that dies in its step leaves a half message. The broker asks another
 // one, which finds out what became of it.
-func TestAStepThatDiesIsHandedOverOnce(t *testing.T) {
+func TestTxMsgIsPublishedOnceIfItsProcessDies(t *testing.T) {
 	t.Parallel()
 	for point, want := range map[string]state{
 		beforeCommit: primitive.RollbackMessageState,
@@ -130,13 +130,13 @@ func TestAStepThatDiesIsHandedOverOnce(t *testing.T) {
 }
 
 // startStep starts a process that runs the first step and stops at the point.
-func (c *chain) startStep(point string) *victim {
+func (c *chain) startStep(point string) *childProcess {
 	c.t.Helper()
-	task, err := json.Marshal(dangerousStep{
-		Place: c.place, Orders: c.orders, Records: strings.TrimSuffix(c.orders, "_o") + "_r", Next: c.next, Point: point,
+	task, err := json.Marshal(publisherTask{
+		Place: c.deployment, Orders: c.orders, Records: strings.TrimSuffix(c.orders, "_o") + "_r", Next: c.next, Point: point,
 	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return c.startProcess(stepTask + "=" + string(task))
+	return c.startProcess(publisherEnv + "=" + string(task))
 }

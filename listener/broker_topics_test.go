@@ -15,8 +15,8 @@ import (
 // The retry topic of a group mixes its topics, and the client gives such a
 // batch to the callback of its first message. They fail until there was one.
 func TestBrokerTwoTopicsOfAGroupReachTheirOwnHandlers(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on stage) {
-		s := newScene(t, on, 1)
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
 		refunds := s.Topic + "-refunds"
 		s.createTopic(refunds, 1)
 		const n = 20
@@ -63,12 +63,12 @@ func TestBrokerTwoTopicsOfAGroupReachTheirOwnHandlers(t *testing.T) {
 	})
 }
 
-// mixed reports whether a batch had messages of other beside those of the scene's topic.
-func (s *scene) mixed(other string) bool {
+// mixed reports whether a batch had messages of other beside those of the environment's topic.
+func (s *testEnv) mixed(other string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, all := range s.sightings {
-		if slices.ContainsFunc(all, func(one sighting) bool {
+	for _, all := range s.seen {
+		if slices.ContainsFunc(all, func(one seenDelivery) bool {
 			return slices.Contains(one.batch, s.Topic) && slices.Contains(one.batch, other)
 		}) {
 			return true

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// noteSize is the length of every note. It divides a page, so that the kernel
+// logEntrySize is the length of every note. It divides a page, so that the kernel
 // writes a note as a whole even for a process that is killed at that moment.
-const noteSize = 64
+const logEntrySize = 64
 
 // What a note tells. The first ones are written by the consumers, the others by
 // the test.
@@ -41,8 +41,8 @@ const (
 	cutOff    = 'x' // the consumers were cut off from the store, or lost its replies
 )
 
-// note is one line of a diary.
-type note struct {
+// logEntry is one line of an event log.
+type logEntry struct {
 	kind    byte
 	process int // of a consumer, whoever wrote the note
 	run     int // in that process
@@ -50,15 +50,15 @@ type note struct {
 	at      time.Time
 }
 
-func (n note) line() []byte {
+func (n logEntry) line() []byte {
 	s := fmt.Sprintf("%c %d %d %d %s", n.kind, n.process, n.run, n.at.UnixNano(), n.key)
-	if len(s) >= noteSize {
+	if len(s) >= logEntrySize {
 		panic("a note is too long: " + s)
 	}
-	return []byte(s + strings.Repeat(" ", noteSize-1-len(s)) + "\n")
+	return []byte(s + strings.Repeat(" ", logEntrySize-1-len(s)) + "\n")
 }
 
-func parseNote(line string) (n note, err error) {
+func parseLogEntry(line string) (n logEntry, err error) {
 	fields := strings.Fields(line)
 	if len(fields) < 4 || len(fields) > 5 {
 		return n, fmt.Errorf("not a note: %q", line)
@@ -69,26 +69,26 @@ func parseNote(line string) (n note, err error) {
 			return n, fmt.Errorf("not a note: %q: %w", line, err)
 		}
 	}
-	n = note{kind: line[0], process: numbers[0], run: numbers[1], at: time.Unix(0, int64(numbers[2]))}
+	n = logEntry{kind: line[0], process: numbers[0], run: numbers[1], at: time.Unix(0, int64(numbers[2]))}
 	if len(fields) == 5 {
 		n.key = fields[4]
 	}
 	return n, nil
 }
 
-// diary is a file to which several processes append. The order of its notes is
+// eventLog is a file to which several processes append. The order of its notes is
 // the order in which they were written, whatever the clocks say, and what a
 // killed process has written stays. It knows nothing of any store.
-type diary struct{ file *os.File }
+type eventLog struct{ file *os.File }
 
-func openDiary(path string) (diary, error) {
+func openEventLog(path string) (eventLog, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	return diary{f}, err
+	return eventLog{f}, err
 }
 
-// write appends n, as of now unless it says when. A diary with gaps proves
+// write appends n, as of now unless it says when. A event log with gaps proves
 // nothing, so a process that cannot write ends.
-func (d diary) write(n note) {
+func (d eventLog) write(n logEntry) {
 	if n.at.IsZero() {
 		n.at = time.Now()
 	}
@@ -97,8 +97,8 @@ func (d diary) write(n note) {
 	}
 }
 
-// readNotes calls f with every note behind offset and returns the new end.
-func readNotes(path string, offset int64, f func(note)) (end int64, err error) {
+// readLogEntries calls f with every note behind offset and returns the new end.
+func readLogEntries(path string, offset int64, f func(logEntry)) (end int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return offset, err
@@ -107,15 +107,15 @@ func readNotes(path string, offset int64, f func(note)) (end int64, err error) {
 	if _, err := file.Seek(offset, io.SeekStart); err != nil {
 		return offset, err
 	}
-	for buf := make([]byte, 1024*noteSize); ; {
+	for buf := make([]byte, 1024*logEntrySize); ; {
 		n, err := io.ReadFull(file, buf)
-		for whole := buf[:n-n%noteSize]; len(whole) > 0; whole = whole[noteSize:] {
-			note, err := parseNote(string(whole[:noteSize]))
+		for whole := buf[:n-n%logEntrySize]; len(whole) > 0; whole = whole[logEntrySize:] {
+			note, err := parseLogEntry(string(whole[:logEntrySize]))
 			if err != nil {
 				return offset, err
 			}
 			f(note)
-			offset += noteSize
+			offset += logEntrySize
 		}
 		switch err {
 		case nil:
