@@ -45,12 +45,8 @@ func Cluster(t testing.TB, masters, replicas int, args ...string) *RedisCluster 
 // a node is to fail: on a busy machine a healthy node can be silent for that long.
 func (c *RedisCluster) Watch() {
 	for _, s := range slices.Concat(c.Masters, c.Replicas) {
-		s.t.Helper()
-		if s.proc == nil {
-			continue
-		}
-		if answer, err := command(s.Addr(), "config set cluster-node-timeout 1000"); err != nil || answer != "+OK\r\n" {
-			s.t.Errorf("testserver: config set: %q, %v", answer, err)
+		if s.proc != nil {
+			s.configure("config set cluster-node-timeout 1000")
 		}
 	}
 }

@@ -122,8 +122,7 @@ func (p *Proxy) open() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listen = l
-	p.wg.Add(1)
-	go p.accept(l)
+	p.wg.Go(func() { p.accept(l) })
 }
 
 func (p *Proxy) close() {
@@ -133,15 +132,13 @@ func (p *Proxy) close() {
 }
 
 func (p *Proxy) accept(l net.Listener) {
-	defer p.wg.Done()
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			return // closed by Refuse
 		}
 		if p.track(c, l) {
-			p.wg.Add(1)
-			go p.serve(c)
+			p.wg.Go(func() { p.serve(c) })
 		}
 	}
 }
@@ -167,7 +164,6 @@ func (p *Proxy) untrack(c net.Conn) {
 }
 
 func (p *Proxy) serve(client net.Conn) {
-	defer p.wg.Done()
 	defer p.untrack(client)
 	if p.current().hole {
 		_, _ = io.Copy(io.Discard, client) // ends when the client or Cut closes it
@@ -181,12 +177,10 @@ func (p *Proxy) serve(client net.Conn) {
 	p.conns[server] = struct{}{}
 	p.mu.Unlock()
 	defer p.untrack(server)
-	p.wg.Add(1)
-	go func() {
-		defer p.wg.Done()
+	p.wg.Go(func() {
 		pump(server, client, p.request)
 		server.Close() // ends the pump below
-	}()
+	})
 	pump(client, server, p.reply)
 	client.Close() // ends the pump above
 }

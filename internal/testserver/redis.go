@@ -1,11 +1,15 @@
 package testserver
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 )
 
 // RedisServer is a private redis-server process. Its methods fail the test if they do
@@ -78,7 +82,7 @@ func together(t testing.TB, draw func() []*RedisServer) []*RedisServer {
 	for range 5 {
 		servers := draw()
 		for _, s := range servers {
-			t.Cleanup(s.stop)
+			t.Cleanup(s.Kill)
 			s.start()
 		}
 		i := slices.IndexFunc(servers, func(s *RedisServer) bool { return !s.proc.await(s.works) })
@@ -113,15 +117,17 @@ func (s *RedisServer) Addr() string { return loopback(s.port) }
 
 // Kill ends the process at once, as kill -9 does, and returns when it is gone.
 func (s *RedisServer) Kill() {
-	s.t.Helper()
-	s.stop()
+	if s.proc != nil {
+		s.proc.kill()
+		s.proc = nil
+	}
 }
 
 // Restart kills the server if it runs and starts it again on the same port and
 // folder. It returns when the server has loaded its data.
 func (s *RedisServer) Restart() {
 	s.t.Helper()
-	s.stop()
+	s.Kill()
 	s.start()
 	if !s.proc.await(s.works) {
 		s.t.Fatalf("testserver: redis-server did not start again:\n%s", s.proc.output())
@@ -140,9 +146,18 @@ func (s *RedisServer) Resume() {
 	s.proc.signal(s.t, Thaw)
 }
 
-func (s *RedisServer) stop() {
-	if s.proc != nil {
-		s.proc.kill()
-		s.proc = nil
+// configure sends one inline command, and fails the test unless the server answers OK.
+func (s *RedisServer) configure(command string) {
+	s.t.Helper()
+	conn, err := net.DialTimeout("tcp", s.Addr(), 10*time.Second)
+	if err != nil {
+		s.t.Errorf("testserver: %s: %v", command, err)
+		return
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(10 * time.Second)) // On a broken connection the read below fails, too.
+	_, _ = io.WriteString(conn, command+"\r\n")
+	if answer, err := bufio.NewReader(conn).ReadString('\n'); answer != "+OK\r\n" {
+		s.t.Errorf("testserver: %s: %q, %v", command, answer, err)
 	}
 }

@@ -1,14 +1,11 @@
 package testserver
 
 import (
-	"bufio"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // MasterName is what the sentinels of a [SentinelSet] call its master.
@@ -41,27 +38,8 @@ func Sentinel(t testing.TB, args ...string) *SentinelSet {
 func (s *SentinelSet) Watch() {
 	s.Master.t.Helper()
 	for _, sentinel := range s.Sentinels {
-		answer, err := command(sentinel.Addr(), "sentinel set "+MasterName+" down-after-milliseconds 1000")
-		if err != nil || answer != "+OK\r\n" {
-			s.Master.t.Errorf("testserver: sentinel set: %q, %v", answer, err)
-		}
+		sentinel.configure("sentinel set " + MasterName + " down-after-milliseconds 1000")
 	}
-}
-
-// command sends one line and returns the first line of the answer.
-func command(addr, line string) (string, error) {
-	conn, err := net.DialTimeout("tcp", addr, 10*time.Second)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		return "", err
-	}
-	if _, err := fmt.Fprintf(conn, "%s\r\n", line); err != nil {
-		return "", err
-	}
-	return bufio.NewReader(conn).ReadString('\n')
 }
 
 // Addrs are the addresses of the sentinels.

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -55,20 +54,9 @@ func (s *SQLServer) Exec(sql string) string {
 // Kill ends the process at once, as kill -9 does, and returns when it is gone.
 // What was committed is there after Start.
 func (s *SQLServer) Kill() {
-	s.t.Helper()
-	s.kill()
-}
-
-// Stop ends the process in order and returns when it is gone. A frozen one does
-// not obey.
-func (s *SQLServer) Stop() {
-	s.t.Helper()
-	s.proc.signal(s.t, func(p *os.Process) error { return p.Signal(syscall.SIGTERM) })
-	select {
-	case <-s.proc.ended:
-		s.kill()
-	case <-time.After(30 * time.Second):
-		s.t.Fatalf("testserver: the server did not stop:\n%s", s.proc.output())
+	if s.proc != nil {
+		s.proc.kill()
+		s.proc = nil
 	}
 }
 
@@ -101,7 +89,7 @@ func (s *SQLServer) Thaw() {
 // again when another process has taken the port first.
 func (s *SQLServer) begin() {
 	s.t.Helper()
-	s.t.Cleanup(s.kill)
+	s.t.Cleanup(s.Kill)
 	for range 5 {
 		s.port = freePort(s.t)
 		if s.launch() {
@@ -118,13 +106,6 @@ func (s *SQLServer) launch() bool {
 	cmd.Args = append(cmd.Args, "--port="+strconv.Itoa(s.port))
 	s.proc = start(s.t, cmd)
 	return s.proc.await("ready for connections")
-}
-
-func (s *SQLServer) kill() {
-	if s.proc != nil {
-		s.proc.kill()
-		s.proc = nil
-	}
 }
 
 // redoLog is the size of the redo log: small, because a new server writes it once in full.

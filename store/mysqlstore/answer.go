@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -69,7 +70,7 @@ func asUsual(calls []*call, rows int64) bool {
 // failed takes the error of a statement about this call alone. A row that
 // somebody keeps locked for longer than the server waits is busy.
 func (c *call) failed(err error) {
-	if c.op == opClaim && lockTimeout(err) && !as[applied](err) {
+	if c.op == opClaim && lockTimeout(err) && !neterr.As[applied](err) {
 		c.verdict = store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeft}
 		return
 	}
@@ -146,36 +147,20 @@ type row struct {
 	left     int64 // of the lease, in milliseconds
 }
 
-// querier is a pool, a connection or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
 // readBack reads what became of calls.
 func (s *Store) readBack(ctx context.Context, from querier, calls []*call) error {
-	rows, err := from.QueryContext(ctx, s.read(calls))
-	if err != nil {
-		return err
-	}
-	defer rows.Close() // Err has what matters
 	met := make(map[[sha256.Size]byte]row, len(calls))
 	var key [4]sql.RawBytes
 	var state, owner sql.RawBytes
 	var r row
-	targets := make([]any, 0, 13)
-	for i := range s.layout.keys {
-		targets = append(targets, &key[i])
-	}
-	targets = append(targets, &state, &owner, &r.attempts, &r.runs, &r.found, &r.decision, &r.fence, &r.absent, &r.left)
-	for rows.Next() {
-		if err := rows.Scan(targets...); err != nil {
-			return err
-		}
+	targets := scanTargets(key[:s.layout.keys],
+		&state, &owner, &r.attempts, &r.runs, &r.found, &r.decision, &r.fence, &r.absent, &r.left)
+	err := forEachRow(ctx, from, s.read(calls), targets, func() {
 		r.state = string(state)
 		copy(r.owner[:], owner)
 		met[s.idOf(key)] = r
-	}
-	if err := rows.Err(); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	for _, c := range calls {
@@ -218,7 +203,8 @@ func (c *call) became(r row, found bool) {
 	case opRenew:
 		c.err = ownerIf(mine && r.state == rule.Consuming && r.left > 0)
 	case opFence:
-		if c.err = ownerIf(mine && r.state == rule.Consuming && !r.absent); c.err == nil {
+		c.err = ownerIf(mine && r.state == rule.Consuming && !r.absent)
+		if c.err == nil {
 			c.fence = r.fence
 		}
 	}

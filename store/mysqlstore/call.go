@@ -9,18 +9,19 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// The steps of a record, by their names in errors.
+// The operations on a record. Error messages show these names.
 const (
 	opClaim    = "claim"
-	opComplete = "complete"
-	opRelease  = "release"
 	opRenew    = "renew"
-	opPark     = "dead letter" // must equal store.DeadLetter.String()
-	opFence    = "fence"
-	opTransact = "transact" // a record that says done from the start, in a transaction
+	opFence    = "fencing token"
+	opTransact = "transact" // inserts a done record inside the user's transaction
 )
+
+// The operations that end a claim take their names from package store.
+var opComplete, opRelease, opPark = store.Complete.String(), store.Release.String(), store.DeadLetter.String()
 
 // call is one step of one record, and what came of it.
 type call struct {
@@ -92,16 +93,17 @@ func (s *Store) do(ctx context.Context, one []call) []call {
 // is back, the answer is in another call: the first one may still change.
 func (s *Store) once(ctx context.Context, one []call) []call {
 	c := &one[0]
-	if c.err = ctx.Err(); c.err != nil {
-		c.err = notSent{c.err}
+	if err := ctx.Err(); err != nil {
+		c.err = neterr.NotSent(err)
 		return one
 	}
+	c.err = nil
 	behind, err := s.line.Do(ctx, c, c.patience)
 	if err == nil {
 		return one
 	}
 	if behind == nil {
-		err = notSent{err}
+		err = neterr.NotSent(err)
 	}
 	return []call{{op: c.op, err: err, applied: c.applied, earlier: c.earlier}}
 }
@@ -109,12 +111,10 @@ func (s *Store) once(ctx context.Context, one []call) []call {
 // doAll makes the calls of one caller together, apart from those of others.
 func (s *Store) doAll(ctx context.Context, calls []*call) {
 	for try := 0; len(calls) > 0; try++ {
-		for _, c := range calls {
-			c.err = nil
-		}
+		fail(calls, nil)
 		leave, err := s.gate.enter(ctx)
 		if err != nil {
-			fail(calls, notSent{err})
+			fail(calls, neterr.NotSent(err))
 			return
 		}
 		s.exchange(ctx, calls)

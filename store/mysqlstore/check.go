@@ -47,7 +47,8 @@ func (s *Store) Check(ctx context.Context) error {
 // statements that Check tries next need one, and there may be no other.
 func (s *Store) look(ctx context.Context) (settings, table, err error) {
 	table, err = reading(ctx, s, func(conn *sql.Conn) (problems, err error) {
-		if settings, err = s.checkSettings(ctx, conn); err != nil {
+		settings, err = s.checkSettings(ctx, conn)
+		if err != nil {
 			return nil, err
 		}
 		return s.checkTable(ctx, conn)

@@ -1,9 +1,6 @@
 package mysqlstore
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -15,13 +12,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
-
-// notSent is the end of a context before anything was sent.
-type notSent struct{ error }
-
-// Unwrap returns the context's error.
-func (e notSent) Unwrap() error { return e.error }
 
 // noConnection is a failure to get a connection.
 type noConnection struct{ error }
@@ -137,69 +129,41 @@ var replies = map[uint16]struct {
 	erTruncated:        {store.NotRetryable, false}, // a value is in the way
 }
 
-// failures classifies errors that are no answer of a server. The first row that
-// fits counts.
-var failures = []struct {
-	what  string
-	is    func(error) bool
-	class store.ErrorClass
-	again bool
-}{
-	{"context ended before the call", as[notSent], store.NotApplied, false},
-	{"record vanished", is(errVanished), store.NotApplied, true},
-	{"read back failed", as[applied], store.MaybeApplied, true},
-	{"certificate refused", as[*tls.CertificateVerificationError], store.NotRetryable, false},
-	{"unknown authority", as[x509.UnknownAuthorityError], store.NotRetryable, false},
-	{"server speaks no TLS", as[tls.RecordHeaderError], store.NotRetryable, false},
-	{"server has no TLS", is(mysql.ErrNoTLS), store.NotRetryable, false},
-	{"pool closed", closed, store.NotRetryable, false},
-	{"no connection, time over", func(err error) bool {
-		return as[noConnection](err) && (is(context.DeadlineExceeded)(err) || is(context.Canceled)(err))
-	}, store.NotApplied, false},
-	{"no connection", as[noConnection], store.NotApplied, true},
-	{"nobody there", dialing, store.NotApplied, true},
-	{"connection was dead before", is(driver.ErrBadConn), store.NotApplied, true},
-	{"connection given back", is(sql.ErrConnDone), store.NotApplied, true},
-	{"statement too large", is(mysql.ErrPktTooLarge), store.NotRetryable, false},
-	{"deadline", is(context.DeadlineExceeded), store.MaybeApplied, false},
-	{"cancelled", is(context.Canceled), store.MaybeApplied, false},
-	{"connection ended", is(mysql.ErrInvalidConn), store.MaybeApplied, true},
-	{"read or write failed", as[net.Error], store.MaybeApplied, true},
-}
-
 // classify tells what a failed try may have done, and whether trying again at
 // once is worth it. What it does not know is Unknown.
 func classify(err error) (class store.ErrorClass, again bool) {
-	if as[applied](err) {
-		return store.MaybeApplied, true
-	}
-	if unfit(err) {
-		return store.NotApplied, true
-	}
-	var answered *mysql.MySQLError
-	if errors.As(err, &answered) {
-		r, known := replies[answered.Number]
-		if !known {
-			return store.MaybeApplied, false
-		}
+	if r, known := replies[number(err)]; known && !neterr.As[applied](err) && !unfit(err) {
 		return r.class, r.again
 	}
-	for _, f := range failures {
-		if f.is(err) {
-			return f.class, f.again
-		}
+	switch {
+	case neterr.As[applied](err):
+		return store.MaybeApplied, true
+	case unfit(err), errors.Is(err, errVanished):
+		return store.NotApplied, true
+	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
+		return store.MaybeApplied, false
+	case neterr.IsNotSent(err):
+		return store.NotApplied, false
+	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), closed(err):
+		return store.NotRetryable, false
+	case neterr.As[noConnection](err):
+		return store.NotApplied, !neterr.IsContext(err)
+	case neterr.IsOp(err, "dial"), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
+		return store.NotApplied, true
+	case neterr.IsContext(err):
+		return store.MaybeApplied, false
 	}
-	return store.MaybeApplied, false
+	return store.MaybeApplied, errors.Is(err, mysql.ErrInvalidConn) || neterr.As[net.Error](err)
 }
 
 // cause is the error to show. A server's text may repeat what was sent, such as
 // the ID of a key: values are left out of it.
 func cause(err, earlier error) error {
 	shown := redacted(err)
-	if in := (inStatement{}); errors.As(err, &in) {
+	if in, ok := errors.AsType[inStatement](err); ok {
 		shown = fmt.Errorf("%w, in: %s", shown, in.statement)
 	}
-	if earlier != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+	if earlier != nil && neterr.IsContext(err) {
 		return fmt.Errorf("%w, after: %v", shown, redacted(earlier))
 	}
 	return shown
@@ -226,8 +190,7 @@ func redacted(err error) error {
 }
 
 func number(err error) uint16 {
-	var answered *mysql.MySQLError
-	if errors.As(err, &answered) {
+	if answered, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return answered.Number
 	}
 	return 0
@@ -275,21 +238,6 @@ func closed(err error) bool {
 	return false
 }
 
-// dialing reports whether a connection could not even be made.
-func dialing(err error) bool {
-	var failed *net.OpError
-	return errors.As(err, &failed) && failed.Op == "dial"
-}
-
-func is(target error) func(error) bool {
-	return func(err error) bool { return errors.Is(err, target) }
-}
-
-func as[T error](err error) bool {
-	var target T
-	return errors.As(err, &target)
-}
-
 // meaning is what a server's error says without the values in quotes, which it
 // repeats from the statement.
 func meaning(e *mysql.MySQLError) string {
@@ -298,7 +246,7 @@ func meaning(e *mysql.MySQLError) string {
 			" and sql_mode without SIMULTANEOUS_ASSIGNMENT, or remove what sets them"
 	}
 	if _, known := replies[e.Number]; !known || ofOneRow(e) || e.Number == erSyntax {
-		return withoutValues(e.Message)
+		return quotes.ReplaceAllString(e.Message, "$1'…'")
 	}
 	if remedy := remedies[e.Number]; remedy != "" {
 		return e.Message + ": " + remedy
@@ -320,8 +268,6 @@ const rowFormat = "set binlog_format to ROW or MIXED on the server, or use REPEA
 // quotes matches from the first quotation mark to the last, because a value may contain such marks.
 // The apostrophe of a word like "can't" begins no quotation.
 var quotes = regexp.MustCompile("(?s)(^|[^A-Za-z]|\\b[Xx])['\"`](.*['\"`]|.*)")
-
-func withoutValues(message string) string { return quotes.ReplaceAllString(message, "$1'…'") }
 
 // withoutKeys removes the IDs of the calls from an unknown error of the server. The text of a
 // trigger can repeat them without quotation marks.

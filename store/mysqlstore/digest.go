@@ -17,12 +17,22 @@ import (
 // it reads.
 func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
 	at, err := s.parseCursor(q.After, 1)
-	if err = errors.Join(q.Validate(), err); err != nil {
+	if err := errors.Join(q.Validate(), err); err != nil {
 		return nil, "", fmt.Errorf("mysqlstore: digests: %w", err)
 	}
-	var last cursor
+	last := cursor{names: make([]string, s.layout.keys)}
 	page, err := reading(ctx, s, func(conn *sql.Conn) (page []store.Digest, err error) {
-		page, last, err = s.digests(ctx, conn, s.digestsAfter(at, q))
+		var names [4]sql.RawBytes // valid only until the next row is scanned
+		var lastNames [4][]byte
+		err = forEachRow(ctx, conn, s.digestsAfter(at, q), scanTargets(names[:s.layout.keys], &last.expires), func() {
+			page = append(page, s.digestOf(names))
+			for i, name := range names {
+				lastNames[i] = append(lastNames[i][:0], name...)
+			}
+		})
+		for i := range last.names {
+			last.names[i] = string(lastNames[i])
+		}
 		return page, err
 	})
 	switch {
@@ -38,37 +48,6 @@ func (s *Store) digestsAfter(at cursor, q store.DigestQuery) string {
 	cut := s.texts.digests
 	return cut[0] + strconv.FormatInt(q.MinExpiresIn.Milliseconds(), 10) + cut[1] +
 		s.after(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)
-}
-
-// digests reads a page and where it ends.
-func (s *Store) digests(
-	ctx context.Context, conn *sql.Conn, query string,
-) (page []store.Digest, last cursor, err error) {
-	rows, err := conn.QueryContext(ctx, query)
-	if err != nil {
-		return nil, last, err
-	}
-	defer rows.Close()        // Err has what matters
-	var names [4]sql.RawBytes // valid until the next row
-	var ended [4][]byte
-	var targets []any
-	for i := range s.layout.keys {
-		targets = append(targets, &names[i])
-	}
-	targets = append(targets, &last.expires)
-	for rows.Next() {
-		if err := rows.Scan(targets...); err != nil {
-			return nil, last, err
-		}
-		page = append(page, s.digestOf(names))
-		for i, name := range names {
-			ended[i] = append(ended[i][:0], name...)
-		}
-	}
-	for _, name := range ended[:s.layout.keys] {
-		last.names = append(last.names, string(name))
-	}
-	return page, last, rows.Err()
 }
 
 // digestOf is the digest of a row's key. Beside the original the row has other limits than
@@ -92,7 +71,8 @@ func (s *Store) digestOf(names [4]sql.RawBytes) store.Digest {
 func (s *Sharded) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
 	after := make([]string, len(s.shards)) // of each shard
 	if q.After != "" {
-		if after = strings.Split(q.After, "/"); len(after) != len(s.shards) {
+		after = strings.Split(q.After, "/")
+		if len(after) != len(s.shards) {
 			return nil, "", fmt.Errorf("mysqlstore: digests: %w: DigestQuery.After is not from these shards", store.ErrInvalid)
 		}
 	}

@@ -41,9 +41,9 @@ func (s *Store) gathered(ctx context.Context, calls []*call) {
 	}
 	defer conn.Close() // gives it back to the pool
 	slices.SortStableFunc(calls, s.order)
-	for _, ran := range []bool{false, true} {
-		s.chunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRelease && c.ran == ran }),
-			func(calls []*call) string { return s.owned(s.texts.release[at(ran)], calls) })
+	for ran, cut := range s.texts.release {
+		releases := batcher.Filter(calls, func(c *call) bool { return c.op == opRelease && c.ran == (ran == 1) })
+		s.chunks(ctx, conn, releases, func(calls []*call) string { return s.owned(cut, calls) })
 	}
 	s.chunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRenew }),
 		func(calls []*call) string { return s.owned(s.texts.renew, calls) })
@@ -105,11 +105,11 @@ func (s *Store) attempt(ctx context.Context, conn *sql.Conn, calls []*call, stat
 	case err == nil:
 	case len(calls) == 1:
 		calls[0].failed(err)
-	case len(calls) > 1 && lockTimeout(err) && ctx.Err() == nil:
+	case lockTimeout(err) && ctx.Err() == nil:
 		for _, c := range calls {
 			s.attempt(ctx, conn, []*call{c}, statement)
 		}
-	case len(calls) > 1 && ofOneRow(err) && ctx.Err() == nil:
+	case ofOneRow(err) && ctx.Err() == nil:
 		s.attempt(ctx, conn, calls[:len(calls)/2], statement)
 		s.attempt(ctx, conn, calls[len(calls)/2:], statement)
 	default:
@@ -124,24 +124,14 @@ const lockedLeft = 2 * time.Second
 // statement executes one statement and reads what became of its calls.
 func (s *Store) statement(ctx context.Context, conn *sql.Conn, calls []*call, text func([]*call) string) error {
 	if len(calls) > 1 && calls[0].op == opRelease {
-		return s.locked(ctx, conn, calls, text(calls))
+		_, err := repeated(ctx, func() (sql.Result, error) { return nil, s.inTransaction(ctx, conn, calls, text(calls)) })
+		return err
 	}
 	result, err := execute(ctx, conn, text(calls))
 	if err != nil {
 		return err
 	}
 	return s.answer(ctx, conn, result, calls...)
-}
-
-// locked executes a statement and reads its records back before anybody else can
-// change them: a released record that has gone by then looks like none.
-func (s *Store) locked(ctx context.Context, conn *sql.Conn, calls []*call, text string) error {
-	for try := 0; ; try++ {
-		err := s.inTransaction(ctx, conn, calls, text)
-		if !deadlock(err) || try == deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
-			return err
-		}
-	}
 }
 
 func (s *Store) inTransaction(ctx context.Context, conn *sql.Conn, calls []*call, text string) error {
@@ -187,23 +177,15 @@ func fail(calls []*call, err error) {
 	}
 }
 
-// at is the index of a flag.
-func at(flag bool) int {
-	if flag {
-		return 1
-	}
-	return 0
-}
-
 // repair fixes the session settings or closes idle connections if a call has failed because of its connection.
 func (s *Store) repair(ctx context.Context, calls []*call) {
-	if anyUnfit(calls) {
+	if slices.ContainsFunc(calls, func(c *call) bool { return unfit(c.err) }) {
 		s.refit(ctx)
 	}
 	if i := slices.IndexFunc(calls, func(c *call) bool { return c.err != nil && ofConnection(c.err) }); i >= 0 {
 		s.reconnect(calls[i].err)
 	} else if len(calls) > 0 && calls[0].err == nil {
-		s.succeeded.Store(time.Now().UnixMilli())
+		s.resets.Succeeded()
 	}
 }
 

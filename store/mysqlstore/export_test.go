@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Table is the quoted name of the table.
@@ -26,7 +27,7 @@ var (
 func NoConnection(err error) error { return noConnection{err} }
 
 // NotSent and Applied are how the store marks errors.
-func NotSent(err error) error { return notSent{err} }
+func NotSent(err error) error { return neterr.NotSent(err) }
 
 // Applied is NotSent's counterpart, after a statement.
 func Applied(err error) error { return applied{err} }
@@ -37,14 +38,6 @@ func KnownReplies() (numbers []uint16) {
 		numbers = append(numbers, n)
 	}
 	return numbers
-}
-
-// KnownFailures are the names of the rows of failures.
-func KnownFailures() (names []string) {
-	for _, f := range failures {
-		names = append(names, f.what)
-	}
-	return names
 }
 
 // Batches is how many batches are on their way at a time, Overdue how long one

@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -33,9 +32,4 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return s.Forget(ctx, k)
 	}
 	return err
-}
-
-func hexString(text string) (string, error) {
-	b, err := hex.DecodeString(text)
-	return string(b), err
 }

@@ -75,41 +75,25 @@ func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*live, error) {
 }
 
 func (l *live) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
-	rows, err := conn.QueryContext(ctx, "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0),"+
-		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES',"+
-		" COLUMN_DEFAULT IS NOT NULL OR EXTRA <> '', LOCATE('auto_increment', EXTRA) > 0,"+
-		" COALESCE(CHARACTER_SET_NAME, ''), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)"+
-		" FROM information_schema.COLUMNS"+where)
-	if err != nil {
-		return err
+	query := "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0)," +
+		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES'," +
+		" COLUMN_DEFAULT IS NOT NULL OR EXTRA <> '', LOCATE('auto_increment', EXTRA) > 0," +
+		" COALESCE(CHARACTER_SET_NAME, ''), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)" +
+		" FROM information_schema.COLUMNS" + where
+	var name string
+	var c liveColumn
+	targets := []any{
+		&name, &c.kind, &c.length, &c.declared, &c.unsigned, &c.nullable, &c.defaulted, &c.automatic, &c.charset, &c.chars,
 	}
-	defer rows.Close() // Err has what matters
-	for rows.Next() {
-		var name string
-		var c liveColumn
-		err := rows.Scan(&name, &c.kind, &c.length, &c.declared, &c.unsigned, &c.nullable, &c.defaulted, &c.automatic,
-			&c.charset, &c.chars)
-		if err != nil {
-			return err
-		}
-		l.columns[strings.ToLower(name)] = c
-	}
-	return rows.Err()
+	return forEachRow(ctx, conn, query, targets, func() { l.columns[strings.ToLower(name)] = c })
 }
 
 func (l *live) readIndexes(ctx context.Context, conn *sql.Conn, where string) error {
-	rows, err := conn.QueryContext(ctx, "SELECT INDEX_NAME, NON_UNIQUE = 0, SUB_PART IS NOT NULL, LOWER(COLUMN_NAME)"+
-		" FROM information_schema.STATISTICS"+where+" ORDER BY INDEX_NAME, SEQ_IN_INDEX")
-	if err != nil {
-		return err
-	}
-	defer rows.Close() // Err has what matters
-	for rows.Next() {
-		var name, column string
-		var unique, partial bool
-		if err := rows.Scan(&name, &unique, &partial, &column); err != nil {
-			return err
-		}
+	query := "SELECT INDEX_NAME, NON_UNIQUE = 0, SUB_PART IS NOT NULL, LOWER(COLUMN_NAME)" +
+		" FROM information_schema.STATISTICS" + where + " ORDER BY INDEX_NAME, SEQ_IN_INDEX"
+	var name, column string
+	var unique, partial bool
+	return forEachRow(ctx, conn, query, []any{&name, &unique, &partial, &column}, func() {
 		i := l.indexes[name]
 		if i == nil {
 			i = &index{unique: unique}
@@ -117,8 +101,7 @@ func (l *live) readIndexes(ctx context.Context, conn *sql.Conn, where string) er
 		}
 		i.partial = i.partial || partial
 		i.columns = append(i.columns, column)
-	}
-	return rows.Err()
+	})
 }
 
 // problem is all that is wrong with the table, nil if there is none, in words.

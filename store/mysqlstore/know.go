@@ -16,7 +16,8 @@ func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	calls, places := make([]call, len(questions)), make([]int, 0, len(questions))
 	for i := range questions {
 		q := &questions[i]
-		if q.ExpiresIn, q.Err = 0, q.Validate(); q.Err != nil {
+		q.ExpiresIn, q.Err = 0, q.Validate()
+		if q.Err != nil {
 			q.Err = fmt.Errorf("mysqlstore: know: %w", q.Err)
 			continue
 		}
@@ -45,27 +46,13 @@ func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 // known reads for how long the records of the calls say done.
 func (s *Store) known(ctx context.Context, conn *sql.Conn, calls []*call) (map[[sha256.Size]byte]time.Duration, error) {
 	text := s.appendKeys([]byte(s.texts.known[0]), calls)
-	rows, err := conn.QueryContext(ctx, string(append(text, s.texts.known[1]...)))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() // Err has what matters
 	left := make(map[[sha256.Size]byte]time.Duration, len(calls))
 	var key [4]sql.RawBytes
 	var ms int64
-	targets := make([]any, 0, len(key)+1)
-	for i := range s.layout.keys {
-		targets = append(targets, &key[i])
-	}
-	targets = append(targets, &ms)
-	for rows.Next() {
-		if err := rows.Scan(targets...); err != nil {
-			return nil, err
-		}
-		left[s.idOf(key)] = milliseconds(ms)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err // some may be missing
+	err := forEachRow(ctx, conn, string(append(text, s.texts.known[1]...)), scanTargets(key[:s.layout.keys], &ms),
+		func() { left[s.idOf(key)] = milliseconds(ms) })
+	if err != nil {
+		return nil, err
 	}
 	return left, nil
 }

@@ -116,6 +116,15 @@ var native = layout{
 //go:embed sql/*.sql
 var sources embed.FS
 
+// sqlFile returns the content of the embedded file sql/<name>.sql.
+func sqlFile(name string) string {
+	source, err := sources.ReadFile("sql/" + name + ".sql")
+	if err != nil {
+		panic(err) // Only a wrong file name in this package can cause this.
+	}
+	return string(source)
+}
+
 // texts are the statements for one table, cut where each call has its own words.
 type texts struct {
 	upsert, read, renew, park, fence []string
@@ -128,11 +137,7 @@ type texts struct {
 // render makes the statement in a file for a table. Each cut is a word that the
 // caller fills in.
 func (l *layout) render(file, table string, cuts ...string) []string {
-	source, err := sources.ReadFile("sql/" + file + ".sql")
-	if err != nil {
-		panic(err) // the file is not in the program
-	}
-	text := l.fill(uncommented(string(source)), table)
+	text := l.fill(uncommented(sqlFile(file)), table)
 	parts := []string{}
 	for _, cut := range cuts {
 		before, after, found := strings.Cut(text, cut)
@@ -195,20 +200,20 @@ func uncommented(source string) string {
 func (l *layout) texts(table string) texts {
 	t := texts{
 		upsert:  l.render("upsert", table, "{rows}"),
-		read:    l.render("read", table, "{keys}"),
-		known:   l.render("known", table, "{keys}"),
+		read:    l.render("read_back", table, "{keys}"),
+		known:   l.render("look_up", table, "{keys}"),
 		digests: l.render("digests", table, "{left}", "{where}"),
 		renew:   l.render("renew", table, "{owned}"),
-		park:    l.render("park", table, "{keep}", "{keep}", "{owned}"),
-		fence:   l.render("fence", table, "{owned}"),
+		park:    l.render("dead_letter", table, "{keep}", "{keep}", "{owned}"),
+		fence:   l.render("fencing_token", table, "{owned}"),
 		scan:    l.render("scan", table, "{where}"),
 		forget:  l.render("forget", table, "{keys}"),
-		stale:   l.render("stale", table, "{status}", "{limit}"),
+		stale:   l.render("find_expired", table, "{status}", "{limit}"),
 		sweep:   l.render("sweep", table, "{keys}"),
-		pulse:   l.render("pulse", table, "{row}"),
-		post:    l.render("post", table, "{rows}"),
-		notes:   l.render("notes", table, "{boards}"),
-		beat:    l.render("beat", table, "{own}", "{doubt}"),
+		pulse:   l.render("heartbeat", table, "{row}"),
+		post:    l.render("put_metadata", table, "{rows}"),
+		notes:   l.render("get_metadata", table, "{boards}"),
+		beat:    l.render("heartbeat_reply", table, "{own}", "{doubt}"),
 	}
 	release := l.render("release", table, "{owned}")
 	for ran := range t.release {

@@ -79,10 +79,7 @@ func (s *Store) unprepared(op string, err error) {
 
 // loneText is the row of appendRow with a place for each value.
 func (s *Store) loneText(op string) string {
-	text := s.texts.upsert[0] + "("
-	for range s.layout.names {
-		text += "?,"
-	}
+	text := s.texts.upsert[0] + "(" + strings.Repeat("?,", len(s.layout.names))
 	status, first := "'CONSUMING'", firstNow
 	if op != opClaim {
 		status = "'CONSUMED'"
@@ -94,7 +91,8 @@ func (s *Store) loneText(op string) string {
 	if s.compat() {
 		text += ",?"
 	}
-	if text += ")"; op == opTransact { // which a record of the key makes fail
+	text += ")"
+	if op == opTransact { // A plain INSERT fails if the key already has a record.
 		return text
 	}
 	return text + s.texts.upsert[1]

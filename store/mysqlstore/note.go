@@ -59,8 +59,17 @@ func (s *Store) GetMetadata(ctx context.Context, boards []string) ([]store.Metad
 		byApplication[c.parts.Application] = board
 		conditions = append(conditions, s.onBoard(c))
 	}
-	notes, err := reading(ctx, s, func(conn *sql.Conn) ([]store.Metadata, error) {
-		return s.notes(ctx, conn, strings.Join(conditions, " OR "), byApplication)
+	query := s.texts.notes[0] + strings.Join(conditions, " OR ") + s.texts.notes[1]
+	notes, err := reading(ctx, s, func(conn *sql.Conn) (notes []store.Metadata, err error) {
+		names := make([]string, len(s.layout.names))
+		parts := names[len(names)-4:] // application, topic, tag, ID
+		var text string
+		var age int64
+		err = forEachRow(ctx, conn, query, scanTargets(names, &text, &age), func() {
+			group := byApplication[parts[0]]
+			notes = append(notes, store.Metadata{Group: group, Name: parts[3], Text: text, Age: duration(age)})
+		})
+		return notes, err
 	})
 	if err != nil {
 		return nil, s.failed("notes", err)
@@ -75,31 +84,6 @@ func (s *Store) onBoard(c *call) string {
 	}
 	rest := strings.Repeat("ff", len(c.id)-boardBytes)
 	return fmt.Sprintf("key_hash BETWEEN X'%x' AND X'%[1]x%s'", c.id[:boardBytes], rest)
-}
-
-func (s *Store) notes(
-	ctx context.Context, conn *sql.Conn, where string, boards map[string]string,
-) (notes []store.Metadata, _ error) {
-	rows, err := conn.QueryContext(ctx, s.texts.notes[0]+where+s.texts.notes[1])
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() // Err has what matters
-	for rows.Next() {
-		var n store.Metadata
-		var application, unused string
-		var age int64
-		targets := []any{&unused, &application, &unused, &unused, &n.Name, &n.Text, &age}
-		if s.compat() {
-			targets = targets[1:] // it has no key_hash
-		}
-		if err := rows.Scan(targets...); err != nil {
-			return nil, err
-		}
-		n.Group, n.Age = boards[application], duration(age)
-		notes = append(notes, n)
-	}
-	return notes, rows.Err()
 }
 
 // PutMetadata saves the notes in the first shard.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // beginOnPrimary begins a transaction. A proxy that splits reads from writes sends all of it to the
@@ -21,7 +23,8 @@ func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
 	_, err := conn.ExecContext(ctx, beginOnPrimary)
 	if neverPrepares(err) { // a wrapper of the driver prepares every statement, and MySQL cannot prepare this one
 		var tx *sql.Tx
-		if tx, err = conn.BeginTx(ctx, nil); err == nil {
+		tx, err = conn.BeginTx(ctx, nil)
+		if err == nil {
 			defer tx.Rollback() // it has changed nothing
 			return read()
 		}
@@ -43,9 +46,7 @@ var errReadOnly = &mysql.MySQLError{
 
 // writable fails on a read-only server, whatever privileges the user has. Statements that write
 // cannot make this check: a replica would repeat it under binlog_format=STATEMENT, and stop.
-func writable(ctx context.Context, on interface {
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-}) error {
+func writable(ctx context.Context, on querier) error {
 	var refuses bool
 	err := on.QueryRowContext(ctx, "SELECT @@read_only OR @@innodb_read_only").Scan(&refuses)
 	if err == nil && refuses {
@@ -57,9 +58,10 @@ func writable(ctx context.Context, on interface {
 // reading runs read on a connection of the pool, and makes sure that the primary answers.
 func reading[T any](ctx context.Context, s *Store, read func(*sql.Conn) (T, error)) (result T, err error) {
 	err = s.withPrimary(ctx, func(conn *sql.Conn) (err error) {
-		if err = writable(ctx, conn); err == nil {
-			result, err = read(conn)
+		if err := writable(ctx, conn); err != nil {
+			return err
 		}
+		result, err = read(conn)
 		return err
 	})
 	return result, err
@@ -80,17 +82,8 @@ func (s *Store) withPrimary(ctx context.Context, read func(*sql.Conn) error) err
 // server is a certain sign; for other errors the pool is emptied at most once a second, and after a
 // timeout only if no call has succeeded in the last second.
 func (s *Store) reconnect(err error) {
-	if err == nil || !ofConnection(err) {
+	if !ofConnection(err) || !readOnly(err) && !s.resets.Allow(number(err) != 0) {
 		return
-	}
-	if !readOnly(err) {
-		last, now := s.reconnected.Load(), time.Now()
-		if number(err) == 0 && now.UnixMilli()-s.succeeded.Load() < 1000 {
-			return
-		}
-		if last != nil && now.Sub(*last) < time.Second || !s.reconnected.CompareAndSwap(last, &now) {
-			return
-		}
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
@@ -108,15 +101,15 @@ func (s *Store) reconnect(err error) {
 // its settings and some of its privileges, so most errors of a server count.
 func ofConnection(err error) bool {
 	switch n := number(err); {
-	case as[notSent](err), dialing(err), unfit(err), undoes(err), ofOneRow(err), n == erManyPrepared:
+	case neterr.IsNotSent(err), neterr.IsOp(err, "dial"), unfit(err), undoes(err), ofOneRow(err), n == erManyPrepared:
 		return false
 	case n == 1040, n == 1203, n == 1226, n == 1129, n == 1135, n == erAccessDenied:
 		return false // the server refuses new connections: keep those that are open
 	case n != 0:
 		return true
 	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) || as[net.Error](err)
+	return neterr.IsContext(err) || errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) ||
+		neterr.As[net.Error](err)
 }
 
 // discard closes a connection instead of giving it back to the pool.

@@ -5,8 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
@@ -113,17 +114,13 @@ func (s *Sharded) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Hea
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("mysqlstore: pulse: %w", err)
 	}
-	var mu sync.Mutex // guards beats
-	var beats []store.HeartbeatReply
-	err := s.numbered(func(i int, shard *Store) error {
-		answered, err := shard.Heartbeat(ctx, p)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, b := range answered {
-			b.Part = fmt.Sprint(i)
-			beats = append(beats, b)
+	beats := make([][]store.HeartbeatReply, len(s.shards))
+	err := s.numbered(func(i int, shard *Store) (err error) {
+		beats[i], err = shard.Heartbeat(ctx, p)
+		for j := range beats[i] {
+			beats[i][j].Part = strconv.Itoa(i)
 		}
 		return err
 	})
-	return beats, err
+	return slices.Concat(beats...), err
 }

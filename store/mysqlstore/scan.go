@@ -3,7 +3,9 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,13 +57,14 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 				page.Records = append(page.Records, e.record)
 			}
 		}
-		if left -= len(entries); left == 0 {
+		left -= len(entries)
+		if left == 0 {
 			last := entries[len(entries)-1]
 			page.Next = cursor{at.stage, last.expires, last.names}.String()
-		} else if at.stage++; at.stage >= len(stages) {
+		} else if at.stage+1 >= len(stages) {
 			break
 		}
-		at = cursor{stage: at.stage}
+		at = cursor{stage: at.stage + 1}
 	}
 	return page, nil
 }
@@ -85,59 +88,36 @@ func (e *entry) meets(q store.Query) bool {
 
 // entries reads the rows that meet a condition.
 func (s *Store) entries(ctx context.Context, where string) ([]entry, error) {
-	return reading(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.entriesOn(ctx, conn, where) })
+	return reading(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, where) })
 }
 
-func (s *Store) entriesOn(ctx context.Context, conn *sql.Conn, where string) ([]entry, error) {
-	rows, err := conn.QueryContext(ctx, s.texts.scan[0]+where+s.texts.scan[1])
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() // Err has what matters
-	var entries []entry
-	for rows.Next() {
-		e, err := s.entry(rows)
-		if err != nil {
-			return nil, err
-		}
-		entries = append(entries, e)
-	}
-	return entries, rows.Err()
-}
-
-func (s *Store) entry(rows *sql.Rows) (entry, error) {
+func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, where string) (entries []entry, err error) {
 	names := make([]string, len(s.layout.names))
-	targets := make([]any, 0, 17)
-	for i := range names {
-		targets = append(targets, &names[i])
-	}
 	var state string
 	var owner []byte
 	var attempts, runs, lease, horizon, keep, fence, expires, leaseLeft, left int64
 	var absent bool
-	targets = append(targets, &state, &owner, &attempts, &runs, &lease, &horizon, &keep, &fence, &expires, &leaseLeft,
-		&left, &absent)
-	if err := rows.Scan(targets...); err != nil {
-		return entry{}, err
-	}
-	parts := names[len(names)-4:]
-	e := entry{names: names[:s.layout.keys], application: parts[0], expires: expires, absent: absent}
-	key := store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]}
-	e.record.Key, e.record.Hashed = s.shown(key)
-	e.record.Attempt, e.record.Runs, e.record.FencingToken = int(attempts), int(runs), fence
-	copy(e.record.Owner[:], owner)
-	e.record.ExpiresIn = duration(left)
-	e.record.Status = statusOf(state, leaseLeft > 0)
-	switch e.record.Status {
-	case store.StatusRunning, store.StatusRetrying:
-		e.record.Lease, e.record.AttemptRetention = duration(lease), duration(horizon)
-		e.record.LeaseLeft, e.record.ExpiresIn = duration(leaseLeft), duration(leaseLeft+horizon)
-	case store.StatusDone, store.StatusDead:
-		e.record.Retention = duration(keep)
-	case store.StatusCorrupt:
-		e.record = store.Record{Key: e.record.Key, Hashed: e.record.Hashed, Status: store.StatusCorrupt}
-	}
-	return e, nil
+	targets := scanTargets(names,
+		&state, &owner, &attempts, &runs, &lease, &horizon, &keep, &fence, &expires, &leaseLeft, &left, &absent)
+	err = forEachRow(ctx, conn, s.texts.scan[0]+where+s.texts.scan[1], targets, func() {
+		r := store.Record{
+			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fence,
+		}
+		copy(r.Owner[:], owner)
+		switch r.Status {
+		case store.StatusRunning, store.StatusRetrying:
+			r.Lease, r.AttemptRetention = duration(lease), duration(horizon)
+			r.LeaseLeft, r.ExpiresIn = duration(leaseLeft), duration(leaseLeft+horizon)
+		case store.StatusDone, store.StatusDead:
+			r.Retention, r.ExpiresIn = duration(keep), duration(left)
+		case store.StatusCorrupt:
+			r = store.Record{Status: store.StatusCorrupt}
+		}
+		parts := names[len(names)-4:]
+		r.Key, r.Hashed = s.shown(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
+		entries = append(entries, entry{slices.Clone(names[:s.layout.keys]), parts[0], expires, absent, r})
+	})
+	return entries, err
 }
 
 func statusOf(state string, live bool) store.Status {
@@ -205,11 +185,11 @@ func (s *Store) parseCursor(text string, stages int) (cursor, error) {
 		return cursor{}, invalid
 	}
 	for _, field := range fields[2:] {
-		name, err := hexString(field)
+		name, err := hex.DecodeString(field)
 		if err != nil {
 			return cursor{}, invalid
 		}
-		c.names = append(c.names, name)
+		c.names = append(c.names, string(name))
 	}
 	return c, nil
 }

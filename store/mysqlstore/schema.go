@@ -9,16 +9,13 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Schema returns the statement that creates the table, for your own migration tool. The
 // statement does nothing if the table exists.
 func (s *Store) Schema() string {
-	source, err := sources.ReadFile("sql/" + s.layout.table + ".sql")
-	if err != nil {
-		panic(err) // the file is not in the program
-	}
-	return s.layout.fill(strings.TrimSpace(string(source)), s.table()) + ";\n"
+	return s.layout.fill(strings.TrimSpace(sqlFile(s.layout.table)), s.table()) + ";\n"
 }
 
 func (s *Store) table() string { return "`" + s.options.Table + "`" }
@@ -126,12 +123,8 @@ type column struct {
 var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\))? +NOT NULL(.*?),$`)
 
 func (l *layout) columns() []column {
-	source, err := sources.ReadFile("sql/" + l.table + ".sql")
-	if err != nil {
-		panic(err) // the file is not in the program
-	}
 	var columns []column
-	for _, m := range columnPattern.FindAllStringSubmatch(string(source), -1) {
+	for _, m := range columnPattern.FindAllStringSubmatch(sqlFile(l.table), -1) {
 		length, _ := strconv.ParseInt(m[3], 10, 64) // "" is 0: a number
 		columns = append(columns, column{
 			name: m[1], kind: strings.ToLower(m[2]), length: length,
@@ -187,7 +180,7 @@ func (s *Store) inTheWay(l *live) error {
 
 // failed is the error of a call. The call must have given its connection back: see reconnect.
 func (s *Store) failed(op string, err error) error {
-	if as[*Problem](err) {
+	if neterr.As[*Problem](err) {
 		return err
 	}
 	s.reconnect(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -40,13 +39,9 @@ func unchain(ctx context.Context, tx *sql.Tx, err error) {
 // no other one has a ~ in its arithmetic. Where assignments are made at once, a column
 // cannot have two.
 func unfit(err error) bool {
-	var answered *mysql.MySQLError
-	return errors.As(err, &answered) && (answered.Number == erAssignedTwice ||
+	answered, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && (answered.Number == erAssignedTwice ||
 		answered.Number == erOutOfRangeResult && strings.Contains(answered.Message, "~"))
-}
-
-func anyUnfit(calls []*call) bool {
-	return slices.ContainsFunc(calls, func(c *call) bool { return unfit(c.err) })
 }
 
 // refit sets the idle connections right.

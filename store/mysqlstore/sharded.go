@@ -170,7 +170,8 @@ func scatter[E any](ctx context.Context, s *Sharded, all []E, about func(*E) (op
 	for place := range all {
 		op, k, err := about(&all[place])
 		i, failure := s.shard(op, k)
-		if *err = failure; failure != nil {
+		*err = failure
+		if failure != nil {
 			continue
 		}
 		if parts[i] == nil {

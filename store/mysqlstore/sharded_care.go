@@ -71,22 +71,17 @@ func (s *Sharded) Sweep(ctx context.Context, limit int) (int, error) {
 // Migrate does [Store.Migrate] for all shards at the same time. If one fails, the
 // others are still migrated. It may be repeated.
 func (s *Sharded) Migrate(ctx context.Context) error {
-	return s.all(func(shard *Store) error { return shard.Migrate(ctx) })
+	return s.numbered(func(_ int, shard *Store) error { return shard.Migrate(ctx) })
 }
 
 // Check checks all shards at the same time. Each problem names its shard.
 func (s *Sharded) Check(ctx context.Context) error {
-	return s.all(func(shard *Store) error { return shard.Check(ctx) })
+	return s.numbered(func(_ int, shard *Store) error { return shard.Check(ctx) })
 }
 
 // Wait does [Store.Wait] for all shards.
 func (s *Sharded) Wait(ctx context.Context) error {
-	return s.all(func(shard *Store) error { return shard.Wait(ctx) })
-}
-
-// all does the same at all shards, and joins their errors in their order.
-func (s *Sharded) all(do func(*Store) error) error {
-	return s.numbered(func(_ int, shard *Store) error { return do(shard) })
+	return s.numbered(func(_ int, shard *Store) error { return shard.Wait(ctx) })
 }
 
 func (s *Sharded) numbered(do func(i int, shard *Store) error) error {

@@ -6,12 +6,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -27,9 +27,7 @@ type Store struct {
 	background batcher.Tasks
 	gate       gate
 	lone       [3]lone // by loneOf
-
-	reconnected atomic.Pointer[time.Time] // when reconnect last closed connections on suspicion
-	succeeded   atomic.Int64              // when a call last succeeded, in Unix milliseconds
+	resets     neterr.ResetLimiter
 }
 
 var (

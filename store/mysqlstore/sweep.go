@@ -50,7 +50,8 @@ func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
 	for removed < limit {
 		n := min(limit-removed, largest)
 		gone, found, err := s.sweepStep(ctx, conn, n)
-		if removed += gone; err != nil {
+		removed += gone
+		if err != nil {
 			return removed, err
 		}
 		if found < n {
@@ -63,15 +64,9 @@ func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
 // sweepStep removes up to n records, and tells how many it found.
 func (s *Store) sweepStep(ctx context.Context, conn *sql.Conn, n int) (removed, found int, err error) {
 	var all []expired
-	err = onPrimary(ctx, conn, func() error {
-		for _, status := range s.layout.sweeps {
-			of, err := s.stale(ctx, conn, status, n)
-			if err != nil {
-				return err
-			}
-			all = append(all, of...)
-		}
-		return nil
+	err = onPrimary(ctx, conn, func() (err error) {
+		all, err = s.stale(ctx, conn, n)
+		return err
 	})
 	if err != nil || len(all) == 0 {
 		return 0, 0, err
@@ -98,32 +93,23 @@ type expired struct {
 	at   int64 // expire_time
 }
 
-// stale finds expired records that meet a condition on status.
-func (s *Store) stale(ctx context.Context, conn *sql.Conn, status string, limit int) ([]expired, error) {
-	cut := s.texts.stale
-	rows, err := conn.QueryContext(ctx, cut[0]+status+cut[1]+strconv.Itoa(limit)+cut[2])
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() // Err has what matters
-	var found []expired
-	for rows.Next() {
-		names := make([]string, s.layout.keys)
-		e := expired{call: &call{}}
-		var targets []any
-		for i := range names {
-			targets = append(targets, &names[i])
-		}
-		targets = append(targets, &e.at)
-		if err := rows.Scan(targets...); err != nil {
+// stale returns up to limit expired rows for each status, without locking them.
+func (s *Store) stale(ctx context.Context, conn *sql.Conn, limit int) (found []expired, err error) {
+	cut, names := s.texts.stale, make([]string, s.layout.keys)
+	var at int64
+	for _, status := range s.layout.sweeps {
+		err := forEachRow(ctx, conn, cut[0]+status+cut[1]+strconv.Itoa(limit)+cut[2], scanTargets(names, &at), func() {
+			c := &call{}
+			if s.compat() {
+				c.parts = store.Key{Application: names[0], Topic: names[1], Tag: names[2], ID: names[3]}
+			} else {
+				copy(c.id[:], names[0])
+			}
+			found = append(found, expired{c, at})
+		})
+		if err != nil {
 			return nil, err
 		}
-		if s.compat() {
-			e.call.parts = store.Key{Application: names[0], Topic: names[1], Tag: names[2], ID: names[3]}
-		} else {
-			copy(e.call.id[:], names[0])
-		}
-		found = append(found, e)
 	}
-	return found, rows.Err()
+	return found, nil
 }

@@ -82,8 +82,9 @@ func (x *transaction) takeBack(ctx context.Context, failure error) error {
 		x.store.reconnect(failure)
 		return failure
 	}
-	mine, err := reading(ctx, x.store, func(conn *sql.Conn) (bool, error) { return x.isMine(ctx, conn, "") })
-	if x.store.reconnect(err); err == nil && mine {
+	mine, err := x.committed(ctx, "")
+	x.store.reconnect(err)
+	if mine {
 		return errors.Join(failure, errCommitted)
 	}
 	return failure
@@ -98,10 +99,12 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 	claim := x.insert
 	for try := 0; ; try++ {
 		x.watch = new(watch)
-		if x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, watchKey{}, x.watch), nil); err != nil {
+		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, watchKey{}, x.watch), nil)
+		if err != nil {
 			return v, x.store.noConn(err)
 		}
-		if v, err = claim(ctx); err == nil {
+		v, err = claim(ctx)
+		if err == nil {
 			return v, nil
 		}
 		if ctx.Err() != nil {
@@ -111,7 +114,8 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 		unchain(ctx, x.tx, err)
 		x.rollback(ctx)
 		if number(err) == erDuplicate && x.fresh {
-			x.prepareRest(ctx)
+			x.store.prepared(ctx, &call{op: opClaim})
+			x.store.prepared(ctx, &call{op: opComplete})
 			claim, x.fresh = x.claim, false
 			continue
 		}
@@ -121,13 +125,6 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 		if !deadlock(err) && !unfit(err) || try >= deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
 			return v, err
 		}
-	}
-}
-
-// prepareRest prepares what a transaction needs that finds a record.
-func (x *transaction) prepareRest(ctx context.Context) {
-	for _, op := range []string{opClaim, opComplete} {
-		x.store.prepared(ctx, &call{op: op})
 	}
 }
 
@@ -163,8 +160,12 @@ func (x *transaction) complete(ctx context.Context) error {
 		return errUndone
 	}
 	if x.watch.doubtful() {
-		if err := x.look(ctx); err != nil {
+		found, err := x.ownsRow(ctx, x.tx, " FOR UPDATE")
+		if err != nil {
 			return err
+		}
+		if !found {
+			return errUndone
 		}
 	}
 	if x.fresh {
@@ -181,26 +182,15 @@ func (x *transaction) complete(ctx context.Context) error {
 	return nil
 }
 
-// look wants the record to be there that the transaction has claimed or inserted.
-func (x *transaction) look(ctx context.Context) error {
-	text := x.store.appendOwned([]byte("SELECT 1 FROM "+x.store.table()+" WHERE "), []*call{&x.record})
-	err := x.tx.QueryRowContext(ctx, string(text)+" FOR UPDATE").Scan(new(int))
-	if errors.Is(err, sql.ErrNoRows) {
-		return errUndone
-	}
-	return err
-}
-
 // upsert makes a claim or a complete in the transaction.
 func (x *transaction) upsert(ctx context.Context, c *call) error {
 	result, err := x.execute(ctx, c, func() string { return x.store.upsert([]*call{c}) })
 	if err == nil {
 		err = x.store.answer(ctx, x.tx, result, c)
 	}
-	if err == nil {
-		return c.err
+	if err != nil {
+		c.failed(err)
 	}
-	c.failed(err)
 	return c.err
 }
 
@@ -232,7 +222,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTime)
 	defer cancel()
 	for try := 0; ; try++ {
-		mine, errRead := x.readBack(ctx)
+		mine, errRead := x.committed(ctx, " LOCK IN SHARE MODE")
 		switch {
 		case errRead == nil && mine:
 			return nil
@@ -275,24 +265,23 @@ func (x *transaction) rollback(ctx context.Context) {
 // would not be noticed before the network gives up.
 const endTime, readBackTime = 5 * time.Second, 5 * time.Second
 
-// readBack reports whether the transaction has been committed. It waits for one
-// that has not ended.
-func (x *transaction) readBack(ctx context.Context) (bool, error) {
+// committed reports whether the record is done and has the owner ID of this transaction. With the
+// locking clause LOCK IN SHARE MODE it first waits for the transaction to end on the server.
+func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
 	return reading(ctx, x.store, func(conn *sql.Conn) (bool, error) {
-		return x.isMine(ctx, conn, " LOCK IN SHARE MODE")
+		return x.ownsRow(ctx, conn, " AND status = 'CONSUMED'"+lockingClause)
 	})
 }
 
-// isMine reports whether the record says that the transaction has completed it.
-func (x *transaction) isMine(ctx context.Context, from querier, lock string) (bool, error) {
-	text := "SELECT 1 FROM " + x.store.table() + " WHERE " +
-		string(x.store.appendOwned(nil, []*call{&x.record})) + " AND status = 'CONSUMED'" + lock
-	rows, err := from.QueryContext(ctx, text)
-	if err != nil {
-		return false, err
+// ownsRow reports whether the record exists with the owner ID of this transaction.
+// The suffix is appended to the WHERE clause of the query.
+func (x *transaction) ownsRow(ctx context.Context, from querier, suffix string) (bool, error) {
+	text := x.store.appendOwned([]byte("SELECT 1 FROM "+x.store.table()+" WHERE "), []*call{&x.record})
+	err := from.QueryRowContext(ctx, string(text)+suffix).Scan(new(int))
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
 	}
-	defer rows.Close() // Err has what matters
-	return rows.Next(), rows.Err()
+	return err == nil, err
 }
 
 // transactFailed is the error of a transaction, of this class unless what the

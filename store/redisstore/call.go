@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // call is one step of one record, and what came of it.
@@ -45,8 +46,9 @@ type call struct {
 // rest: a string of its own for each would cost as much as all else in a call.
 func (c *call) address(name, text []byte) (value string) {
 	all := string(text)
-	c.name = all[:len(name)]
-	return all[len(name):]
+	c.name, value = all[:len(name)], all[len(name):]
+	c.token = value[len("P|"):][:2*len(store.Owner{})]
+	return value
 }
 
 // ask makes a call for each element of list, as prepare says, and has take read its
@@ -60,7 +62,8 @@ func ask[T any](
 	all, calls := (*room)[:len(list)], make([]*call, 0, len(list))
 	for i := range all {
 		c := &all[i]
-		if c.err = prepare(ctx, c, &list[i]); c.err != nil {
+		c.err = prepare(ctx, c, &list[i])
+		if c.err != nil {
 			c.invalid = true
 			continue
 		}
@@ -87,10 +90,14 @@ func (s *Store) run(ctx context.Context, op string, script *script, name, token 
 // do makes all calls, in one round trip if all goes well. What must wait for a
 // claim on the wire goes after the others.
 func (s *Store) do(ctx context.Context, calls []*call) {
-	calls, held := s.left.hold(calls)
+	var held []*call
+	if s.left.count.Load() > 0 {
+		calls, held = s.left.hold(calls)
+	}
 	s.repeat(ctx, calls)
 	for _, c := range held {
-		if c.err = s.left.wait(ctx, c); c.err == nil {
+		c.err = s.left.wait(ctx, c)
+		if c.err == nil {
 			s.repeat(ctx, []*call{c})
 		}
 	}
@@ -101,25 +108,23 @@ func (s *Store) do(ctx context.Context, calls []*call) {
 // only then every failed try is seen: when the first one may have been applied,
 // a second that was refused proves nothing.
 func (s *Store) repeat(ctx context.Context, calls []*call) {
-	if slices.ContainsFunc(calls, (*call).hasFastPath) && ctx.Err() == nil && !s.takesFastPath(ctx) {
-		for _, c := range calls {
-			c.fast = nil
-		}
+	if s.fast.Load() != works && ctx.Err() == nil {
+		s.checkFastPath(ctx, calls)
 	}
 	if err := ctx.Err(); err != nil {
 		for _, c := range calls {
-			c.err = notSent{err}
+			c.err = neterr.NotSent(err)
 		}
 		return
 	}
 	for try := 0; len(calls) > 0; try++ {
-		s.send(ctx, calls)
-		s.relearn(ctx, calls)
-		if i := slices.IndexFunc(calls, func(c *call) bool { return ofConnection(c.err) }); i >= 0 {
-			s.reconnect(calls[i].name, calls[i].err)
-		} else if calls[0].err == nil {
-			s.succeeded.Store(time.Now().UnixMilli())
+		s.exchange(ctx, calls, "evalsha")
+		if !slices.ContainsFunc(calls, (*call).unanswered) {
+			s.resets.Succeeded()
+			return
 		}
+		s.fallBackToScripts(ctx, calls)
+		s.repairConnections(ctx, calls)
 		calls = batcher.Filter(calls, (*call).again)
 		if len(calls) > 0 && (try == s.limits.retries || !batcher.Backoff(ctx, try, s.limits.minPause, s.limits.maxPause)) {
 			return
@@ -127,26 +132,7 @@ func (s *Store) repeat(ctx context.Context, calls []*call) {
 	}
 }
 
-// relearn has a cluster client ask which server has which slots, when one does
-// not answer. By itself it asks when a server redirects it, which a server that
-// is gone never does, and otherwise once a minute.
-func (s *Store) relearn(ctx context.Context, calls []*call) {
-	for _, c := range calls {
-		if _, answered := reply(c.err); c.err != nil && !answered {
-			s.reload(ctx)
-			return
-		}
-	}
-}
-
-func (s *Store) reload(ctx context.Context) {
-	if cluster, ok := s.client.(interface{ ReloadState(context.Context) }); ok {
-		cluster.ReloadState(ctx) // in the background, once at a time
-	}
-}
-
-// hasFastPath reports whether the call has one that not every server takes.
-func (c *call) hasFastPath() bool { return c.fast != nil && !c.asks }
+func (c *call) unanswered() bool { return c.err != nil || c.open }
 
 // again reports whether to repeat the call, after each try.
 func (c *call) again() bool {
@@ -187,7 +173,7 @@ func (c *call) result() ([]int64, error) {
 // cause is the last error. When that is only the end of the time for the call,
 // it also says what an earlier try met, such as a port that nobody listens on.
 func (c *call) cause() error {
-	if c.earlier == nil || !errors.Is(c.err, context.DeadlineExceeded) && !errors.Is(c.err, context.Canceled) {
+	if c.earlier == nil || !neterr.IsContext(c.err) {
 		return c.err
 	}
 	return fmt.Errorf("%w, after: %v", c.err, redacted(c.earlier))
@@ -196,8 +182,7 @@ func (c *call) cause() error {
 // send makes one try of each call: the fast path where there is one, and the
 // script of what that leaves open. A server that does not have a script is sent
 // its source, one that cannot read its flags is sent the script without them.
-func (s *Store) send(ctx context.Context, calls []*call) {
-	s.exchange(ctx, calls, "evalsha")
+func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
 	if open := batcher.Filter(calls, func(c *call) bool { return c.open }); len(open) > 0 {
 		s.exchange(ctx, open, "evalsha")
 	}
@@ -206,11 +191,12 @@ func (s *Store) send(ctx context.Context, calls []*call) {
 	}
 	if flagged := batcher.Filter(calls, (*call).flagged); len(flagged) > 0 {
 		s.noFlags.Store(true)
-		s.send(ctx, flagged)
+		s.exchange(ctx, flagged, "evalsha")
+		s.fallBackToScripts(ctx, flagged)
 	}
 }
 
-func (c *call) lacksScript() bool { return c.err != nil && errorCode(c.err) == "NOSCRIPT" }
+func (c *call) lacksScript() bool { return errorCode(c.err) == "NOSCRIPT" }
 
 // flagged reports whether the server refused the script because of its flags.
 func (c *call) flagged() bool {

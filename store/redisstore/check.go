@@ -68,8 +68,7 @@ func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
 	look := func(ctx context.Context, server string, client redis.Cmdable) error {
 		text, err := client.Info(ctx).Result()
 		if err != nil {
-			class, _ := classify(err)
-			return &store.Error{Driver: "redisstore", Op: "info of " + server, Class: class, Err: redacted(err)}
+			return storeError("info of "+server, err)
 		}
 		found := s.judge(server, parseInfo(text))
 		mu.Lock()

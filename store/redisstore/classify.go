@@ -1,9 +1,6 @@
 package redisstore
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -12,13 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
-
-// notSent is the end of a context before anything was sent.
-type notSent struct{ error }
-
-// Unwrap returns the context's error.
-func (e notSent) Unwrap() error { return e.error }
 
 // replies classifies what a server answers instead of a result, by how the
 // answer begins: the first row that fits counts. Every script ends with its
@@ -62,30 +54,6 @@ var replies = []struct {
 	{"The user executing the script", store.NotRetryable, false}, // Redis 6.2
 }
 
-// failures classifies errors that are no answer of a server. The first row that
-// fits counts.
-var failures = []struct {
-	what  string
-	is    func(error) bool
-	class store.ErrorClass
-	again bool
-}{
-	{"context ended before the call", as[notSent], store.NotApplied, false},
-	{"certificate refused", as[*tls.CertificateVerificationError], store.NotRetryable, false},
-	{"unknown authority", as[x509.UnknownAuthorityError], store.NotRetryable, false},
-	{"server speaks no TLS", as[tls.RecordHeaderError], store.NotRetryable, false},
-	{"server refused TLS", operation("remote error"), store.NotRetryable, false},
-	{"dial", operation("dial"), store.NotApplied, true},
-	{"pool timeout", is(redis.ErrPoolTimeout), store.NotApplied, true},
-	{"pool exhausted", is(redis.ErrPoolExhausted), store.NotApplied, true},
-	{"client closed", is(redis.ErrClosed), store.NotRetryable, false},
-	{"deadline", is(context.DeadlineExceeded), store.MaybeApplied, false},
-	{"cancelled", is(context.Canceled), store.MaybeApplied, false},
-	{"connection ended", is(io.EOF), store.MaybeApplied, true},
-	{"connection ended in a reply", is(io.ErrUnexpectedEOF), store.MaybeApplied, true},
-	{"read or write failed", as[net.Error], store.MaybeApplied, true},
-}
-
 // classify tells what a failed try may have done, and whether trying again at
 // once is worth it. What it does not know is Unknown.
 func classify(err error) (class store.ErrorClass, again bool) {
@@ -97,12 +65,23 @@ func classify(err error) (class store.ErrorClass, again bool) {
 		}
 		return store.MaybeApplied, false
 	}
-	for _, f := range failures {
-		if f.is(err) {
-			return f.class, f.again
-		}
+	switch {
+	case neterr.IsNotSent(err):
+		return store.NotApplied, false
+	case neterr.IsTLS(err), neterr.IsOp(err, "remote error"), errors.Is(err, redis.ErrClosed):
+		return store.NotRetryable, false
+	case neterr.IsOp(err, "dial"), errors.Is(err, redis.ErrPoolTimeout), errors.Is(err, redis.ErrPoolExhausted):
+		return store.NotApplied, true
+	case neterr.IsContext(err):
+		return store.MaybeApplied, false
 	}
-	return store.MaybeApplied, false
+	return store.MaybeApplied, errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
+}
+
+// storeError wraps the error of an operation that was tried only once, or that only reads.
+func storeError(op string, err error) error {
+	class, _ := classify(err)
+	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: redacted(err)}
 }
 
 // errorCode is the first word of a server's error, such as WRONGTYPE, or "".
@@ -115,11 +94,8 @@ func errorCode(err error) string {
 // reply returns the error that a server answered. Redis 6.2 puts one that a
 // script ran into behind the script's name and line, and sometimes a minus.
 func reply(err error) (text string, ok bool) {
-	if err == nil {
-		return "", false
-	}
-	var e redis.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[redis.Error](err)
+	if !ok {
 		return "", false
 	}
 	text = e.Error()
@@ -135,21 +111,4 @@ func reply(err error) (text string, ok bool) {
 func isReply(err error) bool {
 	_, ok := reply(err)
 	return ok
-}
-
-func is(target error) func(error) bool {
-	return func(err error) bool { return errors.Is(err, target) }
-}
-
-func as[T error](err error) bool {
-	var target T
-	return errors.As(err, &target)
-}
-
-// operation matches the errors that the net package reports of one operation.
-func operation(name string) func(error) bool {
-	return func(err error) bool {
-		var e *net.OpError
-		return errors.As(err, &e) && e.Op == name
-	}
 }

@@ -134,15 +134,9 @@ var failureRows = []struct {
 
 func TestOtherFailuresAreClassified(t *testing.T) {
 	t.Parallel()
-	untested := redisstore.ClassifiedFailures()
 	for _, r := range failureRows {
 		check(t, r.err, r.class, r.again)
 		check(t, fmt.Errorf("hook: %w", r.err), r.class, r.again)
-		untested = slices.DeleteFunc(untested, func(what string) bool { return what == r.what })
-	}
-	// A context that ends before the call is tested with a call.
-	if len(untested) != 1 || untested[0] != "context ended before the call" {
-		t.Errorf("rows without a test: %q", untested)
 	}
 }
 

@@ -79,11 +79,12 @@ func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 		return c.fast
 	}
 	script := c.script
-	if s.compat {
-		script = compatScripts[script]
-	}
-	if c.plain = s.noFlags.Load(); c.plain && script.plain != nil {
+	c.plain = s.noFlags.Load()
+	if c.plain && script.plain != nil {
 		script = script.plain
+	}
+	if s.compat {
+		script = script.compat
 	}
 	text := script.sha
 	if verb == "eval" {

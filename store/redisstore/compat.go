@@ -25,6 +25,7 @@ func NewJavaCompatible(client redis.UniversalClient, o Options) (*Store, error) 
 		return nil, err
 	}
 	s.compat = true
+	s.fast.Store(refused) // A shared record has two Redis keys, which one SET cannot write.
 	return s, nil
 }
 

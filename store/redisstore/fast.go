@@ -3,8 +3,8 @@ package redisstore
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -28,9 +28,6 @@ func appendDone(value []byte, t store.Owner, keep int64) []byte {
 	value = hex.AppendEncode(append(value, "D|"...), t[:])
 	return strconv.AppendInt(append(value, '|'), keep, 10)
 }
-
-// tokenOf is the wire form of the token in a value.
-func tokenOf(value string) string { return value[2 : 2+2*len(store.Owner{})] }
 
 // fastCmd is the command of a fast path. It answers the value that it met, or [redis.Nil].
 type fastCmd interface {
@@ -95,27 +92,6 @@ var (
 	completedNonsense = []int64{5}
 )
 
-// readFast takes the answer of a fast path. It is gone only once: a repeat, which
-// may meet what the first try has written, is the script's.
-func (s *Store) readFast(c *call) {
-	met, err := c.fast.Result()
-	c.fast = nil
-	switch {
-	case err == nil, err == redis.Nil:
-		c.answer, c.err = c.judge(c, met, err == nil), nil
-		c.open = c.answer == nil
-	case isReply(err) && errorCode(err) != "WRONGTYPE":
-		// The script may still answer: a server without memory, or one that cannot
-		// save, refuses every SET, but not to tell what is done.
-		c.answer, c.err, c.open = nil, nil, true
-		if strings.HasPrefix(err.Error(), "ERR syntax error") {
-			s.fast.Store(refused)
-		}
-	default:
-		c.err = err
-	}
-}
-
 // prolong is the second step of a fast complete that has overwritten a longer
 // keep. Until it has been made done is kept for as long as this caller asked, so
 // its failure takes nothing from the answer.
@@ -141,20 +117,20 @@ const (
 	refused
 )
 
-// takesFastPath reports whether the server takes the fast path. The first to ask
-// tries it out; meanwhile everybody else takes the scripts, which go together
-// with it. Records that are shared with the Java original need two keys.
-func (s *Store) takesFastPath(ctx context.Context) bool {
-	if s.compat {
-		return false
+// checkFastPath switches the calls to their scripts unless the server supports the fast path. The
+// first caller probes the server; concurrent callers use the scripts until the result is known.
+func (s *Store) checkFastPath(ctx context.Context, calls []*call) {
+	if !slices.ContainsFunc(calls, func(c *call) bool { return c.fast != nil && !c.asks }) {
+		return
 	}
-	if known := s.fast.Load(); known != untried {
-		return known == works
+	if s.fast.CompareAndSwap(untried, trying) {
+		_ = s.tryFastPath(ctx) // After an error the next call probes again.
 	}
-	if !s.fast.CompareAndSwap(untried, trying) {
-		return false
+	if s.fast.Load() != works {
+		for _, c := range calls {
+			c.fast = nil
+		}
 	}
-	return s.tryFastPath(ctx) == nil && s.fast.Load() == works
 }
 
 // tryFastPath takes a scratch record along the fast path, in one round trip, and
@@ -186,7 +162,7 @@ func (s *Store) tryFastPath(ctx context.Context) error {
 			return nil
 		default: // such as a server that is loading: it does not tell
 			s.fast.Store(untried)
-			return &store.Error{Driver: "redisstore", Op: "check: fast path", Class: class, Err: redacted(err)}
+			return storeError("check: fast path", err)
 		}
 	}
 	s.fast.Store(works)

@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,15 +22,12 @@ func parseInfo(text string) info {
 
 // judge returns what is wrong with a server that says i of itself.
 func (s *Store) judge(server string, i info) []*Problem {
-	findings := []*Problem{s.judgeEviction(i), s.judgeMode(i), judgeVersion(i), judgePersistence(i)}
-	var found []*Problem
-	for _, f := range findings {
-		if f != nil {
-			f.Server = server
-			found = append(found, f)
-		}
+	all := []*Problem{s.judgeEviction(i), s.judgeMode(i), judgeVersion(i), judgePersistence(i)}
+	all = slices.DeleteFunc(all, func(p *Problem) bool { return p == nil })
+	for _, p := range all {
+		p.Server = server
 	}
-	return found
+	return all
 }
 
 func (s *Store) judgeEviction(i info) *Problem {

@@ -24,7 +24,8 @@ const mostBegun = 100
 func (s *Store) keyspace(ctx context.Context, p *place, beginning string) ([]string, error) {
 	run, names, next, err := s.step(ctx, p, beginning)
 	if err == nil && p.at != 0 && run != p.run {
-		if p.begun++; p.begun > mostBegun {
+		p.begun++
+		if p.begun > mostBegun {
 			return nil, fmt.Errorf("redisstore: scan: %w: the server has changed %d times during this scan; connect to it"+
 				" without a proxy, or begin again with an empty Query.After", store.ErrInvalid, mostBegun)
 		}
@@ -57,7 +58,7 @@ func (s *Store) step(ctx context.Context, p *place, beginning string) (run strin
 		}
 		if _, again := classify(err); !again || try == s.limits.retries ||
 			!batcher.Backoff(ctx, try, s.limits.minPause, s.limits.maxPause) {
-			return "", nil, 0, failedScan(err)
+			return "", nil, 0, storeError("scan", err)
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	ask(ctx, s, questions, s.know, func(q *store.DoneQuery, c *call) {
 		r, err := sight(c.result())
-		if q.ExpiresIn, q.Err = 0, err; r.Status == store.StatusDone {
+		q.ExpiresIn, q.Err = 0, err
+		if r.Status == store.StatusDone {
 			q.ExpiresIn = r.ExpiresIn
 		}
 	})
@@ -76,7 +77,7 @@ func judgeKnown(c *call, met string, found bool) []int64 {
 	if r, ok := decode(met); found && ok && r.kind == 'D' {
 		return doneFor(c.left, r.keep)
 	}
-	return notDone
+	return nothing
 }
 
 // judgeKnownToJava does the same for the word of the Java original.
@@ -85,11 +86,8 @@ func judgeKnownToJava(c *call, met string, found bool) []int64 {
 	if found && met == "CONSUMED" {
 		return doneFor(c.left, max(c.left, keep))
 	}
-	return notDone
+	return nothing
 }
-
-// notDone is any other record, or none.
-var notDone = make([]int64, lookFields)
 
 // doneFor is a done record. left is negative if the record has no expiry, or was not there
 // a moment ago.

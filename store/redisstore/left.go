@@ -48,7 +48,8 @@ func (l *leftClaims) back(o owner) *call {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	claim := l.byOwner[o]
-	if claim.copies--; claim.copies > 0 {
+	claim.copies--
+	if claim.copies > 0 {
 		return nil
 	}
 	delete(l.byOwner, o)
@@ -59,9 +60,6 @@ func (l *leftClaims) back(o owner) *call {
 
 // hold parts the calls into those that may be sent and those that must wait.
 func (l *leftClaims) hold(calls []*call) (free, held []*call) {
-	if l.count.Load() == 0 {
-		return calls, nil
-	}
 	for _, c := range calls {
 		if l.of(c) != nil {
 			held = append(held, c)
@@ -101,4 +99,20 @@ func (l *leftClaims) wait(ctx context.Context, c *call) error {
 		claim.release = &later
 	}
 	return ctx.Err()
+}
+
+// leave notes a claim that is left behind until it is back, and then sends the
+// release that was kept for it.
+func (s *Store) leave(o owner, behind <-chan struct{}) {
+	s.left.leave(o)
+	s.background.Go(func() {
+		<-behind
+		c := s.left.back(o)
+		if c == nil {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), s.options.MinLease/3)
+		defer cancel()
+		s.do(ctx, []*call{c}) // if it fails the key is free after one lease
+	})
 }

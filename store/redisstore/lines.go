@@ -27,46 +27,35 @@ func (s *Store) newLine() *lineTo {
 	return batcher.New[string](limits, &s.background, nil, s.execute)
 }
 
-// lines are those to the servers: one, or one for each master of a cluster, so
-// that a master which is silent holds up its own keys only.
+// lines holds one batcher for each server, so that an unresponsive cluster master delays only its own keys.
 type lines struct {
-	one *lineTo // to the only server, or to whichever one has an unknown key
+	one *lineTo // serves the only server, or in a cluster the keys whose master is unknown
 
 	mu       sync.RWMutex // guards byServer
 	byServer map[string]*lineTo
 }
 
-// line returns the line to the server of a record.
+// line returns the batcher for the server that stores the named Redis key.
 func (s *Store) line(ctx context.Context, name string) *lineTo {
-	cluster, ok := s.client.(interface {
-		MasterForKey(context.Context, string) (*redis.Client, error)
-	})
+	cluster, ok := s.client.(masters)
 	if !ok {
 		return s.lines.one
 	}
 	node, err := cluster.MasterForKey(ctx, name)
 	if err != nil {
-		return s.lines.one // where the call meets the error, too
+		return s.lines.one // Sending the call will report the same error.
 	}
-	return s.lines.to(s, node.Options().Addr)
-}
-
-func (ls *lines) to(s *Store, server string) *lineTo {
-	ls.mu.RLock()
-	l := ls.byServer[server]
-	ls.mu.RUnlock()
+	server := node.Options().Addr
+	s.lines.mu.RLock()
+	l := s.lines.byServer[server]
+	s.lines.mu.RUnlock()
 	if l != nil {
 		return l
 	}
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if l := ls.byServer[server]; l != nil {
-		return l
+	s.lines.mu.Lock()
+	defer s.lines.mu.Unlock()
+	if s.lines.byServer[server] == nil {
+		s.lines.byServer[server] = s.newLine()
 	}
-	if ls.byServer == nil {
-		ls.byServer = map[string]*lineTo{}
-	}
-	l = s.newLine()
-	ls.byServer[server] = l
-	return l
+	return s.lines.byServer[server]
 }

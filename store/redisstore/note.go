@@ -3,7 +3,6 @@ package redisstore
 import (
 	"context"
 	"crypto/sha256"
-	_ "embed" // for the scripts
 	"fmt"
 
 	"github.com/redis/go-redis/v9"
@@ -14,11 +13,7 @@ import (
 
 var _ store.Monitor = (*Store)(nil)
 
-//go:embed lua/post.lua
-var postLua string
-
-//go:embed lua/notes.lua
-var notesLua string
+var postLua, notesLua = lua("put_metadata"), lua("master") + lua("get_metadata")
 
 // PutMetadata saves the notes in one round trip. The Redis user needs the right to HSET.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
@@ -31,7 +26,7 @@ func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
 		s.reconnect(s.boardName(notes[0].Group), err)
-		return failedOnce("post", err)
+		return storeError("post", err)
 	}
 	return nil
 }
@@ -40,16 +35,16 @@ func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
 func (s *Store) GetMetadata(ctx context.Context, boards []string) (notes []store.Metadata, _ error) {
 	pipe, answers := s.client.Pipeline(), make([]*redis.Cmd, len(boards))
 	for i, board := range boards {
-		answers[i] = pipe.Eval(ctx, masterLua+notesLua, []string{s.boardName(board)})
+		answers[i] = pipe.Eval(ctx, notesLua, []string{s.boardName(board)})
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
 		s.reconnect(s.boardName(boards[0]), err)
-		return nil, failedOnce("notes", err)
+		return nil, storeError("notes", err)
 	}
 	for i, answer := range answers {
 		fields, err := answer.StringSlice()
 		if err != nil {
-			return nil, failedOnce("notes", err)
+			return nil, storeError("notes", err)
 		}
 		for ; len(fields) >= 3; fields = fields[3:] {
 			age, _ := number(fields[1]) // the script writes nothing else

@@ -15,6 +15,7 @@ import (
 
 	contract "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Heartbeat returns a beat for the server, or for every master of a cluster that has 64
@@ -25,7 +26,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 		return nil, fmt.Errorf("redisstore: pulse: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, failedOnce("pulse", notSent{err})
+		return nil, storeError("pulse", neterr.NotSent(err))
 	}
 	parts, err := s.parts(ctx)
 	beats, errs := make([]*store.HeartbeatReply, len(parts)), make([]error, len(parts))
@@ -40,11 +41,11 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 			answered = append(answered, *b)
 		}
 	}
-	if err := errors.Join(append(errs, err)...); err != nil {
+	err = errors.Join(append(errs, err)...)
+	if err != nil {
 		s.reload(ctx)
-		return answered, err
 	}
-	return answered, nil
+	return answered, err
 }
 
 // part is a server, and the hash tag of names that it has. A part is called
@@ -60,9 +61,7 @@ const stride = 64
 
 // parts are what may lose records by itself.
 func (s *Store) parts(ctx context.Context) ([]part, error) {
-	cluster, ok := s.client.(interface {
-		MasterForKey(context.Context, string) (*redis.Client, error)
-	})
+	cluster, ok := s.client.(masters)
 	if !ok {
 		return []part{{tag: "pulse", server: s.limits.server, client: s.client}}, nil
 	}
@@ -72,7 +71,7 @@ func (s *Store) parts(ctx context.Context) ([]part, error) {
 		tag := slotNumbers()[at]
 		node, err := cluster.MasterForKey(ctx, tag)
 		if err != nil {
-			return parts, failedOnce("pulse", err)
+			return parts, storeError("pulse", err)
 		}
 		if server := node.Options().Addr; !seen[server] {
 			seen[server] = true
@@ -98,7 +97,7 @@ func (s *Store) beat(ctx context.Context, at part, p store.Heartbeat) (*store.He
 	b, err := q.beat(at)
 	if err != nil {
 		s.reconnect(at.tag, err)
-		return nil, failedOnce("pulse of "+at.server, err)
+		return nil, storeError("pulse of "+at.server, err)
 	}
 	return b, nil
 }
@@ -162,12 +161,6 @@ func (q question) beat(at part) (*store.HeartbeatReply, error) {
 		b.SinceLossSuspected = max(0, contract.SuspectedLossRetention-left)
 	}
 	return b, nil
-}
-
-// failedOnce is the failure of a call that this package does not repeat.
-func failedOnce(op string, err error) error {
-	class, _ := classify(err)
-	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: redacted(err)}
 }
 
 // sidePrefix begins the names of pulses and notes. Beside the Java original it differs from

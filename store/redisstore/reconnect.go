@@ -4,23 +4,40 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
+
+// repairConnections reacts to the errors of one try. If a server did not reply, a cluster client
+// reloads its slot map. If an error points to bad connections, the idle connections are closed.
+func (s *Store) repairConnections(ctx context.Context, calls []*call) {
+	if slices.ContainsFunc(calls, func(c *call) bool { return c.err != nil && !isReply(c.err) }) {
+		s.reload(ctx)
+	}
+	if i := slices.IndexFunc(calls, func(c *call) bool { return ofConnection(c.err) }); i >= 0 {
+		s.reconnect(calls[i].name, calls[i].err)
+	} else if calls[0].err == nil {
+		s.resets.Succeeded()
+	}
+}
+
+// reload makes a cluster client fetch the slot map in the background. By itself go-redis does so
+// only once a minute or after a redirection, and a dead server sends no redirections.
+func (s *Store) reload(ctx context.Context) {
+	if cluster, ok := s.client.(interface{ ReloadState(context.Context) }); ok {
+		cluster.ReloadState(ctx)
+	}
+}
 
 // reconnect closes the idle connections to the server of a name if err shows that they may be open and
 // useless. go-redis closes only a connection that has failed, so each of the others would cost a call.
 // It does so at most once a second, and after a timeout only if no call has succeeded in the last second.
 func (s *Store) reconnect(name string, err error) {
-	if !ofConnection(err) {
-		return
-	}
-	last, now := s.reconnected.Load(), time.Now()
-	if !isReply(err) && now.UnixMilli()-s.succeeded.Load() < 1000 {
-		return
-	}
-	if last != nil && now.Sub(*last) < time.Second || !s.reconnected.CompareAndSwap(last, &now) {
+	if !ofConnection(err) || !s.resets.Allow(isReply(err)) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
@@ -48,15 +65,12 @@ func (s *Store) reconnect(name string, err error) {
 
 // ofConnection reports whether connecting again might cure this error.
 func ofConnection(err error) bool {
-	if err == nil {
-		return false
-	}
 	switch errorCode(err) {
 	case "READONLY", "MASTERDOWN", "LOADING", "NOAUTH":
 		return true
 	}
-	var timeout net.Error // context.DeadlineExceeded is one, too
-	return errors.As(err, &timeout) && timeout.Timeout() && !as[notSent](err) && !operation("dial")(err)
+	timeout, ok := errors.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
+	return ok && timeout.Timeout() && !neterr.IsNotSent(err) && !neterr.IsOp(err, "dial")
 }
 
 // unsendable is an argument that cannot be encoded. go-redis has no call that closes a pooled connection,

@@ -11,16 +11,16 @@ type record struct {
 
 // decode is decode of lua/record.lua: it refuses what that refuses.
 func decode(value string) (r record, ok bool) {
-	const token = len("P|") + 32
-	if len(value) <= token || value[1] != '|' || value[token] != '|' {
+	const ownerEnd = len("P|") + 32
+	if len(value) <= ownerEnd || value[1] != '|' || value[ownerEnd] != '|' {
 		return record{}, false
 	}
-	fields := shape(value[0])
-	r = record{kind: value[0], token: value[2:token]}
+	fields := shapes[value[0]]
+	r = record{kind: value[0], token: value[2:ownerEnd]}
 	if fields == "" || !isHex(r.token) {
 		return record{}, false
 	}
-	rest, more := value[token+1:], true
+	rest, more := value[ownerEnd+1:], true
 	for i := range len(fields) {
 		var digits string
 		if !more {
@@ -55,19 +55,12 @@ var hexDigits = func() (set [256]bool) {
 	return set
 }()
 
-// shape tells for each number of a record whether it may be zero.
-func shape(kind byte) string {
-	switch kind {
-	case 'P':
-		return "00++0" // attempt, runs, lease, horizon, fence
-	case 'R':
-		return "00+0" // attempt, runs, horizon, fence
-	case 'D':
-		return "+" // keep
-	case 'X':
-		return "0+" // attempt, keep
-	}
-	return ""
+// shapes describes the numeric fields of each kind of record: + must be positive, 0 may be zero.
+var shapes = [256]string{
+	'P': "00++0", // attempt, runs, lease, attempt retention, fencing token
+	'R': "00+0",  // attempt, runs, attempt retention, fencing token
+	'D': "+",     // retention
+	'X': "0+",    // attempt, retention
 }
 
 // number reads at most 13 digits without leading zeros.

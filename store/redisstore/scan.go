@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Scan lists records in no particular order. Read "Scans" in the package comment
@@ -70,7 +71,7 @@ func (s *Store) page(ctx context.Context, q store.Query, p *place) (store.Page, 
 // long enough.
 func (s *Store) gather(ctx context.Context, p *place, beginning string, limit int) error {
 	if err := ctx.Err(); err != nil {
-		return failedScan(notSent{err})
+		return storeError("scan", neterr.NotSent(err))
 	}
 	more := s.keyspace
 	if s.limits.cluster {
@@ -142,12 +143,6 @@ func judgeLook(status store.Status) func(*call, string, bool) []int64 {
 
 // nothing is the answer of lua/look.lua about what is not there.
 var nothing = make([]int64, lookFields)
-
-// failedScan is the failure to read names. It may be repeated.
-func failedScan(err error) error {
-	class, _ := classify(err)
-	return &store.Error{Driver: "redisstore", Op: "scan", Class: class, Err: redacted(err)}
-}
 
 func notListed(err error) error {
 	return &store.Error{Driver: "redisstore", Op: "scan", Class: store.NotRetryable, Err: err}

@@ -2,88 +2,63 @@ package redisstore
 
 import (
 	"crypto/sha1"
-	_ "embed" // for the scripts
+	"embed"
 	"encoding/hex"
 )
 
-// script is one Lua script. All that are about a record begin with lua/master.lua and lua/record.lua.
+// script is a Lua script that acts on one record. Its source includes lua/master.lua and lua/record.lua.
 type script struct {
 	source  string
 	sha     string
-	takes   int // how many numbers it takes, after the token
-	answers int // how many numbers it answers
-	// plain is the same script for servers that know no script flags, that is
-	// Redis before 7.0. It is nil for a script without flags.
-	plain *script
+	takes   int // how many numeric arguments follow the owner ID
+	answers int // how many numbers the script returns
+
+	plain  *script // the variant without script flags, for Redis before 7.0; nil if the script has no flags
+	compat *script // the variant for records that are shared with Java consumers
 }
 
-//go:embed lua/master.lua
-var masterLua string
-
-//go:embed lua/record.lua
-var recordLua string
-
-//go:embed lua/claim.lua
-var claimLua string
-
-//go:embed lua/complete.lua
-var completeLua string
-
-//go:embed lua/prolong.lua
-var prolongLua string
-
-//go:embed lua/release.lua
-var releaseLua string
-
-//go:embed lua/renew.lua
-var renewLua string
-
-//go:embed lua/park.lua
-var parkLua string
-
-//go:embed lua/fence.lua
-var fenceLua string
-
-//go:embed lua/look.lua
-var lookLua string
-
-//go:embed lua/forget_first.lua
-var forgetFirstLua string
-
-//go:embed lua/forget.lua
-var forgetLua string
-
-//go:embed lua/slot.lua
-var slotLua string
-
-// A claim must fail on a server without memory; whatever ends one must not.
-// Renew and forget need no flag, because they write no value.
-var (
-	claimScript    = newScript("", claimLua, 3, 3)
-	completeScript = newScript(allowOOM, completeLua, 1, 1)
-	prolongScript  = newScript(allowOOM, prolongLua, 1, 1)
-	releaseScript  = newScript(allowOOM, releaseLua, 1, 1)
-	parkScript     = newScript(allowOOM, parkLua, 1, 1)
-	renewScript    = newScript("", renewLua, 0, 1)
-	fenceScript    = newScript("", fenceLua, 0, 1)
-	lookScript     = newScript("", lookLua, 0, lookFields)
-	forgetScript   = (&script{answers: 1}).of(masterLua + forgetFirstLua + recordLua + forgetLua)
-	slotScript     = (&script{}).of(slotLua) // is about no record
-)
-
+// allowOOM lets a script write even when the server is out of memory.
 const allowOOM = "#!lua flags=allow-oom\n"
 
-func newScript(flags, body string, takes, answers int) *script {
-	s := (&script{takes: takes, answers: answers}).of(flags + masterLua + recordLua + body)
+// When the server is out of memory, new claims must fail but running claims must be able to end.
+// The renew and forget scripts need no allowOOM flag, because they write no value.
+var (
+	claimScript    = newScript("", "", lua("compat_claim"), lua("claim"), 3, 3)
+	completeScript = newScript(allowOOM, "", lua("compat_complete"), lua("complete"), 1, 1)
+	prolongScript  = newScript(allowOOM, "", "", lua("restore_retention"), 1, 1)
+	releaseScript  = newScript(allowOOM, "", "", lua("release"), 1, 1)
+	parkScript     = newScript(allowOOM, "", "", lua("dead_letter"), 1, 1)
+	renewScript    = newScript("", "", "", lua("renew"), 0, 1)
+	fenceScript    = newScript("", "", "", lua("fencing_token"), 0, 1)
+	lookScript     = newScript("", "", "", lua("get"), 0, lookFields)
+	forgetScript   = newScript("", lua("forget_prelude"), lua("forget_prelude"), lua("forget"), 0, 1)
+	slotScript     = compile(lua("slot"), 0, 0)
+)
+
+// newScript builds a script and its variants. The Lua code in prelude runs before the record is
+// read; the variant for Java consumers runs compatPrelude at that point instead.
+func newScript(flags, prelude, compatPrelude, body string, takes, answers int) *script {
+	s := compile(flags+lua("master")+prelude+lua("record")+body, takes, answers)
+	s.compat = compile(flags+lua("master")+compatPrelude+lua("record")+lua("compat")+body, takes, answers)
 	if flags != "" {
-		s.plain = newScript("", body, takes, answers)
+		s.plain = newScript("", prelude, compatPrelude, body, takes, answers)
 	}
 	return s
 }
 
-// of gives s its source.
-func (s *script) of(source string) *script {
+func compile(source string, takes, answers int) *script {
 	sum := sha1.Sum([]byte(source))
-	s.source, s.sha = source, hex.EncodeToString(sum[:])
-	return s
+	return &script{source: source, sha: hex.EncodeToString(sum[:]), takes: takes, answers: answers}
+}
+
+//go:embed lua/*.lua
+var luaFiles embed.FS
+
+// lua returns the content of the embedded file lua/<name>.lua.
+func lua(name string) string {
+	source, err := luaFiles.ReadFile("lua/" + name + ".lua")
+	if err != nil {
+		panic(err) // Only a wrong file name in this package can cause this.
+	}
+	return string(source)
 }

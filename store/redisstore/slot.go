@@ -15,7 +15,8 @@ func slot(s string) int {
 		crc ^= uint16(s[i]) << 8
 		for range 8 {
 			carry := crc&0x8000 != 0
-			if crc <<= 1; carry {
+			crc <<= 1
+			if carry {
 				crc ^= 0x1021
 			}
 		}

@@ -58,14 +58,6 @@ type slotRead struct {
 	err       error
 }
 
-func (r *slotRead) done() bool { return r.err == nil }
-
-// again reports whether it is worth a repeat.
-func (r *slotRead) again() bool {
-	_, again := classify(r.err)
-	return again || errorCode(r.err) == "MOVED"
-}
-
 // patience lengthens the pauses between tries: the client takes up to 200 ms to
 // learn where a slot is.
 const patience = 5
@@ -74,17 +66,18 @@ const patience = 5
 func (s *Store) readSlots(ctx context.Context, cluster masters, left []*slotRead) error {
 	for try := 0; ; try++ {
 		s.trySlots(ctx, cluster, left)
-		if left = slices.DeleteFunc(left, (*slotRead).done); len(left) == 0 {
+		left = slices.DeleteFunc(left, func(r *slotRead) bool { return r.err == nil })
+		if len(left) == 0 {
 			return nil
 		}
 		for _, r := range left {
-			if !r.again() {
-				return failedScan(r.err)
+			if _, again := classify(r.err); !again && errorCode(r.err) != "MOVED" {
+				return storeError("scan", r.err)
 			}
 		}
 		s.reload(ctx)
 		if try == s.limits.retries || !batcher.Backoff(ctx, try+patience, s.limits.minPause, s.limits.maxPause) {
-			return failedScan(left[0].err)
+			return storeError("scan", left[0].err)
 		}
 	}
 }
@@ -94,7 +87,8 @@ func (s *Store) trySlots(ctx context.Context, cluster masters, reads []*slotRead
 	byMaster := map[*redis.Client][]*slotRead{}
 	for _, r := range reads {
 		node, err := cluster.MasterForKey(ctx, r.tag)
-		if r.err = err; err == nil {
+		r.err = err
+		if err == nil {
 			byMaster[node] = append(byMaster[node], r)
 		}
 	}

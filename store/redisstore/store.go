@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Store keeps the records in Redis. Make one with [New]. It is safe for concurrent
@@ -26,9 +27,7 @@ type Store struct {
 	noFlags atomic.Bool  // the server knows no script flags; found out by running one
 	fast    atomic.Int32 // what is known of the fast path
 
-	reconnected atomic.Pointer[time.Time] // when reconnect last closed connections
-	succeeded   atomic.Int64              // when a call last succeeded, in Unix milliseconds
-
+	resets     neterr.ResetLimiter
 	rooms      sync.Pool // of empty *[]call
 	lines      lines
 	left       leftClaims
@@ -55,9 +54,16 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 	}
 	s := &Store{client: client, options: o, limits: l}
 	s.rooms.New = func() any { return new([]call) }
-	s.lines.one = s.newLine()
+	s.lines.one, s.lines.byServer = s.newLine(), map[string]*lineTo{}
 	return s, nil
 }
+
+// Wait returns when s has no calls in the background any more: calls whose callers
+// have given up, and releases that wait for them. Call it before you close the client.
+// It takes at most ReadTimeout plus MinLease / 3 after the last call has returned, or
+// after the deadline of a cancelled call. It also waits for calls that you make
+// meanwhile. If ctx ends first, Wait returns its error.
+func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) }
 
 // states are the verdicts of lua/claim.lua; its 0 is not one.
 var states = [...]store.State{
@@ -80,7 +86,7 @@ func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
 	var text [textSize]byte
 	name := s.appendName(text[:0], r.Key)
 	value := c.address(name, appendClaim(name, r.Owner, lease, horizon))
-	c.op, c.script, c.token, c.patience = "claim", claimScript, tokenOf(value), r.Linger
+	c.op, c.script, c.patience = "claim", claimScript, r.Linger
 	c.numbers = [3]int64{lease, horizon}
 	if r.NoTakeOver {
 		c.numbers[2] = 1
@@ -92,7 +98,7 @@ func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
 // verdict reads the answer to a claim.
 func verdict(answer []int64, err error) (store.ClaimResult, error) {
 	switch {
-	case errorCode(err) == "WRONGTYPE":
+	case err != nil && errorCode(err) == "WRONGTYPE":
 		return store.ClaimResult{State: store.Corrupt}, nil
 	case err != nil:
 		return store.ClaimResult{}, err
@@ -119,11 +125,13 @@ var completions = [...]store.CompleteResult{
 // string that is not a record. A value of another Redis type stays, and Err is Permanent.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	ask(ctx, s, settlements, s.settle, func(t *store.Settlement, c *call) {
-		if t.Result = 0; t.End == store.Complete {
-			t.Result, t.Err = completion(c.result())
-			return
+		answer, err := c.result()
+		t.Result, t.Err = 0, err
+		if t.End != store.Complete {
+			t.Err = owned(answer, err)
+		} else if err == nil {
+			t.Result = at(completions[:], answer[0])
 		}
-		t.Err = owned(c.result())
 	})
 }
 
@@ -135,34 +143,23 @@ func (s *Store) settle(ctx context.Context, c *call, t *store.Settlement) error 
 	}
 	switch t.End {
 	case store.Complete:
-		s.complete(ctx, c, t)
+		ms := t.Retention.Milliseconds()
+		var text [textSize]byte
+		name := s.appendName(text[:0], t.Key)
+		value := c.address(name, appendDone(name, t.Owner, ms))
+		c.script, c.numbers[0] = completeScript, ms
+		c.fast, c.judge = fastComplete(ctx, c.name, value, ms), judgeComplete
 		return nil
 	case store.DeadLetter:
 		c.script, c.numbers[0] = parkScript, t.Retention.Milliseconds()
 	case store.Release:
-		if c.script = releaseScript; t.Ran {
+		c.script = releaseScript
+		if t.Ran {
 			c.numbers[0] = 1
 		}
 	}
 	c.name, c.token = s.name(t.Key), t.Owner.String()
 	return nil
-}
-
-func (s *Store) complete(ctx context.Context, c *call, t *store.Settlement) {
-	ms := t.Retention.Milliseconds()
-	var text [textSize]byte
-	name := s.appendName(text[:0], t.Key)
-	value := c.address(name, appendDone(name, t.Owner, ms))
-	c.script, c.token, c.numbers[0] = completeScript, tokenOf(value), ms
-	c.fast, c.judge = fastComplete(ctx, c.name, value, ms), judgeComplete
-}
-
-// completion reads the answer to a complete.
-func completion(answer []int64, err error) (store.CompleteResult, error) {
-	if err != nil {
-		return 0, err
-	}
-	return at(completions[:], answer[0]), nil
 }
 
 // at is list[i], or the zero value, which means "deliver again", when a script
