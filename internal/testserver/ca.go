@@ -22,7 +22,7 @@ type CA struct {
 	key  *ecdsa.PrivateKey
 }
 
-// Certificate is where a certificate and its private key lie as PEM files.
+// Certificate holds the paths of the PEM files of a certificate and its private key.
 type Certificate struct {
 	CertFile string
 	KeyFile  string
@@ -44,10 +44,10 @@ func NewCA(t testing.TB) *CA {
 	return ca
 }
 
-// File is the authority's own certificate, for servers and configurations.
+// File returns the path of the authority's own certificate, for servers and configurations.
 func (ca *CA) File() string { return filepath.Join(ca.dir, "ca.pem") }
 
-// Pool is the authority as the roots of a tls.Config.
+// Pool returns a pool with the authority's certificate, for RootCAs of a tls.Config.
 func (ca *CA) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.cert)
@@ -91,8 +91,8 @@ func (c Certificate) RedisArgs(ca *CA) []string {
 	}
 }
 
-// sign writes the certificate of key to file. The authority signs itself when
-// it has no certificate yet.
+// sign signs a certificate for key and writes it to file. The first certificate, the authority's own, is
+// self-signed.
 func (ca *CA) sign(t testing.TB, file string, key *ecdsa.PrivateKey, template *x509.Certificate) *x509.Certificate {
 	t.Helper()
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))

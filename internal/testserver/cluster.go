@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	clusterWorks = "Cluster state changed: ok"
-	synced       = "<-> REPLICA sync: Finished with success" // of its master, which Valkey calls primary
-	slots        = 16384
+	clusterReadyLog = "Cluster state changed: ok"
+	syncedLog       = "<-> REPLICA sync: Finished with success" // Valkey says "primary" where Redis says "master".
+	slots           = 16384
 )
 
 // RedisCluster is a private Redis Cluster.
 type RedisCluster struct {
 	Masters  []*RedisServer // each with an equal share of the slots, in order
-	Replicas []*RedisServer // the first follows the first master, and so on
+	Replicas []*RedisServer // Replicas[i] replicates Masters[i]
 }
 
 // Cluster starts a Redis Cluster of Redis 7.0 or later, as [Redis] starts a
@@ -32,9 +32,9 @@ type RedisCluster struct {
 func Cluster(t testing.TB, masters, replicas int, args ...string) *RedisCluster {
 	t.Helper()
 	needRedis(t)
-	nodes := together(t, func() []*RedisServer { return drawCluster(t, masters, replicas, args) })
+	nodes := startAll(t, func() []*RedisServer { return newClusterNodes(t, masters, replicas, args) })
 	for _, s := range nodes[masters:] {
-		if !s.proc.await(synced) {
+		if !s.proc.await(syncedLog) {
 			t.Fatalf("testserver: a replica did not follow its master:\n%s", s.proc.output())
 		}
 	}
@@ -51,26 +51,26 @@ func (c *RedisCluster) Watch() {
 	}
 }
 
-// Addrs are the addresses of the masters that the cluster began with.
+// Addrs returns the addresses of the nodes that started as masters.
 func (c *RedisCluster) Addrs() []string { return addrs(c.Masters) }
 
-func drawCluster(t testing.TB, masters, replicas int, args []string) []*RedisServer {
+func newClusterNodes(t testing.TB, masters, replicas int, args []string) []*RedisServer {
 	t.Helper()
 	var nodes []*RedisServer
 	var dirs []string
-	var lines [][2]string // of nodes.conf, about each node: where it is and what it is
+	var lines [][2]string // each node's line in nodes.conf, split where the flag "myself" goes
 	for i := range masters + replicas {
 		dir, port, bus := t.TempDir(), freePort(t), freePort(t)
-		options := append(private(dir), "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
+		options := append(baseOptions(dir), "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
 			"--repl-diskless-sync", "no")
-		nodes = append(nodes, &RedisServer{t: t, port: port, args: append(options, args...), works: clusterWorks})
+		nodes = append(nodes, &RedisServer{t: t, port: port, args: append(options, args...), readyLog: clusterReadyLog})
 		dirs = append(dirs, dir)
 		role, share := "master -", fmt.Sprintf("%d-%d", i*slots/masters, (i+1)*slots/masters-1)
 		if i >= masters {
-			role, share = "slave "+identity(i-masters), ""
+			role, share = "slave "+nodeID(i-masters), ""
 		}
 		lines = append(lines, [2]string{
-			fmt.Sprintf("%s 127.0.0.1:%d@%d ", identity(i), port, bus),
+			fmt.Sprintf("%s 127.0.0.1:%d@%d ", nodeID(i), port, bus),
 			fmt.Sprintf("%s 0 0 %d connected %s\n", role, i+1, share),
 		})
 	}
@@ -80,8 +80,8 @@ func drawCluster(t testing.TB, masters, replicas int, args []string) []*RedisSer
 	return nodes
 }
 
-// writeNodes tells node self the whole cluster before its first start, as if it
-// had been part of it before.
+// writeNodes writes nodes.conf for the node with index self, so that the node knows the whole cluster when it
+// first starts.
 func writeNodes(t testing.TB, dir string, lines [][2]string, self int) {
 	t.Helper()
 	var b strings.Builder
@@ -98,8 +98,8 @@ func writeNodes(t testing.TB, dir string, lines [][2]string, self int) {
 	}
 }
 
-// identity is the name that server i of a set has for the others.
-func identity(i int) string { return fmt.Sprintf("%040x", i+1) }
+// nodeID returns the 40-digit ID of the cluster node or sentinel with index i.
+func nodeID(i int) string { return fmt.Sprintf("%040x", i+1) }
 
 func addrs(servers []*RedisServer) []string {
 	var all []string

@@ -20,7 +20,7 @@ import (
 // fails it instead.
 func MariaDB(t testing.TB, args ...string) *SQLServer {
 	t.Helper()
-	server, client := program(t, "mariadbd"), program(t, "mariadb")
+	server, client := findProgram(t, "mariadbd"), findProgram(t, "mariadb")
 	data, err := mariaData()
 	if err != nil {
 		t.Fatalf("testserver: %v", err)
@@ -31,18 +31,18 @@ func MariaDB(t testing.TB, args ...string) *SQLServer {
 	}
 	options := slices.Concat([]string{"--no-defaults"}, sqlOptions(t, dir), []string{redoLog}, args)
 	s := &SQLServer{t: t, client: client, command: func() *exec.Cmd { return exec.Command(server, options...) }}
-	s.begin()
+	s.startOnFreePort()
 	return s
 }
 
-// mariaData is the data folder of a new server, 20 MB. To make it takes longer
-// than to start the server, so it is made once in a process.
+// mariaData returns the data folder of a newly installed MariaDB (20 MB), held in memory. Installing takes
+// longer than starting the server, so it is done only once per process.
 var mariaData = sync.OnceValues(func() (fs.FS, error) {
 	dir, err := os.MkdirTemp("", "mariadb")
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir) // what stays is in the system's temporary folder
+	defer os.RemoveAll(dir) // A failure only leaves files in the temporary folder.
 	args := append([]string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), redoLog,
 		"--auth-root-authentication-method=normal", "--skip-test-db"}, sqlUser()...)
 	if out, err := exec.Command("mariadb-install-db", args...).CombinedOutput(); err != nil {

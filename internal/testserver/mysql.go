@@ -8,29 +8,27 @@ import (
 	"testing"
 )
 
-// MySQL starts Oracle's mysqld 5.6 as [MariaDB] starts a mariadbd, in the strict
-// mode that its usual configuration sets. It is in the folder that
-// DEDUP_TEST_MYSQL_HOME names; scripts/services.sh fetches it.
+// MySQL is like [MariaDB], but starts Oracle's MySQL 5.6 in strict mode. The server must be in the folder that
+// DEDUP_TEST_MYSQL_HOME names; scripts/services.sh downloads it.
 func MySQL(t testing.TB, args ...string) *SQLServer {
 	t.Helper()
 	return mysqld(t, "DEDUP_TEST_MYSQL_HOME",
 		append([]string{redoLog, "--sql-mode=NO_ENGINE_SUBSTITUTION,STRICT_TRANS_TABLES"}, args...))
 }
 
-// NewestMySQL starts the newest mysqld that scripts/services.sh could fetch, 9.7 or
-// later, as [MariaDB] starts a mariadbd. It is in the folder that
-// DEDUP_TEST_NEWEST_MYSQL_HOME names.
+// NewestMySQL is like [MariaDB], but starts MySQL 9.7 or later. The server must be in the folder that
+// DEDUP_TEST_NEWEST_MYSQL_HOME names; scripts/services.sh downloads it.
 func NewestMySQL(t testing.TB, args ...string) *SQLServer {
 	t.Helper()
 	return mysqld(t, "DEDUP_TEST_NEWEST_MYSQL_HOME",
 		append([]string{"--innodb-redo-log-capacity=8M", "--skip-log-bin", "--mysqlx=OFF", "--secure-file-priv="}, args...))
 }
 
-// mysqld starts the server in the folder that env names, where data/mysql is that of
-// a new one.
+// mysqld starts the MySQL server from the folder that the environment variable env names. The server gets a
+// copy of the subfolder data/mysql, which holds a newly initialized data folder.
 func mysqld(t testing.TB, env string, args []string) *SQLServer {
 	t.Helper()
-	client, home := program(t, "mariadb"), os.Getenv(env)
+	client, home := findProgram(t, "mariadb"), os.Getenv(env)
 	if home == "" {
 		noServer(t, "set "+env+" to the folder of mysqld, or run scripts/test.sh, which fetches it")
 	}
@@ -43,9 +41,9 @@ func mysqld(t testing.TB, env string, args []string) *SQLServer {
 	}, args)
 	s := &SQLServer{t: t, client: client, command: func() *exec.Cmd {
 		cmd := exec.Command(filepath.Join(home, "mysqld"), options...)
-		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+home) // 5.6 brings a library of its own
+		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+home) // MySQL 5.6 needs a library from its own folder.
 		return cmd
 	}}
-	s.begin()
+	s.startOnFreePort()
 	return s
 }

@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// freePort returns a free loopback port and reserves it until t ends, so that a server
-// gets the same port again after a restart. The test that holds the UDP port of the same
-// number has it reserved. The port is below those that systems give to outgoing
-// connections: otherwise a client that dials a stopped server again and again could be
-// given the server's port, connect to itself and keep the server from starting.
+// freePort returns a free loopback port and reserves it until the test ends, so that a server gets the same
+// port again after a restart. Tests reserve a TCP port by binding the UDP port of the same number.
+//
+// The port is below the ephemeral range. Otherwise a client that keeps dialing a stopped server could be given
+// the server's port, connect to itself, and keep the server from starting.
 func freePort(t testing.TB) int {
 	t.Helper()
 	for range 100 {
@@ -22,10 +22,10 @@ func freePort(t testing.TB) int {
 		}
 		l, err := net.Listen("tcp", loopback(port))
 		if err != nil {
-			held.Close() // nothing was received, so there is nothing to lose
+			held.Close()
 			continue
 		}
-		l.Close() // nor was anything accepted
+		l.Close()
 		t.Cleanup(func() { held.Close() })
 		return port
 	}

@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// process is one life of a server, and the reader of its output.
+// process is a running server process together with the output that it has written so far.
 type process struct {
 	cmd   *exec.Cmd
-	ended chan struct{} // closed at the end of its output
+	ended chan struct{} // closed when the process has closed its output
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	log  strings.Builder
 	more chan struct{} // closed and replaced when log grows
 }
@@ -47,8 +47,7 @@ func (p *process) read(out io.Reader) {
 	}
 }
 
-// await waits until the server has logged text. It reports false when the
-// server ends without, or takes longer than a slow machine needs.
+// await waits until the server has logged text. It reports false if the server exits first or 30 seconds pass.
 func (p *process) await(text string) bool {
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
@@ -62,21 +61,22 @@ func (p *process) await(text string) bool {
 		select {
 		case <-more:
 		case <-ended:
-			ended = nil // look once more at all that it has said
+			ended = nil // Check the complete log one last time.
 		case <-limit.C:
 			return false
 		}
 	}
 }
 
-// kill may be called again.
+// kill ends the process and waits for it to exit. It is safe to call more than once.
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // an error means that it has ended already
+	_ = p.cmd.Process.Kill() // An error means that the process has already ended.
 	<-p.ended
-	_ = p.cmd.Wait() // "signal: killed" is what was asked for
+	_ = p.cmd.Wait() // The expected error is "signal: killed".
 }
 
-// signal fails the test when the process is gone; p may be nil then.
+// signal calls send with the process, and fails the test if the process is not running. The receiver may be
+// nil.
 func (p *process) signal(t testing.TB, send func(*os.Process) error) {
 	t.Helper()
 	if p == nil {
@@ -93,9 +93,8 @@ func (p *process) output() string {
 	return p.log.String()
 }
 
-// Freeze stops a process that the test has started: its connections stay open
-// and it does nothing until [Thaw], nor does it know later that it was stopped. On
-// Linux it does nothing any more when Freeze returns.
+// Freeze suspends a child process until [Thaw] is called. Its connections stay open. On Linux, Freeze returns
+// only when all threads of the process have stopped.
 func Freeze(p *os.Process) error {
 	if err := p.Signal(sigStop); err != nil {
 		return err
@@ -103,5 +102,5 @@ func Freeze(p *os.Process) error {
 	return awaitStopped(p)
 }
 
-// Thaw lets a frozen process go on.
+// Thaw resumes a frozen process.
 func Thaw(p *os.Process) error { return p.Signal(sigCont) }

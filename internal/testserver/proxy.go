@@ -30,10 +30,10 @@ type Proxy struct {
 }
 
 type faults struct {
-	swallow       int // replies still to swallow
-	cut           int // replies still to replace by the end of the connection
-	halveRequests int // requests still to break off in the middle
-	halveReplies  int // replies still to break off in the middle
+	swallow       int // how many more replies to drop
+	cut           int // how many more replies to replace by closing the connection
+	halveRequests int // how many more requests to cut off in the middle
+	halveReplies  int // how many more replies to cut off in the middle
 	hole          bool
 	delay         time.Duration
 }
@@ -81,7 +81,7 @@ func (p *Proxy) Cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.conns {
-		c.Close() // its pump sees the error
+		c.Close() // The goroutines that forward the connection then end.
 	}
 }
 
@@ -90,7 +90,7 @@ func (p *Proxy) Refuse(on bool) {
 	p.mu.Lock()
 	open := p.listen != nil
 	if on && open {
-		p.listen.Close() // ends accept
+		p.listen.Close() // This ends the accept loop.
 		p.listen = nil
 	}
 	p.mu.Unlock()
@@ -135,7 +135,7 @@ func (p *Proxy) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		if err != nil {
-			return // closed by Refuse
+			return // Refuse has closed the listener.
 		}
 		if p.track(c, l) {
 			p.wg.Go(func() { p.serve(c) })
@@ -143,13 +143,13 @@ func (p *Proxy) accept(l net.Listener) {
 	}
 }
 
-// track makes c part of every Cut. It refuses c, closed, when its listener l is
-// not the current one: then c has been accepted after a Refuse.
+// track registers a client connection so that Cut closes it. If Refuse has closed the connection's listener
+// meanwhile, track closes the connection and returns false.
 func (p *Proxy) track(c net.Conn, l net.Listener) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l != p.listen {
-		c.Close() // nothing was sent on it
+		c.Close()
 		return false
 	}
 	p.conns[c] = struct{}{}
@@ -157,7 +157,7 @@ func (p *Proxy) track(c net.Conn, l net.Listener) bool {
 }
 
 func (p *Proxy) untrack(c net.Conn) {
-	c.Close() // a second close is no harm
+	c.Close() // Closing a connection twice is harmless.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, c)
@@ -166,23 +166,23 @@ func (p *Proxy) untrack(c net.Conn) {
 func (p *Proxy) serve(client net.Conn) {
 	defer p.untrack(client)
 	if p.current().hole {
-		_, _ = io.Copy(io.Discard, client) // ends when the client or Cut closes it
+		_, _ = io.Copy(io.Discard, client) // The copy ends when the client or Cut closes the connection.
 		return
 	}
 	server, err := net.Dial("tcp", p.target)
 	if err != nil {
-		return // the client sees its connection end, as behind a real proxy
+		return // The client's connection is closed, as a real proxy would do.
 	}
 	p.mu.Lock()
 	p.conns[server] = struct{}{}
 	p.mu.Unlock()
 	defer p.untrack(server)
 	p.wg.Go(func() {
-		pump(server, client, p.request)
-		server.Close() // ends the pump below
+		forward(server, client, p.request)
+		server.Close() // This also ends the forwarding of replies.
 	})
-	pump(client, server, p.reply)
-	client.Close() // ends the pump above
+	forward(client, server, p.reply)
+	client.Close() // This also ends the forwarding of requests.
 }
 
 func (p *Proxy) current() faults {
@@ -191,26 +191,27 @@ func (p *Proxy) current() faults {
 	return p.faults
 }
 
-type verdict uint8
+type action uint8
 
 const (
-	pass verdict = iota
-	lose
-	end
-	halve
+	pass action = iota
+	drop
+	disconnect
+	truncate
 )
 
-// pump copies what it reads from src to dst as judge says, until either ends.
-func pump(dst, src net.Conn, judge func() verdict) {
+// forward copies data from src to dst until one of them is closed. For each chunk, decide says whether to pass
+// it on, drop it, truncate it or disconnect.
+func forward(dst, src net.Conn, decide func() action) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := src.Read(buf)
 		if n > 0 {
-			switch judge() {
-			case end:
+			switch decide() {
+			case disconnect:
 				return
-			case halve:
-				_, _ = dst.Write(buf[:n/2]) // it ends anyway
+			case truncate:
+				_, _ = dst.Write(buf[:n/2]) // The connection is closed next, so an error does not matter.
 				return
 			case pass:
 				if _, err := dst.Write(buf[:n]); err != nil {
@@ -224,50 +225,50 @@ func pump(dst, src net.Conn, judge func() verdict) {
 	}
 }
 
-func (p *Proxy) request() verdict {
+func (p *Proxy) request() action {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := &p.faults
 	switch {
 	case f.hole:
-		return lose
+		return drop
 	case f.halveRequests > 0:
 		f.halveRequests--
-		return halve
+		return truncate
 	}
 	return pass
 }
 
-func (p *Proxy) reply() verdict {
-	verdict, delay := p.judge()
+func (p *Proxy) reply() action {
+	act, delay := p.nextReplyFault()
 	if delay > 0 {
 		wait := time.NewTimer(delay)
 		defer wait.Stop()
 		select {
 		case <-wait.C:
 		case <-p.done:
-			return end
+			return disconnect
 		}
 	}
-	return verdict
+	return act
 }
 
-func (p *Proxy) judge() (verdict, time.Duration) {
+func (p *Proxy) nextReplyFault() (action, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := &p.faults
 	switch {
 	case f.hole:
-		return lose, 0
+		return drop, 0
 	case f.swallow > 0:
 		f.swallow--
-		return lose, 0
+		return drop, 0
 	case f.cut > 0:
 		f.cut--
-		return end, 0
+		return disconnect, 0
 	case f.halveReplies > 0:
 		f.halveReplies--
-		return halve, 0
+		return truncate, 0
 	}
 	return pass, f.delay
 }

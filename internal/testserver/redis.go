@@ -15,14 +15,14 @@ import (
 // RedisServer is a private redis-server process. Its methods fail the test if they do
 // not work; they are not safe for concurrent use.
 type RedisServer struct {
-	t     testing.TB
-	port  int
-	args  []string
-	works string   // what it logs when it does
-	proc  *process // nil after Kill
+	t        testing.TB
+	port     int
+	args     []string
+	readyLog string   // the log text that shows that the server is ready
+	proc     *process // nil after Kill
 }
 
-const accepts = "Ready to accept connections"
+const readyLog = "Ready to accept connections"
 
 // Redis starts a redis-server on a free loopback port with a folder of its own,
 // and stops it when the test ends. It keeps nothing on disk unless args say so.
@@ -34,23 +34,23 @@ const accepts = "Ready to accept connections"
 func Redis(t testing.TB, args ...string) *RedisServer {
 	t.Helper()
 	needRedis(t)
-	base := append(private(t.TempDir()), args...)
-	return together(t, func() []*RedisServer {
-		return []*RedisServer{{t: t, port: freePort(t), args: base, works: accepts}}
+	base := append(baseOptions(t.TempDir()), args...)
+	return startAll(t, func() []*RedisServer {
+		return []*RedisServer{{t: t, port: freePort(t), args: base, readyLog: readyLog}}
 	})[0]
 }
 
-// needRedis skips or fails a test that cannot start a server.
+// needRedis skips or fails the test if redis-server cannot be started.
 func needRedis(t testing.TB) {
 	t.Helper()
-	refuse(t)
+	skipIfDisabled(t)
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		noServer(t, "redis-server is not in PATH; install the package redis-server or run scripts/test.sh")
 	}
 }
 
-// refuse skips a test when no server is wanted, although it could be started.
-func refuse(t testing.TB) {
+// skipIfDisabled skips the test under go test -short or DEDUP_TEST_SERVERS=none.
+func skipIfDisabled(t testing.TB) {
 	t.Helper()
 	if os.Getenv("DEDUP_TEST_SERVERS") == "none" {
 		noServer(t, "DEDUP_TEST_SERVERS is none; unset it or run scripts/test.sh")
@@ -68,24 +68,23 @@ func noServer(t testing.TB, hint string) {
 	t.Skipf("SKIPPED, NO SERVER: %s", hint)
 }
 
-// private are the options of a server that is reached only from here and keeps
-// nothing on disk.
-func private(dir string) []string {
+// baseOptions returns the redis-server options that bind to loopback and turn persistence off.
+func baseOptions(dir string) []string {
 	return []string{"--bind", "127.0.0.1", "--dir", dir, "--save", "", "--appendonly", "no"}
 }
 
-// together starts the servers that draw returns and stops them when the test
-// ends. It draws again when another process has taken one of their ports first.
-func together(t testing.TB, draw func() []*RedisServer) []*RedisServer {
+// startAll starts the servers that newServers returns, and stops them when the test ends. If a server does not
+// start, for example because its port was taken, startAll tries again with new servers.
+func startAll(t testing.TB, newServers func() []*RedisServer) []*RedisServer {
 	t.Helper()
 	var broken *RedisServer
 	for range 5 {
-		servers := draw()
+		servers := newServers()
 		for _, s := range servers {
 			t.Cleanup(s.Kill)
 			s.start()
 		}
-		i := slices.IndexFunc(servers, func(s *RedisServer) bool { return !s.proc.await(s.works) })
+		i := slices.IndexFunc(servers, func(s *RedisServer) bool { return !s.proc.await(s.readyLog) })
 		if i < 0 {
 			return servers
 		}
@@ -103,7 +102,8 @@ func (s *RedisServer) start() {
 	s.proc = start(s.t, exec.Command("redis-server", s.command()...))
 }
 
-// command has the port last, because a sentinel's options begin with its file.
+// command returns the arguments of redis-server. The port comes last, because a sentinel's first argument must
+// be its configuration file.
 func (s *RedisServer) command() []string {
 	port := strconv.Itoa(s.port)
 	if slices.Contains(s.args, "--tls-cert-file") {
@@ -129,7 +129,7 @@ func (s *RedisServer) Restart() {
 	s.t.Helper()
 	s.Kill()
 	s.start()
-	if !s.proc.await(s.works) {
+	if !s.proc.await(s.readyLog) {
 		s.t.Fatalf("testserver: redis-server did not start again:\n%s", s.proc.output())
 	}
 }

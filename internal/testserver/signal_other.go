@@ -4,5 +4,5 @@ package testserver
 
 import "os"
 
-// There is no signal that freezes a process here: sending one fails the test.
+// This system has no signal that freezes a process, so sending these placeholders fails the test.
 var sigStop, sigCont = os.Interrupt, os.Interrupt

@@ -4,7 +4,7 @@ package testserver
 
 import "syscall"
 
-// The signals that freeze a process and let it go on.
+// These signals freeze and resume a process.
 const (
 	sigStop = syscall.SIGSTOP
 	sigCont = syscall.SIGCONT

@@ -18,8 +18,8 @@ type SQLServer struct {
 	t       testing.TB
 	client  string // path of the mariadb program
 	port    int
-	command func() *exec.Cmd // starts the server, all but its port
-	proc    *process         // nil after Kill and Stop
+	command func() *exec.Cmd // returns the command that starts the server, without the port option
+	proc    *process         // nil after Kill
 }
 
 // Addr is the server's host:port. It stays the same over Start.
@@ -41,7 +41,7 @@ func (s *SQLServer) Exec(sql string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	// Newer clients insist on TLS unless told otherwise.
+	// Newer clients require TLS unless they get --skip-ssl.
 	out, err := exec.CommandContext(ctx, s.client, "--no-defaults", "--protocol=tcp", "--host=127.0.0.1",
 		"--port="+strconv.Itoa(s.port), "--user=root", "--skip-ssl", "--batch", "--skip-column-names",
 		"--execute="+sql, "dedup").CombinedOutput()
@@ -60,8 +60,8 @@ func (s *SQLServer) Kill() {
 	}
 }
 
-// Start starts the server again after Kill or Stop, on the same port and data.
-// It returns when the server accepts connections.
+// Start starts the server again after Kill, on the same port and with the same data. It returns when the
+// server accepts connections.
 func (s *SQLServer) Start() {
 	s.t.Helper()
 	if s.proc != nil {
@@ -85,9 +85,9 @@ func (s *SQLServer) Thaw() {
 	s.proc.signal(s.t, Thaw)
 }
 
-// begin starts the server for the first time and ends it with the test. It draws
-// again when another process has taken the port first.
-func (s *SQLServer) begin() {
+// startOnFreePort starts the server for the first time and kills it when the test ends. It tries another port
+// if the server does not start.
+func (s *SQLServer) startOnFreePort() {
 	s.t.Helper()
 	s.t.Cleanup(s.Kill)
 	for range 5 {
@@ -108,13 +108,12 @@ func (s *SQLServer) launch() bool {
 	return s.proc.await("ready for connections")
 }
 
-// redoLog is the size of the redo log: small, because a new server writes it once in full.
+// redoLog keeps the InnoDB redo log small, because a new server writes the whole log once.
 const redoLog = "--innodb-log-file-size=8M"
 
-// sqlOptions are the options of a server that is reached only from here, over
-// TCP alone: the path of a Unix socket must not be longer than 107 bytes. It
-// keeps its data in dir/data and is small and quick to start. Asynchronous I/O
-// is left to others: the system has it for a few servers only.
+// sqlOptions returns the options of a small server that keeps its data in dir/data and listens on loopback TCP
+// only. There is no Unix socket, because its path is limited to 107 bytes. Asynchronous I/O is off, because
+// the kernel has capacity for only a few servers.
 func sqlOptions(t testing.TB, dir string) []string {
 	t.Helper()
 	init := filepath.Join(dir, "init.sql")
@@ -126,7 +125,7 @@ func sqlOptions(t testing.TB, dir string) []string {
 		"--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0")
 }
 
-// sqlUser tells a server that root starts that this is meant.
+// sqlUser returns the option that a server needs to run as root, if the test runs as root.
 func sqlUser() []string {
 	if os.Getuid() != 0 {
 		return nil
@@ -134,11 +133,11 @@ func sqlUser() []string {
 	return []string{"--user=root"}
 }
 
-// program returns the path of a program of MariaDB, or skips or fails the test.
-// Not everybody has /usr/sbin in PATH.
-func program(t testing.TB, name string) string {
+// findProgram returns the path of a MariaDB program, or skips or fails the test. It also looks in /usr/sbin,
+// which is often not in PATH.
+func findProgram(t testing.TB, name string) string {
 	t.Helper()
-	refuse(t)
+	skipIfDisabled(t)
 	for _, file := range []string{name, "/usr/sbin/" + name} {
 		if path, err := exec.LookPath(file); err == nil {
 			return path

@@ -7,12 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitStopped waits until every thread of p, a child of this process, is stopped:
-// the signal is only an order, and on a busy machine the threads work on for tens of
-// milliseconds before they obey. It fails when p has ended instead.
+// awaitStopped waits until every thread of a child process has stopped: on a busy machine the threads keep
+// running for tens of milliseconds after SIGSTOP. It fails if the process has exited.
 func awaitStopped(p *os.Process) error {
 	for {
-		// WNOWAIT leaves the stop to be seen again, so that a frozen process can be frozen.
+		// WNOWAIT keeps the stop reportable, so that freezing a frozen process does not block.
 		err := unix.Waitid(unix.P_PID, p.Pid, nil, unix.WSTOPPED|unix.WNOWAIT, nil)
 		if !errors.Is(err, unix.EINTR) {
 			return err

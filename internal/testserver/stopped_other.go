@@ -4,5 +4,5 @@ package testserver
 
 import "os"
 
-// awaitStopped cannot be told here when the threads of p have obeyed.
+// awaitStopped does nothing, because only Linux can wait until all threads of a process have stopped.
 func awaitStopped(*os.Process) error { return nil }

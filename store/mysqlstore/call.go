@@ -14,59 +14,59 @@ import (
 
 // The operations on a record. Error messages show these names.
 const (
-	opClaim    = "claim"
-	opRenew    = "renew"
-	opFence    = "fencing token"
-	opTransact = "transact" // inserts a done record inside the user's transaction
+	opClaim        = "claim"
+	opRenew        = "renew"
+	opFencingToken = "fencing token"
+	opTransact     = "transact" // inserts a done record inside the user's transaction
 )
 
 // The operations that end a claim take their names from package store.
-var opComplete, opRelease, opPark = store.Complete.String(), store.Release.String(), store.DeadLetter.String()
+var opComplete, opRelease, opDeadLetter = store.Complete.String(), store.Release.String(), store.DeadLetter.String()
 
-// call is one step of one record, and what came of it.
+// call is one operation on one record, such as a claim or a renewal, together with its result.
 type call struct {
 	op    string
-	id    [sha256.Size]byte // of the key as it is stored
-	parts store.Key         // as they are stored
-	token store.Owner
+	id    [sha256.Size]byte // the hash of parts
+	parts store.Key         // the key as the table stores it, with long parts hashed
+	owner store.Owner
 
-	lease, horizon, keep int64         // in milliseconds
-	ran                  bool          // for a release
-	noTakeOver           bool          // for a claim
-	patience             time.Duration // how long it may wait for others to go with it
+	lease, attemptRetention, retention int64         // in milliseconds
+	ran                                bool          // for a release: the handler has run
+	noTakeOver                         bool          // for a claim
+	linger                             time.Duration // how long the call may wait for others to share its statement
 
-	verdict    store.ClaimResult
-	completion store.CompleteResult
-	fence      int64
-	err        error
+	claimResult    store.ClaimResult
+	completeResult store.CompleteResult
+	fencingToken   int64
+	err            error
 
-	applied bool  // perhaps: a try failed in a way that leaves this open
-	earlier error // of a try that was repeated, or nil
+	maybeApplied bool  // a failed try may have changed the record
+	earlierErr   error // the error of the last try that was retried, or nil
 }
 
-func (c *call) record() [sha256.Size]byte { return c.id }
+func (c *call) key() [sha256.Size]byte { return c.id }
 
-func (s *Store) call(c *call, op string, k store.Key, t store.Owner) {
-	c.op, c.token = op, t
-	c.parts, c.id = s.stored(k)
+func (s *Store) initCall(c *call, op string, k store.Key, t store.Owner) {
+	c.op, c.owner = op, t
+	c.parts, c.id = s.storedKey(k)
 }
 
-// ask makes c a step that a caller asks for, unless invalid tells what is wrong with its
-// arguments.
-func (s *Store) ask(c *call, op string, k store.Key, t store.Owner, invalid error) {
+// initValidCall initializes a call if its arguments are valid. Otherwise it stores the validation error in the
+// call, which is then not sent.
+func (s *Store) initValidCall(c *call, op string, k store.Key, t store.Owner, invalid error) {
 	if invalid != nil {
 		c.err = fmt.Errorf("mysqlstore: %s: %w", op, invalid)
 		return
 	}
-	s.call(c, op, k, t)
+	s.initCall(c, op, k, t)
 }
 
-// run makes the calls whose arguments are valid, and returns all with their answers. A
-// single call travels with those of other callers; several go by themselves. So does a
-// single renewal: read back with others after its brief lease, it would look lost.
+// run executes the valid calls and returns all calls with their results. A single call goes through the
+// batcher, to share a statement with other callers. Several calls are sent directly. So is a single renewal:
+// in a shared batch its row might be read back after a short lease has expired, and look lost.
 func (s *Store) run(ctx context.Context, calls []call) []call {
 	if len(calls) == 1 && calls[0].err == nil && calls[0].op != opRenew {
-		return s.do(ctx, calls)
+		return s.doBatched(ctx, calls)
 	}
 	valid := make([]*call, 0, len(calls))
 	for i := range calls {
@@ -74,79 +74,80 @@ func (s *Store) run(ctx context.Context, calls []call) []call {
 			valid = append(valid, &calls[i])
 		}
 	}
-	s.doAll(ctx, valid)
+	s.doDirect(ctx, valid)
 	return calls
 }
 
-// do makes one call together with those of other callers, and repeats it when
-// that is worth it.
-func (s *Store) do(ctx context.Context, one []call) []call {
+// doBatched executes one call through the batcher and retries temporary failures.
+func (s *Store) doBatched(ctx context.Context, one []call) []call {
 	for try := 0; ; try++ {
-		one = s.once(ctx, one)
-		if !one[0].again() || try == s.options.Retries || !batcher.Backoff(ctx, try, leastPause, mostPause) {
+		one = s.tryBatched(ctx, one)
+		if !one[0].shouldRetry() || try == s.options.Retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return one
 		}
 	}
 }
 
-// once makes one try of a call that travels with others. If the caller leaves before it
-// is back, the answer is in another call: the first one may still change.
-func (s *Store) once(ctx context.Context, one []call) []call {
+// tryBatched sends one call through the batcher once. If the caller gives up, it returns the error in a new
+// call, because the batcher may still write to the original one.
+func (s *Store) tryBatched(ctx context.Context, one []call) []call {
 	c := &one[0]
 	if err := ctx.Err(); err != nil {
 		c.err = neterr.NotSent(err)
 		return one
 	}
 	c.err = nil
-	behind, err := s.line.Do(ctx, c, c.patience)
+	pending, err := s.batcher.Do(ctx, c, c.linger)
 	if err == nil {
 		return one
 	}
-	if behind == nil {
+	if pending == nil {
 		err = neterr.NotSent(err)
 	}
-	return []call{{op: c.op, err: err, applied: c.applied, earlier: c.earlier}}
+	return []call{{op: c.op, err: err, maybeApplied: c.maybeApplied, earlierErr: c.earlierErr}}
 }
 
-// doAll makes the calls of one caller together, apart from those of others.
-func (s *Store) doAll(ctx context.Context, calls []*call) {
+// doDirect executes the calls of one caller without the batcher and retries temporary failures.
+func (s *Store) doDirect(ctx context.Context, calls []*call) {
 	for try := 0; len(calls) > 0; try++ {
-		fail(calls, nil)
-		leave, err := s.gate.enter(ctx)
+		setErrors(calls, nil)
+		release, err := s.directSlots.acquire(ctx)
 		if err != nil {
-			fail(calls, neterr.NotSent(err))
+			setErrors(calls, neterr.NotSent(err))
 			return
 		}
-		s.exchange(ctx, calls)
-		leave()
-		calls = batcher.Filter(calls, (*call).again)
-		if len(calls) > 0 && (try == s.options.Retries || !batcher.Backoff(ctx, try, leastPause, mostPause)) {
+		s.execBatch(ctx, calls)
+		release()
+		calls = batcher.Filter(calls, (*call).shouldRetry)
+		if len(calls) > 0 && (try == s.options.Retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff)) {
 			return
 		}
 	}
 }
 
-// again reports whether to repeat the call, after each try.
-func (c *call) again() bool {
+// shouldRetry reports whether the last try failed with a temporary error. It also records the failure in the
+// call, so it must be called after every try.
+func (c *call) shouldRetry() bool {
 	if c.err == nil {
 		return false
 	}
-	class, again := classify(c.err)
-	c.applied = c.applied || class == store.MaybeApplied
-	if again {
-		c.earlier = c.err
+	class, retry := classify(c.err)
+	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
+	if retry {
+		c.earlierErr = c.err
 	}
-	return again
+	return retry
 }
 
-// failure is the error of the call in the form that the contract asks for.
-func (c *call) failure() error {
+// storeError returns the call's error, wrapped in a classified [store.Error] unless it is ErrNotOwner or
+// ErrInvalid.
+func (c *call) storeError() error {
 	if c.err == nil || c.err == store.ErrNotOwner || errors.Is(c.err, store.ErrInvalid) {
 		return c.err
 	}
 	class, _ := classify(c.err)
-	if c.applied && class == store.NotApplied {
+	if c.maybeApplied && class == store.NotApplied {
 		class = store.MaybeApplied
 	}
-	return &store.Error{Driver: "mysqlstore", Op: c.op, Class: class, Err: cause(c.err, c.earlier)}
+	return &store.Error{Driver: "mysqlstore", Op: c.op, Class: class, Err: cause(c.err, c.earlierErr)}
 }

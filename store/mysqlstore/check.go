@@ -14,8 +14,8 @@ import (
 // Problem is something wrong with a server, its table or its pool. It is an error, so
 // that problems can be joined.
 type Problem struct {
-	Field  string // the setting, as its own documentation calls it, or the table
-	Text   string // what is wrong with it
+	Field  string // the name of the setting in the server's documentation, or the table
+	Text   string // what is wrong with the setting or table
 	Remedy string
 }
 
@@ -24,29 +24,27 @@ func (p *Problem) Error() string {
 	return fmt.Sprintf("mysqlstore: %s: %s; %s", p.Field, p.Text, p.Remedy)
 }
 
-// maxLockWait is how long, in seconds, a statement may wait for a row that
-// somebody else keeps locked.
+// maxLockWait is the highest innodb_lock_wait_timeout, in seconds, that Check accepts.
 const maxLockWait = 5
 
-// Check reads the settings of a connection, compares the table with the right one, and
-// runs every statement on test records. It returns nil, or all problems joined: each
-// [*Problem], and errors that stopped the check. It does not touch the application's
-// records.
+// Check reads the settings of a connection, compares the table with the expected schema, and runs every
+// statement on test records. It returns nil, or all problems joined: each [*Problem], and errors that stopped
+// the check. It does not touch the application's records.
 func (s *Store) Check(ctx context.Context) error {
-	settings, table, err := s.look(ctx)
+	settings, table, err := s.checkSettingsAndTable(ctx)
 	if err != nil {
-		return errors.Join(settings, asProblem(s.failed("check", err)))
+		return errors.Join(settings, asProblem(s.storeError("check", err)))
 	}
 	if table != nil {
 		return errors.Join(settings, table)
 	}
-	return errors.Join(settings, s.tryStatements(ctx))
+	return errors.Join(settings, s.checkStatements(ctx))
 }
 
-// look has a connection for itself, and gives it back to the pool: the
-// statements that Check tries next need one, and there may be no other.
-func (s *Store) look(ctx context.Context) (settings, table, err error) {
-	table, err = reading(ctx, s, func(conn *sql.Conn) (problems, err error) {
+// checkSettingsAndTable returns the problems of the session settings and of the table. It returns its
+// connection to the pool before Check goes on, because the pool may have only one.
+func (s *Store) checkSettingsAndTable(ctx context.Context) (settings, table, err error) {
+	table, err = readFromPrimary(ctx, s, func(conn *sql.Conn) (problems, err error) {
 		settings, err = s.checkSettings(ctx, conn)
 		if err != nil {
 			return nil, err
@@ -56,12 +54,13 @@ func (s *Store) look(ctx context.Context) (settings, table, err error) {
 	return settings, table, err
 }
 
-// asProblem names the server's setting that is the cause of err, if there is one.
+// asProblem turns an error that a server setting causes into a Problem that names the setting. It returns
+// other errors unchanged.
 func asProblem(err error) error {
 	switch {
-	case readOnly(err):
+	case isReadOnly(err):
 		return &Problem{"read_only", "the server takes no writes: it is a replica", "have the pool connect to the primary"}
-	case number(err) == erBinlogFormat:
+	case errorNumber(err) == erBinlogFormat:
 		return &Problem{"binlog_format", "it is STATEMENT, so the server refuses writes under READ COMMITTED", rowFormat}
 	}
 	return err
@@ -98,8 +97,8 @@ func (s *Store) checkSettings(ctx context.Context, conn *sql.Conn) (problems, er
 	return errors.Join(errors.Join(errs...), isolation), err
 }
 
-// checkIsolation reports the one level that shows what is not committed.
-// The servers have two names for it, some of them both.
+// checkIsolation reports a problem if the isolation level is READ UNCOMMITTED. Depending on the server
+// version, the variable is called tx_isolation, transaction_isolation or both.
 func checkIsolation(ctx context.Context, conn *sql.Conn) (problem, err error) {
 	var name, level string
 	err = conn.QueryRowContext(ctx,
@@ -111,30 +110,30 @@ func checkIsolation(ctx context.Context, conn *sql.Conn) (problem, err error) {
 		"set it to READ-COMMITTED, or remove what sets it"}, nil
 }
 
-// checkTable compares the live table with the one that it should be.
+// checkTable compares the existing table with the expected schema.
 func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err error) {
-	live, err := s.inspect(ctx, conn)
+	info, err := s.inspect(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
 	field := "table " + s.options.Table
-	if live != nil && live.view {
+	if info != nil && info.view {
 		return &Problem{field, "it is a view", "drop it and call Migrate, or choose another Options.Table"}, nil
 	}
-	obstacles := s.inTheWay(live)
+	obstacles := s.obstacleErrors(info)
 	if obstacles != nil && s.compat() {
-		return obstacles, nil // it may be another program's
+		return obstacles, nil // The table may belong to another program, so do not suggest a migration.
 	}
 	var errs []error
-	for _, statement := range s.mend(live) {
-		errs = append(errs, &Problem{field, live.problem(s.layout), "call Migrate, or run: " + statement})
+	for _, statement := range s.migrationStatements(info) {
+		errs = append(errs, &Problem{field, info.problem(s.layout), "call Migrate, or run: " + statement})
 	}
 	return errors.Join(errors.Join(errs...), obstacles), nil
 }
 
-// tryStatements takes scratch records through their lives, alone and together:
-// this package depends on what servers say of single assignments.
-func (s *Store) tryStatements(ctx context.Context) error {
+// checkStatements runs the statements on test records, singly and in batches, and reports the first wrong
+// result. Compatible servers may differ in how they evaluate the assignments of an upsert.
+func (s *Store) checkStatements(ctx context.Context) error {
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k
 	other.ID += "+"
@@ -152,7 +151,7 @@ func (s *Store) tryStatements(ctx context.Context) error {
 				{Key: other, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute},
 			}
 			s.Claim(ctx, claims)
-			_, _ = one.Complete(ctx, other, t, time.Millisecond) // or its record expires later
+			_, _ = one.Complete(ctx, other, t, time.Millisecond) // This only makes the test record expire sooner.
 			return fmt.Sprintf("%v %d", claims[0].Result.State, claims[0].Result.Attempt), claims[0].Err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// noConnection is a failure to get a connection.
+// noConnection marks an error that occurred while getting a connection from the pool, so nothing was sent.
 type noConnection struct{ error }
 
 func (e noConnection) Unwrap() error { return e.error }
@@ -23,12 +23,12 @@ func (e noConnection) Unwrap() error { return e.error }
 func (s *Store) noConn(err error) error {
 	if pool := s.db.Stats(); pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections {
 		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise SetMaxOpenConns,"+
-			" and let callbacks use only their transaction", err, pool.InUse)
+			" and let handlers use only their transaction", err, pool.InUse)
 	}
 	return noConnection{err}
 }
 
-// The errors of a server that this package knows by number.
+// These are the MySQL error numbers that this package refers to by name.
 const (
 	erAccessDeniedDB   = 1044
 	erAccessDenied     = 1045
@@ -55,15 +55,15 @@ const (
 	erBinlogFormat     = 1665
 )
 
-// replies classifies what a server answers instead of a result. Every statement
-// of this package is its own transaction: one that ended in an error was undone.
-var replies = map[uint16]struct {
+// serverErrors classifies MySQL errors by their number. Every statement of this package is its own
+// transaction, so a statement that the server refuses has changed nothing.
+var serverErrors = map[uint16]struct {
 	class store.ErrorClass
-	again bool
+	retry bool
 }{
 	1040:              {store.NotApplied, true},   // too many connections
 	1203:              {store.NotApplied, true},   // too many connections of one user
-	1226:              {store.NotApplied, false},  // a quota of the user
+	1226:              {store.NotApplied, false},  // the user has exceeded a quota
 	1129:              {store.NotApplied, false},  // host blocked
 	1021:              {store.NotApplied, false},  // disk full
 	1114:              {store.NotApplied, false},  // table full
@@ -73,7 +73,7 @@ var replies = map[uint16]struct {
 	1038:              {store.NotApplied, false}, // out of sort memory
 	erLockTableFull:   {store.NotApplied, true},
 	erRecordChanged:   {store.NotApplied, true}, // MariaDB, with innodb_snapshot_isolation
-	erLockWaitTimeout: {store.NotApplied, true}, // a claim is Busy instead
+	erLockWaitTimeout: {store.NotApplied, true}, // a claim reports Busy instead
 	erDeadlock:        {store.NotApplied, true},
 	erReadOnly:        {store.NotApplied, true},
 	erReadOnlyTx:      {store.NotApplied, true},
@@ -83,12 +83,12 @@ var replies = map[uint16]struct {
 	1047:              {store.NotApplied, true},   // a Galera node that is not ready
 	1135:              {store.NotApplied, true},   // no thread for a connection
 	1615:              {store.NotApplied, true},   // the table has changed: the statement must be prepared anew
-	erManyPrepared:    {store.NotApplied, true},   // and the next try does without preparing
+	erManyPrepared:    {store.NotApplied, true},   // the next try sends the statement unprepared
 	1637:              {store.NotApplied, true},   // too many transactions
 	1969:              {store.NotApplied, false},  // MariaDB: took longer than max_statement_time
 	1053:              {store.MaybeApplied, true}, // the server is shutting down
-	1317:              {store.MaybeApplied, true}, // somebody ended the statement
-	1927:              {store.MaybeApplied, true}, // MariaDB: somebody ended the connection
+	1317:              {store.MaybeApplied, true}, // the statement was killed
+	1927:              {store.MaybeApplied, true}, // MariaDB: the connection was killed
 
 	erAccessDeniedDB:   {store.NotRetryable, false},
 	erAccessDenied:     {store.NotRetryable, false},
@@ -106,45 +106,45 @@ var replies = map[uint16]struct {
 	1347:               {store.NotRetryable, false}, // not a table
 	1364:               {store.NotRetryable, false}, // a column without a default
 	1048:               {store.NotRetryable, false}, // a column that cannot be NULL
-	1136:               {store.NotRetryable, false}, // number of columns
+	1136:               {store.NotRetryable, false}, // wrong number of columns
 	1292:               {store.NotRetryable, false}, // wrong value
 	erOutOfRange:       {store.NotRetryable, false},
 	erWrongValue:       {store.NotRetryable, false},
 	erTooLong:          {store.NotRetryable, false},
 	erOutOfRangeResult: {store.NotRetryable, false},
 	erPacketTooLarge:   {store.NotRetryable, false},
-	1062:               {store.NotRetryable, false}, // another unique key
+	1062:               {store.NotRetryable, false}, // duplicate entry in a unique key that is not ours
 	1820:               {store.NotRetryable, false}, // the password has expired
 	1862:               {store.NotRetryable, false},
 	1524:               {store.NotRetryable, false}, // unknown authentication plugin
 	1251:               {store.NotRetryable, false},
 	1130:               {store.NotRetryable, false}, // the host may not connect
-	1060:               {store.NotRetryable, false}, // a migration: such a column exists
-	1061:               {store.NotRetryable, false}, // such a key exists
-	1071:               {store.NotRetryable, false}, // the key would be too long
-	1075:               {store.NotRetryable, false}, // a counter without a key
-	1091:               {store.NotRetryable, false}, // nothing to drop
-	1118:               {store.NotRetryable, false}, // the row would be too long
-	1138:               {store.NotRetryable, false}, // a NULL is in the way
-	erTruncated:        {store.NotRetryable, false}, // a value is in the way
+	1060:               {store.NotRetryable, false}, // migration: the column already exists
+	1061:               {store.NotRetryable, false}, // migration: the index already exists
+	1071:               {store.NotRetryable, false}, // migration: the index would be too long
+	1075:               {store.NotRetryable, false}, // migration: an AUTO_INCREMENT column has no index
+	1091:               {store.NotRetryable, false}, // migration: the column or index to drop does not exist
+	1118:               {store.NotRetryable, false}, // migration: the row would be too long
+	1138:               {store.NotRetryable, false}, // migration: a column contains NULL
+	erTruncated:        {store.NotRetryable, false}, // migration: a value would be truncated
 }
 
-// classify tells what a failed try may have done, and whether trying again at
-// once is worth it. What it does not know is Unknown.
-func classify(err error) (class store.ErrorClass, again bool) {
-	if r, known := replies[number(err)]; known && !neterr.As[applied](err) && !unfit(err) {
-		return r.class, r.again
+// classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
+// An unknown error counts as MaybeApplied.
+func classify(err error) (class store.ErrorClass, retry bool) {
+	if r, known := serverErrors[errorNumber(err)]; known && !neterr.As[errAfterWrite](err) && !isBadSession(err) {
+		return r.class, r.retry
 	}
 	switch {
-	case neterr.As[applied](err):
+	case neterr.As[errAfterWrite](err):
 		return store.MaybeApplied, true
-	case unfit(err), errors.Is(err, errVanished):
+	case isBadSession(err), errors.Is(err, errRecordGone):
 		return store.NotApplied, true
 	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
 		return store.MaybeApplied, false
 	case neterr.IsNotSent(err):
 		return store.NotApplied, false
-	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), closed(err):
+	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), isPoolClosed(err):
 		return store.NotRetryable, false
 	case neterr.As[noConnection](err):
 		return store.NotApplied, !neterr.IsContext(err)
@@ -156,11 +156,11 @@ func classify(err error) (class store.ErrorClass, again bool) {
 	return store.MaybeApplied, errors.Is(err, mysql.ErrInvalidConn) || neterr.As[net.Error](err)
 }
 
-// cause is the error to show. A server's text may repeat what was sent, such as
-// the ID of a key: values are left out of it.
+// cause returns the error to show to users, without values such as business keys. If err is only a timeout or
+// a cancellation, cause adds the error of the earlier try.
 func cause(err, earlier error) error {
 	shown := redacted(err)
-	if in, ok := errors.AsType[inStatement](err); ok {
+	if in, ok := errors.AsType[statementError](err); ok {
 		shown = fmt.Errorf("%w, in: %s", shown, in.statement)
 	}
 	if earlier != nil && neterr.IsContext(err) {
@@ -169,67 +169,68 @@ func cause(err, earlier error) error {
 	return shown
 }
 
-// reply is a server's error without the values that its text may repeat.
-type reply struct {
+// redactedError is a MySQL error whose text omits the values that the server quoted from the statement.
+type redactedError struct {
 	*mysql.MySQLError
 	text string
 }
 
-// Error names the error's number and meaning.
-func (r reply) Error() string { return r.text }
+// Error returns the error number and the redacted message.
+func (r redactedError) Error() string { return r.text }
 
-// Unwrap returns the server's error, text and all.
-func (r reply) Unwrap() error { return r.MySQLError }
+// Unwrap returns the server's error with its full message.
+func (r redactedError) Unwrap() error { return r.MySQLError }
 
 func redacted(err error) error {
-	var answered *mysql.MySQLError
-	if !errors.As(err, &answered) {
+	var serverErr *mysql.MySQLError
+	if !errors.As(err, &serverErr) {
 		return err
 	}
-	return reply{answered, fmt.Sprintf("error %d (%s): %s", answered.Number, answered.SQLState, meaning(answered))}
+	text := fmt.Sprintf("error %d (%s): %s", serverErr.Number, serverErr.SQLState, safeMessage(serverErr))
+	return redactedError{serverErr, text}
 }
 
-func number(err error) uint16 {
-	if answered, ok := errors.AsType[*mysql.MySQLError](err); ok {
-		return answered.Number
+func errorNumber(err error) uint16 {
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return serverErr.Number
 	}
 	return 0
 }
 
-func deadlock(err error) bool    { return number(err) == erDeadlock }
-func lockTimeout(err error) bool { return number(err) == erLockWaitTimeout }
+func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
+func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
 
-// undoes reports whether such an error may have undone the transaction or a part of it.
-// Later statements would then be committed without the earlier ones.
-func undoes(err error) bool {
-	switch number(err) {
+// mayRollBack reports whether the error may have rolled back the transaction or a part of it. Later statements
+// would then be committed without the earlier ones.
+func mayRollBack(err error) bool {
+	switch errorNumber(err) {
 	case erDeadlock, erLockWaitTimeout, erLockTableFull, erRecordChanged:
 		return true
 	}
 	return false
 }
 
-// readOnly reports whether the server has become a replica, or is one.
-func readOnly(err error) bool {
-	n := number(err)
+// isReadOnly reports whether the server refused a write because it is read-only, as a replica is.
+func isReadOnly(err error) bool {
+	n := errorNumber(err)
 	return n == erReadOnly || n == erReadOnlyTx || n == erReadOnlyMode
 }
 
-// ofOneRow reports whether one row of several may be to blame.
-func ofOneRow(err error) bool {
-	if unfit(err) {
+// isRowError reports whether a single row of a multi-row statement may have caused the error.
+func isRowError(err error) bool {
+	if isBadSession(err) {
 		return false
 	}
-	switch number(err) {
+	switch errorNumber(err) {
 	case erTooLong, erWrongValue, erOutOfRange, erOutOfRangeResult, erPacketTooLarge, 1062, 1292:
 		return true
 	}
 	return errors.Is(err, mysql.ErrPktTooLarge)
 }
 
-// closed reports whether the caller has closed the pool: package sql has no
-// name for that error.
-func closed(err error) bool {
+// isPoolClosed reports whether the user has closed the pool. It compares the text, because database/sql does
+// not export that error.
+func isPoolClosed(err error) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
 		if err.Error() == "sql: database is closed" {
 			return true
@@ -238,14 +239,14 @@ func closed(err error) bool {
 	return false
 }
 
-// meaning is what a server's error says without the values in quotes, which it
-// repeats from the statement.
-func meaning(e *mysql.MySQLError) string {
-	if unfit(e) {
+// safeMessage returns the message of a MySQL error without quoted values, which may contain business keys. For
+// common setup mistakes it adds the remedy.
+func safeMessage(e *mysql.MySQLError) string {
+	if isBadSession(e) {
 		return "this connection would lose records: add autocommit=1 and completion_type=0 to the DSN," +
 			" and sql_mode without SIMULTANEOUS_ASSIGNMENT, or remove what sets them"
 	}
-	if _, known := replies[e.Number]; !known || ofOneRow(e) || e.Number == erSyntax {
+	if _, known := serverErrors[e.Number]; !known || isRowError(e) || e.Number == erSyntax {
 		return quotes.ReplaceAllString(e.Message, "$1'…'")
 	}
 	if remedy := remedies[e.Number]; remedy != "" {
@@ -254,8 +255,7 @@ func meaning(e *mysql.MySQLError) string {
 	return e.Message
 }
 
-// remedies are what to do about errors that everybody meets who has left out a
-// step.
+// remedies tells users how to fix the MySQL errors that a skipped setup step causes.
 var remedies = map[uint16]string{
 	erNoTable:      "call Migrate, or run the statement of Schema",
 	erNoDatabase:   "name a database after the / in the DSN",
@@ -265,21 +265,21 @@ var remedies = map[uint16]string{
 
 const rowFormat = "set binlog_format to ROW or MIXED on the server, or use REPEATABLE READ"
 
-// quotes matches from the first quotation mark to the last, because a value may contain such marks.
-// The apostrophe of a word like "can't" begins no quotation.
+// quotes matches the text from the first quotation mark to the last, because a quoted value may itself contain
+// such marks. The apostrophe in a word like "can't" does not count.
 var quotes = regexp.MustCompile("(?s)(^|[^A-Za-z]|\\b[Xx])['\"`](.*['\"`]|.*)")
 
-// withoutKeys removes the IDs of the calls from an unknown error of the server. The text of a
-// trigger can repeat them without quotation marks.
+// withoutKeys removes the business keys of the calls from a MySQL error with an unknown number. A trigger can
+// raise an error that contains a key without quotation marks.
 func withoutKeys(err error, calls ...*call) error {
-	answered, ok := err.(*mysql.MySQLError)
-	if !ok || unfit(err) {
+	serverErr, ok := err.(*mysql.MySQLError)
+	if !ok || isBadSession(err) {
 		return err
 	}
-	if _, known := replies[answered.Number]; known {
+	if _, known := serverErrors[serverErr.Number]; known {
 		return err
 	}
-	hidden := *answered
+	hidden := *serverErr
 	for _, c := range calls {
 		hidden.Message = strings.ReplaceAll(hidden.Message, c.parts.ID, "…")
 	}

@@ -27,46 +27,45 @@ func NewJavaCompatible(db *sql.DB, o Options) (*Store, error) {
 // SharesWithJava reports whether the Store was made by [NewJavaCompatible].
 func (s *Store) SharesWithJava() bool { return s.compat() }
 
-// javaPart is how long a part of a key may be, in bytes, to be stored as the
-// original stores it. A longer one is its digest, filled up to one byte more, so
-// that no short part can pass for it; four of these are what fits into an index.
-const javaPart = 765
+// maxJavaPart is the longest key part, in bytes, that is stored unchanged in a table shared with Java
+// consumers. A longer part is stored as its hash, padded to 766 bytes so that it cannot equal a short part.
+// Four columns of 766 bytes just fit into an InnoDB index.
+const maxJavaPart = 765
 
-// javaLayout is the layout of the original's table, with columns of ours that
-// its statements never name. What it writes has their defaults: the owner 0,
-// and lengths of 0.
+// javaLayout returns the layout of a table that is shared with Java consumers. Their statements do not name
+// our additional columns, so their rows have a zero owner ID and zero durations.
 //
-// The original knows nothing but CONSUMING and CONSUMED; what else a record of
-// ours is says the column mark, which counts for CONSUMING only. expire_time of
-// a claim is when the original may take it, skew_ms after its lease.
+// Java consumers know only the statuses CONSUMING and CONSUMED. A released or dead record therefore has the
+// status CONSUMING, and its real state in the column mark. The expire_time of a claim is when a Java consumer
+// may take it over: skew_ms after the lease ends.
 func javaLayout(skew int64) *layout {
-	theirs := "owner = " + zeroToken
+	javaOwned := "owner = " + zeroOwner
 	s := strconv.FormatInt(skew, 10)
 	return &layout{
-		table: "java",
-		names: []string{"application_name", "topic", "tag", "msg_uniq_key"},
-		keys:  4,
-		more:  ", skew_ms",
-		over:  "skew_ms",
-		// The original takes what expired before its own now, which may be as late.
-		memory:   "(-1 - " + s + ")",
-		leaseEnd: "IF(" + theirs + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
-		// status is compared as the original does, byte for byte.
+		schemaFile:    "java",
+		keyColumns:    []string{"application_name", "topic", "tag", "msg_uniq_key"},
+		uniqueColumns: 4,
+		extraColumns:  ", skew_ms",
+		expiryMargin:  "skew_ms",
+		// A released claim must look expired even to a Java consumer whose clock is behind by the whole skew.
+		releasedTTL: "(-1 - " + s + ")",
+		leaseEnd:    "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
+		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
 			" WHEN 'CONSUMING' THEN IF(mark = '', 'CONSUMING', mark) ELSE 'CORRUPT' END",
-		absent:  "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} <= {now} - horizon_ms, expire_time <= {now})",
-		bounded: "owner <> " + zeroToken,
-		latest:  "9223372036854775807", // keep_ms is not to be trusted: the original does not write it
-		stages: map[store.Status][]string{
+		absent:       "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} <= {now} - horizon_ms, expire_time <= {now})",
+		leaseKnown:   "owner <> " + zeroOwner,
+		latestExpiry: "9223372036854775807", // no limit, because Java consumers do not write keep_ms
+		scanStatuses: map[store.Status][]string{
 			store.StatusRunning:  {rule.Consuming},
 			store.StatusRetrying: {rule.Consuming},
 			store.StatusDone:     {rule.Consumed},
 			store.StatusDead:     {rule.Consuming},
 		},
-		sweeps: []string{
+		sweepConditions: []string{
 			"status = 'CONSUMED'", "status = 'CONSUMING'", "status NOT IN ('CONSUMED', 'CONSUMING')",
 		},
-		decide: `mark = CASE
+		setDecided: `mark = CASE
 	WHEN {code} IN ({claimed.code}, {ended.codes}) THEN ''
 	ELSE mark END,
 skew_ms = CASE
@@ -77,17 +76,17 @@ status = CASE
 	WHEN {code} = {claimed.code} THEN 'CONSUMING'
 	WHEN {code} IN ({ended.codes}) THEN 'CONSUMED'
 	ELSE status END,`,
-		released:  "skew_ms = -" + s + ", mark = 'RELEASED'",
-		setParked: "skew_ms = 0, mark = 'PARKED'",
+		setReleased: "skew_ms = -" + s + ", mark = 'RELEASED'",
+		setDead:     "skew_ms = 0, mark = 'PARKED'",
 	}
 }
 
-// notOriginals are the columns of the original that a table does not have. One of
-// that name may be another program's, whose rows mean something else.
-func (l *live) notOriginals(want *layout) []obstacle {
+// missingJavaColumns returns an obstacle for each column of the Java original's table that this table lacks.
+// Such a table may belong to another program and must not be altered.
+func (l *tableInfo) missingJavaColumns(want *layout) []obstacle {
 	var missing []obstacle
 	for _, c := range want.columns() {
-		if _, found := l.columns[c.name]; !found && !c.defaulted {
+		if _, found := l.columns[c.name]; !found && !c.hasDefault {
 			missing = append(missing, obstacle{"it has no column " + c.name + ", so it is not a table of the Java original",
 				"give Options.Table another name"})
 		}
@@ -95,14 +94,14 @@ func (l *live) notOriginals(want *layout) []obstacle {
 	return missing
 }
 
-// recoded are changes that bring the parts of keys into UTF-8, in which both
-// sides send them, before they become bytes.
-func (l *live) recoded(names []string) []string {
+// charsetChanges returns the ALTER TABLE clauses that convert the key columns to UTF-8. They must run before
+// the columns become VARBINARY, because Go and Java consumers both send keys as UTF-8.
+func (l *tableInfo) charsetChanges(names []string) []string {
 	var changes []string
 	for _, name := range names {
 		switch c := l.columns[name]; c.charset {
 		case "", "utf8", "utf8mb3", "utf8mb4", "ascii", "binary":
-		case "utf16", "utf16le", "utf32", "gb18030": // which have more characters than three bytes of UTF-8
+		case "utf16", "utf16le", "utf32", "gb18030": // These can hold characters that need four bytes in UTF-8.
 			changes = append(changes, fmt.Sprintf("MODIFY COLUMN %s VARCHAR(%d) CHARACTER SET utf8mb4 NOT NULL", name, c.chars))
 		default:
 			changes = append(changes, fmt.Sprintf("MODIFY COLUMN %s VARCHAR(%d) CHARACTER SET utf8 NOT NULL", name, c.chars))
@@ -111,25 +110,25 @@ func (l *live) recoded(names []string) []string {
 	return changes
 }
 
-// tooLong is what to do about an upgrade that the server refused because of a
-// part of a key. Nothing has changed then.
-func (s *Store) tooLong(err error) error {
-	if n := number(err); !s.compat() || n != erTooLong && n != erTruncated && n != erWrongValue {
+// explainTooLong returns a Problem with a remedy if the upgrade of a Java table failed because a stored key is
+// too long. It returns other errors unchanged.
+func (s *Store) explainTooLong(err error) error {
+	if n := errorNumber(err); !s.compat() || n != erTooLong && n != erTruncated && n != erWrongValue {
 		return err
 	}
 	var long []string
-	for _, name := range s.layout.names {
-		long = append(long, "LENGTH("+name+") > "+strconv.Itoa(javaPart+1))
+	for _, name := range s.layout.keyColumns {
+		long = append(long, "LENGTH("+name+") > "+strconv.Itoa(maxJavaPart+1))
 	}
 	return &Problem{"table " + s.options.Table,
 		fmt.Sprintf("it has keys with a part of more than %d bytes, which an index cannot hold; no row was changed",
-			javaPart+1),
+			maxJavaPart+1),
 		"wait until they have expired, or let them run again, and call: DELETE FROM " + s.table() + " WHERE " +
 			strings.Join(long, " OR ")}
 }
 
-// javaParts are the parts of a key as the original stores them, but for those
-// that it could not.
+// javaParts returns the key as a table shared with Java consumers stores it: parts that are too long are
+// hashed.
 func javaParts(k store.Key) store.Key {
 	return store.Key{
 		Application: javaPartOf(k.Application), Topic: javaPartOf(k.Topic),
@@ -137,19 +136,20 @@ func javaParts(k store.Key) store.Key {
 	}
 }
 
-// javaShown is a part as callers know it, from how it is stored.
-func javaShown(stored string) (part string, hashed bool) {
-	if len(stored) <= javaPart {
+// displayJavaPart returns a stored key part without the padding of a hashed part, and reports whether it is a
+// hash.
+func displayJavaPart(stored string) (part string, hashed bool) {
+	if len(stored) <= maxJavaPart {
 		return stored, false
 	}
 	return strings.TrimRight(stored, "~"), true
 }
 
 func javaPartOf(part string) string {
-	if len(part) <= javaPart {
+	if len(part) <= maxJavaPart {
 		return part
 	}
 	sum := sha256.Sum256([]byte(part))
 	digest := "~" + hex.EncodeToString(sum[:])
-	return digest + strings.Repeat("~", javaPart+1-len(digest))
+	return digest + strings.Repeat("~", maxJavaPart+1-len(digest))
 }

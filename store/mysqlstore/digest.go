@@ -13,18 +13,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// Digests lists done keys by their digests, with one SELECT for a page. An index has all that
-// it reads.
+// Digests lists done keys by their digests, with one SELECT for each page. The query reads only an index.
 func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
 	at, err := s.parseCursor(q.After, 1)
 	if err := errors.Join(q.Validate(), err); err != nil {
 		return nil, "", fmt.Errorf("mysqlstore: digests: %w", err)
 	}
-	last := cursor{names: make([]string, s.layout.keys)}
-	page, err := reading(ctx, s, func(conn *sql.Conn) (page []store.Digest, err error) {
+	last := cursor{names: make([]string, s.layout.uniqueColumns)}
+	page, err := readFromPrimary(ctx, s, func(conn *sql.Conn) (page []store.Digest, err error) {
 		var names [4]sql.RawBytes // valid only until the next row is scanned
 		var lastNames [4][]byte
-		err = forEachRow(ctx, conn, s.digestsAfter(at, q), scanTargets(names[:s.layout.keys], &last.expires), func() {
+		targets := scanTargets(names[:s.layout.uniqueColumns], &last.expires)
+		err = forEachRow(ctx, conn, s.digestsAfter(at, q), targets, func() {
 			page = append(page, s.digestOf(names))
 			for i, name := range names {
 				lastNames[i] = append(lastNames[i][:0], name...)
@@ -37,7 +37,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 	})
 	switch {
 	case err != nil:
-		return nil, "", s.failed("digests", err)
+		return nil, "", s.storeError("digests", err)
 	case len(page) == 0:
 		return nil, q.After, nil
 	}
@@ -45,20 +45,20 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 }
 
 func (s *Store) digestsAfter(at cursor, q store.DigestQuery) string {
-	cut := s.texts.digests
-	return cut[0] + strconv.FormatInt(q.MinExpiresIn.Milliseconds(), 10) + cut[1] +
-		s.after(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)
+	fragments := s.statements.digests
+	return fragments[0] + strconv.FormatInt(q.MinExpiresIn.Milliseconds(), 10) + fragments[1] +
+		s.pageClause(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)
 }
 
-// digestOf is the digest of a row's key. Beside the original the row has other limits than
-// [store.Key.Bounded].
+// digestOf returns the digest of a row's key. A table shared with Java consumers stores longer key parts than
+// [store.Key.Bounded] allows, so these parts are shortened first.
 func (s *Store) digestOf(names [4]sql.RawBytes) store.Digest {
 	if !s.compat() {
 		return s.idOf(names)
 	}
 	var parts [4]string
 	for i, name := range names {
-		part, digest := javaShown(string(name))
+		part, digest := displayJavaPart(string(name))
 		if !digest {
 			part = store.Key{ID: part}.Bounded().ID
 		}
@@ -67,9 +67,9 @@ func (s *Store) digestOf(names [4]sql.RawBytes) store.Digest {
 	return rule.Hash(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
 }
 
-// Digests reads a page of every shard at the same time. If one shard fails there is no page.
+// Digests reads a page from every shard at the same time. If one shard fails, it returns only the error.
 func (s *Sharded) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
-	after := make([]string, len(s.shards)) // of each shard
+	after := make([]string, len(s.shards)) // the cursor of each shard
 	if q.After != "" {
 		after = strings.Split(q.After, "/")
 		if len(after) != len(s.shards) {
@@ -77,7 +77,7 @@ func (s *Sharded) Digests(ctx context.Context, q store.DigestQuery) ([]store.Dig
 		}
 	}
 	pages := make([][]store.Digest, len(s.shards))
-	err := s.numbered(func(i int, shard *Store) (err error) {
+	err := s.forEachShard(func(i int, shard *Store) (err error) {
 		q := q
 		q.After = after[i]
 		pages[i], after[i], err = shard.Digests(ctx, q)

@@ -13,8 +13,8 @@
 //	err = records.Migrate(ctx) // makes the table; or run records.Schema() with your own tool
 //	err = records.Check(ctx)   // tests the server and the table
 //
-// Give the pool at least four connections. Do not use it in callbacks, except for
-// transactions: a callback that holds the last connection waits for itself. Set
+// Give the pool at least four connections. Do not use it in handlers, except for
+// transactions: a handler that holds the last connection waits for itself. Set
 // readTimeout to more than your longest statement takes; without it, a transaction
 // whose answer is lost waits until its context ends. Other parameters of the DSN, such
 // as character set and time zone, do not matter.
@@ -26,12 +26,12 @@
 //
 // Every step is one statement on one row, found by its primary key, so it is atomic
 // under every isolation level. A claim is one INSERT … ON DUPLICATE KEY UPDATE, which
-// also takes over lapsed records. It returns its verdict as the last insert id. A
+// also takes over expired claims. It returns its result as the last insert ID. A
 // trigger on the table or an AUTO_INCREMENT column hides that; a second statement then
 // reads the record. A refused claim writes nothing.
 //
 // Only the server measures time: clocks of clients are never used. If the reply to a
-// claim was lost, the claim is repeated, and the server recognises its token. After a
+// claim was lost, the claim is repeated, and the server recognizes its owner ID. After a
 // deadlock the statement is repeated. Errors never contain a key or a password.
 //
 // If your transactions lock a record's row for long, set CallTimeout and ClaimTimeout
@@ -45,20 +45,18 @@
 // completion_type and sql_mode on that connection, and repeats the statement. ProxySQL
 // keeps one connection for each client that reads such variables.
 //
-// # Calls that travel together
+// # Batching
 //
-// A commit takes about as long for many rows as for one. So a single call is sent at
-// once, and calls that arrive while others are under way are collected and sent
-// together: one statement writes all their rows. A second one reads the results, unless
-// all keys were new and all completes met their own claims. A call that takes longer than
-// 50 ms, because its row is locked, does not hold up others any more. If one row makes the
-// statement fail, the statement is repeated in parts, so that the other rows succeed.
+// A commit takes about as long for many rows as for one. So a single call is sent at once,
+// and calls that arrive while others are in flight share one statement. A second statement
+// reads their results, unless all keys were new and all completes found their own claims.
+// A call that takes longer than 50 ms, for example because its row is locked, no longer delays
+// others. If one row fails the statement, it is repeated in parts, so that the other rows succeed.
 //
-// Every call returns by the deadline of its context, or a quarter of a second later if
-// others were sent with it, and is not sent after it. If a
-// caller gives up while its claim is under way, the next call with the same token
-// waits for that claim. If the connection was given up, too, and the server grants the
-// claim later, its key stays busy for one lease.
+// No call is sent after the deadline of its context. Every call returns by that deadline, or a
+// quarter of a second later if it shares a statement. If a caller gives up while its claim is
+// in flight, the next call for the same key waits for that claim. If the connection was given
+// up, too, and the server grants the claim later, its key stays busy for one lease.
 //
 // # What it does not promise
 //

@@ -30,7 +30,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 				_, err := b.s.Transact(context.Background(), r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					armed.Store(true)
 					if text == "ROLLBACK" {
-						return errOfCallback
+						return errHandler
 					}
 					return b.sell(k)(ctx, tx, attempt)
 				})
@@ -40,7 +40,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 				if took := time.Since(began); took > ample/2 {
 					t.Errorf("it took %v", took)
 				}
-				if text == "ROLLBACK" && err != errOfCallback || text == "COMMIT" && err != nil {
+				if text == "ROLLBACK" && err != errHandler || text == "COMMIT" && err != nil {
 					t.Errorf("got %v", err)
 				}
 				b.answersTx(k, want)
@@ -50,7 +50,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 	}
 }
 
-var errOfCallback = errors.New("of the callback")
+var errHandler = errors.New("of the callback")
 
 // The driver sends nothing then, and the next transaction on the connection would
 // commit what is left open on it.
@@ -71,14 +71,14 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 					if err := b.sell(k)(ctx, tx, attempt); err != nil || text == "COMMIT" {
 						return err
 					}
-					return errOfCallback
+					return errHandler
 				})
-				if text == "ROLLBACK" && err != errOfCallback || text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied {
+				if text == "ROLLBACK" && err != errHandler || text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied {
 					t.Errorf("got %v", err)
 				}
 				_, err = b.transact(newKey(), func(context.Context, *sql.Tx, int) error {
 					if text == "COMMIT" {
-						return errOfCallback
+						return errHandler
 					}
 					return nil
 				})

@@ -13,14 +13,14 @@ func (s *Store) Table() string { return s.table() }
 // Where is a condition that only the record of k meets.
 func (s *Store) Where(k store.Key) string {
 	var c call
-	s.call(&c, "", k, store.Owner{})
+	s.initCall(&c, "", k, store.Owner{})
 	return string(s.appendKey(nil, &c))
 }
 
 // What the tests of classify need.
 var (
 	Classify    = classify
-	ErrVanished = errVanished
+	ErrVanished = errRecordGone
 )
 
 // NoConnection marks the error of getting a connection.
@@ -30,11 +30,11 @@ func NoConnection(err error) error { return noConnection{err} }
 func NotSent(err error) error { return neterr.NotSent(err) }
 
 // Applied is NotSent's counterpart, after a statement.
-func Applied(err error) error { return applied{err} }
+func Applied(err error) error { return errAfterWrite{err} }
 
 // KnownReplies are the numbers of the errors that the store knows.
 func KnownReplies() (numbers []uint16) {
-	for n := range replies {
+	for n := range serverErrors {
 		numbers = append(numbers, n)
 	}
 	return numbers
@@ -43,12 +43,14 @@ func KnownReplies() (numbers []uint16) {
 // Batches is how many batches are on their way at a time, Overdue how long one
 // of them counts.
 const (
-	Batches = batches
-	Overdue = overdue
+	Batches = maxDirectBatches
+	Overdue = slowAfter
 )
 
 // NewGate returns the way into a gate for batches.
-func NewGate() func(context.Context) (leave func(), err error) { return make(gate, batches).enter }
+func NewGate() func(context.Context) (release func(), err error) {
+	return make(semaphore, maxDirectBatches).acquire
+}
 
 // DigestsQuery is the statement for a page of digests.
 func (s *Store) DigestsQuery(q store.DigestQuery) string {

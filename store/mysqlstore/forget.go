@@ -13,13 +13,13 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return fmt.Errorf("mysqlstore: forget: %w", err)
 	}
 	var c call
-	s.call(&c, "", k, store.Owner{})
-	// What the statement must not remove it does not; why not, is for a look.
-	cut := s.texts.forget
-	text := s.appendKey([]byte(cut[0]), &c)
-	result, err := s.db.ExecContext(ctx, string(append(text, cut[1]...)))
+	s.initCall(&c, "", k, store.Owner{})
+	// The statement skips a running claim. If it deletes nothing, Get finds out why.
+	fragments := s.statements.forget
+	text := s.appendKey([]byte(fragments[0]), &c)
+	result, err := s.db.ExecContext(ctx, string(append(text, fragments[1]...)))
 	if err != nil {
-		return s.failed("forget", err)
+		return s.storeError("forget", err)
 	}
 	if n, err := result.RowsAffected(); err == nil && n > 0 {
 		return nil
@@ -28,7 +28,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	if err == nil && r.Status == store.StatusRunning {
 		return store.ErrInFlight
 	}
-	if err == nil { // its lease has ended, or it was claimed and given back, since
+	if err == nil { // The claim has expired or was released after the DELETE.
 		return s.Forget(ctx, k)
 	}
 	return err

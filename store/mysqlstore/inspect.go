@@ -8,42 +8,42 @@ import (
 	"strings"
 )
 
-// live is a table as the server describes it.
-type live struct {
+// tableInfo describes an existing table, as information_schema reports it.
+type tableInfo struct {
 	engine  string
 	view    bool
-	columns map[string]liveColumn
+	columns map[string]columnInfo
 	indexes map[string]*index
 }
 
-type liveColumn struct {
-	kind      string // in lower case, such as varbinary
-	declared  string // such as varbinary(256)
-	length    int64  // in bytes
-	unsigned  bool
-	nullable  bool
-	defaulted bool
-	charset   string // of a text, "" for all else
-	chars     int64  // of a text, its length in characters
-	automatic bool   // AUTO_INCREMENT
+type columnInfo struct {
+	kind          string // in lower case, such as varbinary
+	declared      string // such as varbinary(256)
+	length        int64  // in bytes
+	unsigned      bool
+	nullable      bool
+	hasDefault    bool
+	charset       string // the character set of a text column; empty for other types
+	chars         int64  // the length of a text column in characters
+	autoIncrement bool
 }
 
-// change is something about a table that is not as it should be, and the part of
-// an ALTER TABLE that mends it.
+// change is a difference between the existing table and the expected schema, with the ALTER TABLE clause that
+// fixes it.
 type change struct{ problem, clause string }
 
-// obstacle is something that is the user's to remove.
+// obstacle is a problem of the table that Migrate does not fix, with the remedy for the user.
 type obstacle struct{ problem, remedy string }
 
 type index struct {
 	unique  bool
-	partial bool // of a prefix of a column
+	partial bool // the index covers only a prefix of a column
 	columns []string
 }
 
-// serves reports whether the column can be used as it is. A longer one can.
-func (c liveColumn) serves(want column) bool {
-	if c.nullable || c.unsigned || want.defaulted && !c.defaulted {
+// satisfies reports whether the existing column can be used in place of the expected one. A longer column can.
+func (c columnInfo) satisfies(want column) bool {
+	if c.nullable || c.unsigned || want.hasDefault && !c.hasDefault {
 		return false
 	}
 	switch want.kind {
@@ -55,11 +55,11 @@ func (c liveColumn) serves(want column) bool {
 	return c.kind == want.kind && c.length >= want.length
 }
 
-// inspect describes the table, nil if there is none.
-func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*live, error) {
+// inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.
+func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
 	const where = " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '"
 	table := s.options.Table + "'"
-	l := &live{columns: map[string]liveColumn{}, indexes: map[string]*index{}}
+	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
 	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, ''), TABLE_TYPE = 'VIEW' FROM information_schema.TABLES"+
 		where+table).Scan(&l.engine, &l.view)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -74,21 +74,22 @@ func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*live, error) {
 	return l, l.readIndexes(ctx, conn, where+table)
 }
 
-func (l *live) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
+func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
 	query := "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0)," +
 		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES'," +
 		" COLUMN_DEFAULT IS NOT NULL OR EXTRA <> '', LOCATE('auto_increment', EXTRA) > 0," +
 		" COALESCE(CHARACTER_SET_NAME, ''), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)" +
 		" FROM information_schema.COLUMNS" + where
 	var name string
-	var c liveColumn
+	var c columnInfo
 	targets := []any{
-		&name, &c.kind, &c.length, &c.declared, &c.unsigned, &c.nullable, &c.defaulted, &c.automatic, &c.charset, &c.chars,
+		&name, &c.kind, &c.length, &c.declared, &c.unsigned, &c.nullable, &c.hasDefault, &c.autoIncrement,
+		&c.charset, &c.chars,
 	}
 	return forEachRow(ctx, conn, query, targets, func() { l.columns[strings.ToLower(name)] = c })
 }
 
-func (l *live) readIndexes(ctx context.Context, conn *sql.Conn, where string) error {
+func (l *tableInfo) readIndexes(ctx context.Context, conn *sql.Conn, where string) error {
 	query := "SELECT INDEX_NAME, NON_UNIQUE = 0, SUB_PART IS NOT NULL, LOWER(COLUMN_NAME)" +
 		" FROM information_schema.STATISTICS" + where + " ORDER BY INDEX_NAME, SEQ_IN_INDEX"
 	var name, column string
@@ -104,8 +105,9 @@ func (l *live) readIndexes(ctx context.Context, conn *sql.Conn, where string) er
 	})
 }
 
-// problem is all that is wrong with the table, nil if there is none, in words.
-func (l *live) problem(want *layout) string {
+// problem describes in words how the table differs from the expected schema. A nil receiver stands for a
+// missing table.
+func (l *tableInfo) problem(want *layout) string {
 	if l == nil {
 		return "it is missing"
 	}
@@ -116,61 +118,61 @@ func (l *live) problem(want *layout) string {
 	return strings.Join(problems, ", ")
 }
 
-// changes are what the table needs.
-func (l *live) changes(want *layout) []change {
+// changes returns the changes that give the table the expected columns, engine and indexes.
+func (l *tableInfo) changes(want *layout) []change {
 	var changes []change
 	for _, c := range want.columns() {
 		switch have, found := l.columns[c.name]; {
 		case !found:
 			changes = append(changes, change{"column " + c.name + " is missing", "ADD COLUMN " + c.definition})
-		case !have.serves(c):
+		case !have.satisfies(c):
 			changes = append(changes, change{"column " + c.name + " is " + have.String(), "MODIFY COLUMN " + c.definition})
 		}
 	}
 	if l.engine != "InnoDB" {
 		changes = append(changes, change{"the engine is " + l.engine, "ENGINE=InnoDB"})
 	}
-	return append(changes, l.keys(want)...)
+	return append(changes, l.keyChanges(want)...)
 }
 
-// String is the column as an ALTER TABLE would have it.
-func (c liveColumn) String() string {
+// String describes the column's type, nullability and default for error messages.
+func (c columnInfo) String() string {
 	text := c.declared
 	if !c.nullable {
 		text += " NOT NULL"
 	}
-	if !c.defaulted {
+	if !c.hasDefault {
 		return text + " without a default"
 	}
 	return text
 }
 
-// keys are the changes that give the table the keys it needs.
-func (l *live) keys(want *layout) []change {
+// keyChanges returns the changes that add the table's missing indexes.
+func (l *tableInfo) keyChanges(want *layout) []change {
 	var changes []change
-	if key := want.names[:want.keys]; !l.has(true, key) {
+	if key := want.keyColumns[:want.uniqueColumns]; !l.hasIndex(true, key) {
 		list := " (" + strings.Join(key, ", ") + ")"
 		c := change{"it has no unique key" + list, "ADD UNIQUE KEY dedup_uniq_key" + list}
-		if want.keys == 1 {
+		if want.uniqueColumns == 1 {
 			c = change{"it has no primary key" + list, l.dropPrimary() + "ADD PRIMARY KEY" + list}
 		}
 		changes = append(changes, c)
 	}
-	if !l.has(false, []string{"status", "expire_time"}) {
+	if !l.hasIndex(false, []string{"status", "expire_time"}) {
 		changes = append(changes, change{"it has no index (status, expire_time)",
 			"ADD KEY status_expire_time (status, expire_time)"})
 	}
 	return changes
 }
 
-// dropPrimary makes room for another primary key. A column that counts by itself
-// needs an index.
-func (l *live) dropPrimary() string {
+// dropPrimary returns the clauses that drop the existing primary key, if there is one. An AUTO_INCREMENT
+// column gets another index, because MySQL requires one.
+func (l *tableInfo) dropPrimary() string {
 	primary, found := l.indexes["PRIMARY"]
 	if !found {
 		return ""
 	}
-	if first := primary.columns[0]; l.columns[first].automatic {
+	if first := primary.columns[0]; l.columns[first].autoIncrement {
 		return "DROP PRIMARY KEY, ADD KEY dedup_counter (" + quoted(first) + "), "
 	}
 	return "DROP PRIMARY KEY, "
@@ -178,9 +180,9 @@ func (l *live) dropPrimary() string {
 
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// has reports whether an index begins with the columns, or, if unique, is the
-// unique one of exactly these.
-func (l *live) has(unique bool, columns []string) bool {
+// hasIndex reports whether an index begins with the columns. If unique is set, the index must be unique and
+// have exactly these columns.
+func (l *tableInfo) hasIndex(unique bool, columns []string) bool {
 	for _, i := range l.indexes {
 		if i.partial || unique && (!i.unique || len(i.columns) != len(columns)) || len(i.columns) < len(columns) {
 			continue
@@ -192,15 +194,15 @@ func (l *live) has(unique bool, columns []string) bool {
 	return false
 }
 
-// obstacles are what [Store.Plan] leaves alone, because it is the user's: other
-// unique keys, and columns that every INSERT would have to name.
-func (l *live) obstacles(want *layout, table string) []obstacle {
+// obstacles returns the problems that only the user may fix: additional unique keys, and additional columns
+// that have no default and would make every INSERT fail.
+func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
 	alter := "run: ALTER TABLE " + table + " "
 	var found []obstacle
 	for name, i := range l.indexes {
-		// Plan replaces the primary key of a table of ours.
-		replaced := name == "PRIMARY" && (want.keys == 1 || l.columns[i.columns[0]].automatic)
-		if !i.unique || replaced || slices.Equal(i.columns, want.names[:want.keys]) && !i.partial {
+		// A primary key does no harm if Migrate replaces it, or if it begins with an AUTO_INCREMENT column.
+		replaced := name == "PRIMARY" && (want.uniqueColumns == 1 || l.columns[i.columns[0]].autoIncrement)
+		if !i.unique || replaced || slices.Equal(i.columns, want.keyColumns[:want.uniqueColumns]) && !i.partial {
 			continue
 		}
 		drop := "DROP INDEX " + quoted(name)
@@ -214,13 +216,13 @@ func (l *live) obstacles(want *layout, table string) []obstacle {
 		ours[c.name] = true
 	}
 	for name, c := range l.columns {
-		if !ours[name] && !c.nullable && !c.defaulted {
+		if !ours[name] && !c.nullable && !c.hasDefault {
 			found = append(found, obstacle{"column " + name + " is not ours and has no default, so new records would fail",
 				alter + "MODIFY COLUMN " + quoted(name) + " " + c.declared + " NULL"})
 		}
 	}
 	if want != &native {
-		found = append(found, l.notOriginals(want)...)
+		found = append(found, l.missingJavaColumns(want)...)
 	}
 	slices.SortFunc(found, func(a, b obstacle) int { return strings.Compare(a.problem, b.problem) })
 	return found

@@ -10,107 +10,109 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// The codes of a decision, in the order of sql/upsert.sql. A decision is a code
-// times 1<<codeShift plus a number. 0 is no answer.
+// sql/upsert.sql computes a decision for each existing row: one of these codes shifted left by codeShift, plus
+// a number whose meaning depends on the code. The codes that end in Restored mean that a lost expiry was
+// restored.
 const (
-	codeClaimed = iota + 1 // plus the attempt
-	codeBusy               // plus the milliseconds left
+	codeClaimed = iota + 1 // the number holds the attempt and the run count
+	codeBusy               // the number is the remaining lease in milliseconds
 	codeDone
-	codeParked
+	codeDead
 	codeCorrupt
 	codeNotOwner
-	codeBusyRearmed
-	codeDoneRearmed
-	codeParkedRearmed
+	codeBusyRestored
+	codeDoneRestored
+	codeDeadRestored
 	codeCompleted
-	codeAlready
+	codeCompletedByOther
 	codeLate
 	codeRecreated
 	codeRepaired
-	codeRepeated // completed before by the same token
-	codeUsual    // every row was new, or completed its own claim
+	codeRepeated // the same owner has already completed the record
+	codeUsual    // every row was inserted, or completed by its own owner
 
 	codeShift = 44
 
-	// The last insert id is mirror minus the decision, so that it cannot be mistaken for the
-	// number of an AUTO_INCREMENT column: those are far smaller.
-	mirror  = math.MaxInt64
-	usualID = mirror - codeUsual<<codeShift
+	// The statement returns insertIDBase minus the decision as its last insert ID. That is far larger than any
+	// value of an AUTO_INCREMENT column, so the two cannot be confused.
+	insertIDBase = math.MaxInt64
+	usualID      = insertIDBase - codeUsual<<codeShift
 )
 
 var codeNames = [...]string{
-	codeClaimed: "claimed", codeBusy: "busy", codeDone: "done", codeParked: "parked", codeCorrupt: "corrupt",
-	codeNotOwner: "notOwner", codeBusyRearmed: "busyRearmed", codeDoneRearmed: "doneRearmed",
-	codeParkedRearmed: "parkedRearmed", codeCompleted: "completed", codeAlready: "already", codeLate: "late",
-	codeRecreated: "recreated", codeRepaired: "repaired", codeRepeated: "repeated",
+	codeClaimed: "claimed", codeBusy: "busy", codeDone: "done", codeDead: "dead", codeCorrupt: "corrupt",
+	codeNotOwner: "notOwner", codeBusyRestored: "busyRestored", codeDoneRestored: "doneRestored",
+	codeDeadRestored: "deadRestored", codeCompleted: "completed", codeCompletedByOther: "completedByOther",
+	codeLate: "late", codeRecreated: "recreated", codeRepaired: "repaired", codeRepeated: "repeated",
 }
 
-// now is the server's time in milliseconds since 1970. UTC_TIMESTAMP depends on
-// no time zone, and is the same everywhere in a statement.
+// now is an SQL expression for the server's time in Unix milliseconds. UTC_TIMESTAMP does not depend on the
+// time zone and is constant within a statement.
 const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
 
-// firstNow is the time in the first row of sql/upsert.sql. It also sets the last insert id
-// to usualID.
-var firstNow = "(" + committedNow + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(usualID, 10) + "))"
+// firstNow is the time expression for the first row of sql/upsert.sql. As a side effect it sets the last
+// insert ID to usualID.
+var firstNow = "(" + nowIfAutocommit + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(usualID, 10) + "))"
 
-// slack is how much later than it can be, in milliseconds, an expiry must be to
-// be taken for lost: longer than any statement waits for its rows.
-const slack = "60000"
+// expirySlack is how many milliseconds an expiry must exceed its maximum before it counts as lost and is
+// restored. It is longer than any statement waits for a row lock.
+const expirySlack = "60000"
 
-// zeroToken is the owner of a record that nobody owns.
-const zeroToken = "X'00000000000000000000000000000000'"
+// zeroOwner is the SQL literal for the owner ID of rows that have none, such as rows written by Java
+// consumers.
+const zeroOwner = "X'00000000000000000000000000000000'"
 
-// layout is how a table keeps records: the words that the templates in the
-// folder sql have in braces.
+// layout holds the SQL fragments that differ between our own table and a table shared with Java consumers.
+// They replace the {placeholders} in the files of the folder sql.
 type layout struct {
-	table    string   // the file of the statement that makes the table
-	names    []string // of the primary key's columns, and of those that repeat the key for people
-	keys     int      // how many of names are the primary key
-	more     string   // columns that are inserted beside the usual ones
-	over     string   // how far expire_time of a claim is after its lease
-	memory   string   // how far expire_time of a released claim is after its release
-	leaseEnd string   // when the lease of a claim ends
-	state    string   // CONSUMING, RELEASED, CONSUMED or PARKED
-	absent   string   // whether the record counts as absent
-	bounded  string   // whether lease_ms of a claim is known
-	latest   string   // when a done record must have expired
+	schemaFile    string   // the name of the file with the CREATE TABLE statement
+	keyColumns    []string // the columns that hold the key, those of the unique key first
+	uniqueColumns int      // how many of keyColumns form the unique key
+	extraColumns  string   // additional columns that an upsert inserts
+	expiryMargin  string   // SQL for the time from the end of a lease to expire_time
+	releasedTTL   string   // SQL for the time from a release to expire_time
+	leaseEnd      string   // SQL for the end of a claim's lease
+	state         string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED
+	absent        string   // SQL condition: the record has expired and counts as absent
+	leaseKnown    string   // SQL condition: lease_ms holds the claim's lease
+	latestExpiry  string   // SQL for the latest valid expire_time of a done record
 
-	stages map[store.Status][]string // the values of status that a scan looks at one after another
-	sweeps []string                  // conditions on status that all records meet, for the index
+	scanStatuses    map[store.Status][]string // the values of the column status that a filtered scan reads in turn
+	sweepConditions []string                  // conditions on status that cover all rows and can use the index
 
-	decide    string // assigns the state that a decision leads to
-	released  string // assigns the state of a released claim
-	setParked string // assigns the state of a parked one
+	setDecided  string // SQL assignments that store the state after an upsert's decision
+	setReleased string // SQL assignments that mark a claim as released
+	setDead     string // SQL assignments that mark a record as dead
 }
 
-// native is the layout of a table of our own.
+// native is the layout of our own table, which Java consumers do not share.
 var native = layout{
-	table:    "native",
-	names:    []string{"key_hash", "application", "topic", "tag", "id"},
-	keys:     1,
-	over:     "horizon_ms",
-	memory:   "horizon_ms",
-	leaseEnd: "(expire_time - horizon_ms)",
-	state:    "status",
-	absent:   "expire_time <= {now}",
-	bounded:  "1",
-	latest:   "{now} + keep_ms",
-	stages: map[store.Status][]string{
+	schemaFile:    "native",
+	keyColumns:    []string{"key_hash", "application", "topic", "tag", "id"},
+	uniqueColumns: 1,
+	expiryMargin:  "horizon_ms",
+	releasedTTL:   "horizon_ms",
+	leaseEnd:      "(expire_time - horizon_ms)",
+	state:         "status",
+	absent:        "expire_time <= {now}",
+	leaseKnown:    "1",
+	latestExpiry:  "{now} + keep_ms",
+	scanStatuses: map[store.Status][]string{
 		store.StatusRunning:  {rule.Consuming},
 		store.StatusRetrying: {rule.Consuming, rule.Released},
 		store.StatusDone:     {rule.Consumed},
 		store.StatusDead:     {rule.Parked},
 	},
-	sweeps: []string{
+	sweepConditions: []string{
 		"status = 'CONSUMED'", "status = 'CONSUMING'", "status = 'RELEASED'", "status = 'PARKED'",
 		"status NOT IN ('CONSUMED', 'CONSUMING', 'RELEASED', 'PARKED')",
 	},
-	decide: `status = CASE
+	setDecided: `status = CASE
 	WHEN {code} = {claimed.code} THEN 'CONSUMING'
 	WHEN {code} IN ({ended.codes}) THEN 'CONSUMED'
 	ELSE status END,`,
-	released:  "status = 'RELEASED'",
-	setParked: "status = 'PARKED'",
+	setReleased: "status = 'RELEASED'",
+	setDead:     "status = 'PARKED'",
 }
 
 //go:embed sql/*.sql
@@ -125,67 +127,74 @@ func sqlFile(name string) string {
 	return string(source)
 }
 
-// texts are the statements for one table, cut where each call has its own words.
-type texts struct {
-	upsert, read, renew, park, fence []string
-	known, digests                   []string
-	scan, forget, stale, sweep       []string
-	pulse, beat, post, notes         []string
-	release                          [2][]string // by whether the callback ran
+// statements holds the SQL statements for one table. Each is split into fragments at the placeholders that a
+// call fills in, such as its keys.
+type statements struct {
+	upsert, readBack, renew, deadLetter, fencingToken   []string
+	lookUp, digests                                     []string
+	scan, forget, findExpired, sweep                    []string
+	heartbeat, heartbeatReply, putMetadata, getMetadata []string
+	release                                             [2][]string // index 1 if the handler ran, 0 if it did not
 }
 
-// render makes the statement in a file for a table. Each cut is a word that the
-// caller fills in.
-func (l *layout) render(file, table string, cuts ...string) []string {
-	text := l.fill(uncommented(sqlFile(file)), table)
+// render loads an SQL file, fills in the layout and the table name, and splits the statement at the given
+// placeholders.
+func (l *layout) render(file, table string, placeholders ...string) []string {
+	text := l.fill(compactSQL(sqlFile(file)), table)
 	parts := []string{}
-	for _, cut := range cuts {
-		before, after, found := strings.Cut(text, cut)
+	for _, fragments := range placeholders {
+		before, after, found := strings.Cut(text, fragments)
 		if !found {
-			panic("sql/" + file + ".sql has no " + cut)
+			panic("sql/" + file + ".sql has no " + fragments)
 		}
 		parts, text = append(parts, before), after
 	}
 	return append(parts, text)
 }
 
-// fill replaces the words in braces. A word of the layout may hold others.
+// fill replaces the placeholders that are the same for all calls: the table name, the layout's fragments, the
+// decision codes and the time.
 func (l *layout) fill(text, table string) string {
-	words := []string{
-		"{table}", table, "{names}", strings.Join(l.names, ", "), "{more}", l.more,
-		"{key}", strings.Join(l.names[:l.keys], ", "),
-		"{over}", l.over, "{memory}", l.memory, "{leaseEnd}", l.leaseEnd, "{state}", l.state, "{absent}", l.absent,
-		"{bounded}", l.bounded, "{latest}", l.latest,
-		"{wasAbsent}", strings.ReplaceAll(l.absent, "{now}", "{this}"),
-		"{wasLatest}", strings.ReplaceAll(l.latest, "{now}", "{this}"),
-		"{decide}", l.decide, "{released}", l.released, "{setParked}", l.setParked,
+	pairs := []string{
+		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "), "{extraColumns}", l.extraColumns,
+		"{uniqueKey}", strings.Join(l.keyColumns[:l.uniqueColumns], ", "),
+		"{expiryMargin}", l.expiryMargin, "{releasedTTL}", l.releasedTTL,
+		"{leaseEnd}", l.leaseEnd, "{state}", l.state, "{absent}", l.absent,
+		"{leaseKnown}", l.leaseKnown, "{latestExpiry}", l.latestExpiry,
+		"{wasAbsent}", strings.ReplaceAll(l.absent, "{now}", "{rowNow}"),
+		"{wasLatestExpiry}", strings.ReplaceAll(l.latestExpiry, "{now}", "{rowNow}"),
+		"{setDecided}", l.setDecided, "{setReleased}", l.setReleased, "{setDead}", l.setDead,
 	}
-	// Words of the layout hold each other two deep at most, and then {now} and codes.
+	// The layout's fragments contain placeholders themselves, nested at most two levels deep.
 	for range 3 {
-		text = strings.NewReplacer(words...).Replace(text)
+		text = strings.NewReplacer(pairs...).Replace(text)
 	}
-	words = append(codeWords(), "{slack}", slack, "{now}", keptNow, "{this}", "VALUES(change_time)")
-	return strings.NewReplacer(words...).Replace(text)
+	pairs = append(codePlaceholders(),
+		"{expirySlack}", expirySlack, "{now}", nowIfSafeSession, "{rowNow}", "VALUES(change_time)")
+	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// codeWords are {name}, the decision of a code, and {name.code}, the code alone.
-func codeWords() []string {
-	words := []string{"{code}", "(decision >> " + strconv.Itoa(codeShift) + ")", "{mirror}", strconv.FormatInt(mirror, 10)}
+// codePlaceholders returns pairs of placeholder and value for the decision codes: {name} is the code shifted
+// left by codeShift, and {name.code} is the plain code.
+func codePlaceholders() []string {
+	pairs := []string{
+		"{code}", "(decision >> " + strconv.Itoa(codeShift) + ")",
+		"{insertIDBase}", strconv.FormatInt(insertIDBase, 10),
+	}
 	for code, name := range codeNames {
 		if name != "" {
-			words = append(words, "{"+name+"}", strconv.Itoa(code<<codeShift), "{"+name+".code}", strconv.Itoa(code))
+			pairs = append(pairs, "{"+name+"}", strconv.Itoa(code<<codeShift), "{"+name+".code}", strconv.Itoa(code))
 		}
 	}
 	var ended []string
 	for _, code := range []int{codeCompleted, codeLate, codeRecreated, codeRepaired} {
 		ended = append(ended, strconv.Itoa(code))
 	}
-	return append(words, "{ended.codes}", strings.Join(ended, ", "))
+	return append(pairs, "{ended.codes}", strings.Join(ended, ", "))
 }
 
-// uncommented removes the comment that a file begins with, and what the server
-// need not read.
-func uncommented(source string) string {
+// compactSQL removes the leading comment of an SQL file and joins the other lines into one.
+func compactSQL(source string) string {
 	lines := strings.Split(strings.TrimSpace(source), "\n")
 	for strings.HasPrefix(lines[0], "--") {
 		lines = lines[1:]
@@ -196,24 +205,24 @@ func uncommented(source string) string {
 	return strings.Join(lines, " ")
 }
 
-// texts makes the statements for a table.
-func (l *layout) texts(table string) texts {
-	t := texts{
-		upsert:  l.render("upsert", table, "{rows}"),
-		read:    l.render("read_back", table, "{keys}"),
-		known:   l.render("look_up", table, "{keys}"),
-		digests: l.render("digests", table, "{left}", "{where}"),
-		renew:   l.render("renew", table, "{owned}"),
-		park:    l.render("dead_letter", table, "{keep}", "{keep}", "{owned}"),
-		fence:   l.render("fencing_token", table, "{owned}"),
-		scan:    l.render("scan", table, "{where}"),
-		forget:  l.render("forget", table, "{keys}"),
-		stale:   l.render("find_expired", table, "{status}", "{limit}"),
-		sweep:   l.render("sweep", table, "{keys}"),
-		pulse:   l.render("heartbeat", table, "{row}"),
-		post:    l.render("put_metadata", table, "{rows}"),
-		notes:   l.render("get_metadata", table, "{boards}"),
-		beat:    l.render("heartbeat_reply", table, "{own}", "{doubt}"),
+// statements renders all SQL statements for a table.
+func (l *layout) statements(table string) statements {
+	t := statements{
+		upsert:         l.render("upsert", table, "{rows}"),
+		readBack:       l.render("read_back", table, "{keys}"),
+		lookUp:         l.render("look_up", table, "{keys}"),
+		digests:        l.render("digests", table, "{minExpiresIn}", "{where}"),
+		renew:          l.render("renew", table, "{owned}"),
+		deadLetter:     l.render("dead_letter", table, "{retention}", "{retention}", "{owned}"),
+		fencingToken:   l.render("fencing_token", table, "{owned}"),
+		scan:           l.render("scan", table, "{where}"),
+		forget:         l.render("forget", table, "{keys}"),
+		findExpired:    l.render("find_expired", table, "{status}", "{limit}"),
+		sweep:          l.render("sweep", table, "{keys}"),
+		heartbeat:      l.render("heartbeat", table, "{row}"),
+		putMetadata:    l.render("put_metadata", table, "{rows}"),
+		getMetadata:    l.render("get_metadata", table, "{groups}"),
+		heartbeatReply: l.render("heartbeat_reply", table, "{own}", "{loss}"),
 	}
 	release := l.render("release", table, "{owned}")
 	for ran := range t.release {

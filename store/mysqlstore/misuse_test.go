@@ -38,8 +38,8 @@ func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
 		}
 		committed, failed, undone := newKey(), newKey(), newKey()
 		err := run(committed, (*sql.Tx).Commit, nil)
-		failure := run(failed, (*sql.Tx).Commit, errOfCallback)
-		if !errors.Is(failure, errOfCallback) {
+		failure := run(failed, (*sql.Tx).Commit, errHandler)
+		if !errors.Is(failure, errHandler) {
 			t.Errorf("got %v, want the callback's error", failure)
 		}
 		if tell {
@@ -51,7 +51,7 @@ func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
 			if err != nil {
 				t.Errorf("got %v, want what is committed to count", err)
 			}
-			tells(t, failure, "the key is done although the callback failed")
+			tells(t, failure, "the key is done although the handler failed")
 			b.sold(committed, 1)
 			b.answersTx(failed, store.Done)
 		}
@@ -70,12 +70,12 @@ func TestACallbackThatFailsAfterAStatementThatCommitsIsTold(t *testing.T) {
 			if _, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB"); err != nil {
 				t.Error(err)
 			}
-			return errOfCallback
+			return errHandler
 		})
-		if !errors.Is(err, errOfCallback) {
+		if !errors.Is(err, errHandler) {
 			t.Errorf("got %v, want the callback's error", err)
 		}
-		tells(t, err, "the key is done although the callback failed")
+		tells(t, err, "the key is done although the handler failed")
 		b.answersTx(k, store.Done)
 	})
 }

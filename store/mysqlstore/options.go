@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
-// Options are the settings of a [Store]. The zero Options are good.
+// Options are the settings of a [Store]. The zero value uses the defaults.
 type Options struct {
 	// Table is the table that holds the records, 1 to 64 of letters, digits and
 	// _, not digits only. Default "dedup_record", with NewJavaCompatible

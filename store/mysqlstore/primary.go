@@ -13,19 +13,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// beginOnPrimary begins a transaction. A proxy that splits reads from writes sends all of it to the
-// primary, and a read-only server refuses it unless the user may write there. A locking read would be
-// routed in the same way, but would wait for the transactions of others.
+// beginOnPrimary starts a read-write transaction. A proxy that splits reads from writes sends the whole
+// transaction to the primary, and a read-only server refuses it unless the user may write there. A locking
+// read would also reach the primary, but would wait for other transactions.
 const beginOnPrimary = "START TRANSACTION READ WRITE"
 
-// onPrimary runs read, whose statements use conn, in a transaction that writes nothing.
+// onPrimary calls read inside a transaction on conn, so that proxies send the queries of read to the primary.
+// The transaction is rolled back afterwards.
 func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
 	_, err := conn.ExecContext(ctx, beginOnPrimary)
-	if neverPrepares(err) { // a wrapper of the driver prepares every statement, and MySQL cannot prepare this one
+	if isPrepareRefused(err) { // A driver wrapper prepares every statement, but MySQL cannot prepare this one.
 		var tx *sql.Tx
 		tx, err = conn.BeginTx(ctx, nil)
 		if err == nil {
-			defer tx.Rollback() // it has changed nothing
+			defer tx.Rollback()
 			return read()
 		}
 	}
@@ -34,19 +35,21 @@ func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
 	}
 	err = read()
 	if _, errEnd := conn.ExecContext(ctx, "ROLLBACK AND NO CHAIN NO RELEASE"); errEnd != nil {
-		discard(conn) // later statements would be a part of the transaction
+		discard(conn) // Later statements would otherwise run inside the open transaction.
 	}
 	return err
 }
 
-// errReadOnly is what a read-only server would answer if the user had no privilege to write there.
+// errReadOnly imitates the error that a read-only server returns to users without the privilege to write
+// there.
 var errReadOnly = &mysql.MySQLError{
 	Number: erReadOnly, SQLState: [5]byte([]byte("HY000")), Message: "the server is read-only",
 }
 
-// writable fails on a read-only server, whatever privileges the user has. Statements that write
-// cannot make this check: a replica would repeat it under binlog_format=STATEMENT, and stop.
-func writable(ctx context.Context, on querier) error {
+// checkWritable returns errReadOnly on a read-only server, whatever privileges the user has. Writing
+// statements cannot include this check: with binlog_format=STATEMENT a replica would repeat it and stop
+// replicating.
+func checkWritable(ctx context.Context, on querier) error {
 	var refuses bool
 	err := on.QueryRowContext(ctx, "SELECT @@read_only OR @@innodb_read_only").Scan(&refuses)
 	if err == nil && refuses {
@@ -55,10 +58,11 @@ func writable(ctx context.Context, on querier) error {
 	return err
 }
 
-// reading runs read on a connection of the pool, and makes sure that the primary answers.
-func reading[T any](ctx context.Context, s *Store, read func(*sql.Conn) (T, error)) (result T, err error) {
+// readFromPrimary calls read on a connection to the primary. Unlike withPrimary it also fails on a read-only
+// server if the user is privileged.
+func readFromPrimary[T any](ctx context.Context, s *Store, read func(*sql.Conn) (T, error)) (result T, err error) {
 	err = s.withPrimary(ctx, func(conn *sql.Conn) (err error) {
-		if err := writable(ctx, conn); err != nil {
+		if err := checkWritable(ctx, conn); err != nil {
 			return err
 		}
 		result, err = read(conn)
@@ -73,16 +77,15 @@ func (s *Store) withPrimary(ctx context.Context, read func(*sql.Conn) error) err
 	if err != nil {
 		return s.noConn(err)
 	}
-	defer conn.Close() // gives it back to the pool
+	defer conn.Close()
 	return onPrimary(ctx, conn, func() error { return read(conn) })
 }
 
-// reconnect closes the idle connections if err shows that they may be open and useless, so that the
-// next calls connect anew. Call it after the failed connection is back in the pool. Only a read-only
-// server is a certain sign; for other errors the pool is emptied at most once a second, and after a
-// timeout only if no call has succeeded in the last second.
-func (s *Store) reconnect(err error) {
-	if !ofConnection(err) || !readOnly(err) && !s.resets.Allow(number(err) != 0) {
+// closeIdleConns closes the pool's idle connections if err suggests that they are useless, for example after a
+// failover. Call it after the failed connection is back in the pool. An error from a read-only server always
+// closes them; other errors are rate-limited.
+func (s *Store) closeIdleConns(err error) {
+	if !isConnectionError(err) || !isReadOnly(err) && !s.resets.Allow(errorNumber(err) != 0) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
@@ -97,14 +100,15 @@ func (s *Store) reconnect(err error) {
 	}
 }
 
-// ofConnection reports whether connecting again might cure this error. A session keeps its server,
-// its settings and some of its privileges, so most errors of a server count.
-func ofConnection(err error) bool {
-	switch n := number(err); {
-	case neterr.IsNotSent(err), neterr.IsOp(err, "dial"), unfit(err), undoes(err), ofOneRow(err), n == erManyPrepared:
+// isConnectionError reports whether a new connection might avoid the error. Most server errors count, because
+// an open session keeps its server, its settings and some of its privileges.
+func isConnectionError(err error) bool {
+	switch n := errorNumber(err); {
+	case neterr.IsNotSent(err), neterr.IsOp(err, "dial"),
+		isBadSession(err), mayRollBack(err), isRowError(err), n == erManyPrepared:
 		return false
 	case n == 1040, n == 1203, n == 1226, n == 1129, n == 1135, n == erAccessDenied:
-		return false // the server refuses new connections: keep those that are open
+		return false // The server refuses new connections, so keep the open ones.
 	case n != 0:
 		return true
 	}
@@ -114,5 +118,5 @@ func ofConnection(err error) bool {
 
 // discard closes a connection instead of giving it back to the pool.
 func discard(conn *sql.Conn) {
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // Raw returns that error
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // Raw only returns the same error.
 }

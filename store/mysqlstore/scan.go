@@ -20,11 +20,11 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 		return store.Record{}, fmt.Errorf("mysqlstore: get: %w", err)
 	}
 	var c call
-	s.call(&c, "", k, store.Owner{})
+	s.initCall(&c, "", k, store.Owner{})
 	entries, err := s.entries(ctx, string(s.appendKey(nil, &c)))
 	switch {
 	case err != nil:
-		return store.Record{}, s.failed("get", err)
+		return store.Record{}, s.storeError("get", err)
 	case len(entries) == 0 || entries[0].absent:
 		return store.Record{}, store.ErrNoRecord
 	}
@@ -35,7 +35,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	err := q.Validate()
 	var at cursor
-	stages := s.layout.stages[q.Status]
+	stages := s.layout.scanStatuses[q.Status]
 	if err == nil {
 		at, err = s.parseCursor(q.After, len(stages))
 	}
@@ -43,17 +43,17 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 		return store.Page{}, fmt.Errorf("mysqlstore: scan: %w", err)
 	}
 	if q.Application != "" {
-		stored, _ := s.stored(store.Key{Application: q.Application})
+		stored, _ := s.storedKey(store.Key{Application: q.Application})
 		q.Application = stored.Application
 	}
 	var page store.Page
 	for left := q.Limit; left > 0; {
-		entries, err := s.entries(ctx, s.after(at, stages)+" LIMIT "+strconv.Itoa(left))
+		entries, err := s.entries(ctx, s.pageClause(at, stages)+" LIMIT "+strconv.Itoa(left))
 		if err != nil {
-			return store.Page{}, s.failed("scan", err)
+			return store.Page{}, s.storeError("scan", err)
 		}
 		for _, e := range entries {
-			if !e.absent && e.meets(q) {
+			if !e.absent && e.matches(q) {
 				page.Records = append(page.Records, e.record)
 			}
 		}
@@ -71,58 +71,58 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 
 // entry is a row as sql/scan.sql returns it.
 type entry struct {
-	names       []string // of the primary key
-	application string   // as it is stored
+	names       []string // the values of the unique key columns
+	application string   // as the table stores it, so hashed if it is long
 	expires     int64
 	absent      bool
 	record      store.Record
 }
 
-// meets reports whether the query asks for the record.
-func (e *entry) meets(q store.Query) bool {
+// matches reports whether the row passes the query's Application, Status and Overdue filters.
+func (e *entry) matches(q store.Query) bool {
 	if q.Application != "" && e.application != q.Application {
 		return false
 	}
 	return (q.Status == 0 || e.record.Status == q.Status) && (q.Overdue == 0 || -e.record.LeaseLeft >= q.Overdue)
 }
 
-// entries reads the rows that meet a condition.
+// entries reads the rows that meet an SQL condition from the primary.
 func (s *Store) entries(ctx context.Context, where string) ([]entry, error) {
-	return reading(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, where) })
+	return readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, where) })
 }
 
 func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, where string) (entries []entry, err error) {
-	names := make([]string, len(s.layout.names))
+	names := make([]string, len(s.layout.keyColumns))
 	var state string
 	var owner []byte
-	var attempts, runs, lease, horizon, keep, fence, expires, leaseLeft, left int64
+	var attempts, runs, lease, attemptRetention, retention, fencingToken, expires, leaseLeft, left int64
 	var absent bool
-	targets := scanTargets(names,
-		&state, &owner, &attempts, &runs, &lease, &horizon, &keep, &fence, &expires, &leaseLeft, &left, &absent)
-	err = forEachRow(ctx, conn, s.texts.scan[0]+where+s.texts.scan[1], targets, func() {
+	targets := scanTargets(names, &state, &owner, &attempts, &runs, &lease, &attemptRetention, &retention,
+		&fencingToken, &expires, &leaseLeft, &left, &absent)
+	err = forEachRow(ctx, conn, s.statements.scan[0]+where+s.statements.scan[1], targets, func() {
 		r := store.Record{
-			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fence,
+			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fencingToken,
 		}
 		copy(r.Owner[:], owner)
 		switch r.Status {
 		case store.StatusRunning, store.StatusRetrying:
-			r.Lease, r.AttemptRetention = duration(lease), duration(horizon)
-			r.LeaseLeft, r.ExpiresIn = duration(leaseLeft), duration(leaseLeft+horizon)
+			r.Lease, r.AttemptRetention = duration(lease), duration(attemptRetention)
+			r.LeaseLeft, r.ExpiresIn = duration(leaseLeft), duration(leaseLeft+attemptRetention)
 		case store.StatusDone, store.StatusDead:
-			r.Retention, r.ExpiresIn = duration(keep), duration(left)
+			r.Retention, r.ExpiresIn = duration(retention), duration(left)
 		case store.StatusCorrupt:
 			r = store.Record{Status: store.StatusCorrupt}
 		}
 		parts := names[len(names)-4:]
-		r.Key, r.Hashed = s.shown(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
-		entries = append(entries, entry{slices.Clone(names[:s.layout.keys]), parts[0], expires, absent, r})
+		r.Key, r.Hashed = s.displayKey(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
+		entries = append(entries, entry{slices.Clone(names[:s.layout.uniqueColumns]), parts[0], expires, absent, r})
 	})
 	return entries, err
 }
 
-func statusOf(state string, live bool) store.Status {
+func statusOf(state string, info bool) store.Status {
 	switch {
-	case state == rule.Consuming && live:
+	case state == rule.Consuming && info:
 		return store.StatusRunning
 	case state == rule.Consuming, state == rule.Released:
 		return store.StatusRetrying
@@ -134,32 +134,34 @@ func statusOf(state string, live bool) store.Status {
 	return store.StatusCorrupt
 }
 
-// shown is a key that the table holds, as callers know it.
-func (s *Store) shown(stored store.Key) (k store.Key, hashed bool) {
+// displayKey converts a key from its stored form to the form that users see, and reports whether a part is a
+// hash.
+func (s *Store) displayKey(stored store.Key) (k store.Key, hashed bool) {
 	if !s.compat() {
 		return stored.Unbounded()
 	}
 	for _, part := range []*string{&stored.Application, &stored.Topic, &stored.Tag, &stored.ID} {
 		var digest bool
-		*part, digest = javaShown(*part)
+		*part, digest = displayJavaPart(*part)
 		hashed = hashed || digest
 	}
 	return stored, hashed
 }
 
 func duration(ms int64) time.Duration {
-	const most = int64(1) << 43 // 278 years, which are milliseconds and still a Duration
+	const most = int64(1) << 43 // 278 years in milliseconds, which still fits into a Duration
 	return time.Duration(max(-most, min(ms, most))) * time.Millisecond
 }
 
-// cursor is where a scan stands: after a row of a stage, or before its first.
+// cursor is the position of a scan: the last row read, and the stage, which is an index into the list of
+// status values that the scan reads in turn.
 type cursor struct {
 	stage   int
 	expires int64
-	names   []string // of the primary key; empty before the first row
+	names   []string // the last row's unique key values; empty before the first row
 }
 
-// String is the cursor as parseCursor reads it.
+// String encodes the cursor in the form that parseCursor reads.
 func (c cursor) String() string {
 	text := fmt.Sprintf("%d.%d", c.stage, c.expires)
 	for _, name := range c.names {
@@ -174,7 +176,7 @@ func (s *Store) parseCursor(text string, stages int) (cursor, error) {
 	}
 	fields := strings.Split(text, ".")
 	invalid := fmt.Errorf("%w: Query.After is not a Page.Next of this query", store.ErrInvalid)
-	if len(fields) != 2+s.layout.keys {
+	if len(fields) != 2+s.layout.uniqueColumns {
 		return cursor{}, invalid
 	}
 	var c cursor
@@ -194,30 +196,29 @@ func (s *Store) parseCursor(text string, stages int) (cursor, error) {
 	return c, nil
 }
 
-// after is the condition and the order of the rows after at.
-func (s *Store) after(at cursor, stages []string) string {
-	key := strings.Join(s.layout.names[:s.layout.keys], ", ")
+// pageClause returns the SQL condition and the ORDER BY clause that select the rows after the cursor.
+func (s *Store) pageClause(at cursor, stages []string) string {
+	key := strings.Join(s.layout.keyColumns[:s.layout.uniqueColumns], ", ")
 	if len(stages) == 0 {
 		if at.names == nil {
 			return "1 ORDER BY " + key
 		}
-		return s.greater(at.names) + " ORDER BY " + key
+		return s.keyGreater(at.names) + " ORDER BY " + key
 	}
 	where := "status = '" + stages[at.stage] + "'"
 	if at.names != nil {
 		e := strconv.FormatInt(at.expires, 10)
-		where += " AND expire_time >= " + e + " AND (expire_time > " + e + " OR " + s.greater(at.names) + ")"
+		where += " AND expire_time >= " + e + " AND (expire_time > " + e + " OR " + s.keyGreater(at.names) + ")"
 	}
 	return where + " ORDER BY expire_time, " + key
 }
 
-// greater is the condition of the rows whose primary key is after names. A
-// comparison of whole rows would be shorter, but no server here looks it up in
-// the index.
-func (s *Store) greater(names []string) string {
+// keyGreater returns an SQL condition for the rows whose unique key sorts after the given values. A row
+// comparison such as (a, b) > (x, y) would be shorter, but the supported servers do not use the index for it.
+func (s *Store) keyGreater(names []string) string {
 	text := ""
 	for i := len(names) - 1; i >= 0; i-- {
-		column, value := s.layout.names[i], string(appendHex(nil, names[i]))
+		column, value := s.layout.keyColumns[i], string(appendHex(nil, names[i]))
 		if text == "" {
 			text = column + " > " + value
 			continue

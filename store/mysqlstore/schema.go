@@ -15,17 +15,17 @@ import (
 // Schema returns the statement that creates the table, for your own migration tool. The
 // statement does nothing if the table exists.
 func (s *Store) Schema() string {
-	return s.layout.fill(strings.TrimSpace(sqlFile(s.layout.table)), s.table()) + ";\n"
+	return s.layout.fill(strings.TrimSpace(sqlFile(s.layout.schemaFile)), s.table()) + ";\n"
 }
 
 func (s *Store) table() string { return "`" + s.options.Table + "`" }
 
-// Plan returns the statements that Migrate would run, in order, and none if the table
-// is right. It changes nothing.
+// Plan returns the statements that Migrate would run, in order, and none if the table is up to date. It
+// changes nothing.
 func (s *Store) Plan(ctx context.Context) ([]string, error) {
-	plan, err := reading(ctx, s, func(conn *sql.Conn) ([]string, error) { return s.plan(ctx, conn) })
+	plan, err := readFromPrimary(ctx, s, func(conn *sql.Conn) ([]string, error) { return s.plan(ctx, conn) })
 	if err != nil {
-		return nil, s.failed("plan", err)
+		return nil, s.storeError("plan", err)
 	}
 	return plan, nil
 }
@@ -37,7 +37,7 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 // statements of [Store.Plan] with a tool for online schema changes.
 func (s *Store) Migrate(ctx context.Context) error {
 	if err := s.migrate(ctx); err != nil {
-		return asProblem(s.failed("migrate", err))
+		return asProblem(s.storeError("migrate", err))
 	}
 	return nil
 }
@@ -47,8 +47,8 @@ func (s *Store) migrate(ctx context.Context) error {
 	if err != nil {
 		return s.noConn(err)
 	}
-	defer conn.Close() // gives it back to the pool
-	release, err := s.lock(ctx, conn, "schema", patience)
+	defer conn.Close()
+	release, err := s.lock(ctx, conn, "schema", migrationLockWait)
 	if err != nil {
 		return err
 	}
@@ -61,34 +61,36 @@ func (s *Store) migrate(ctx context.Context) error {
 	if err != nil || len(plan) == 0 {
 		return err
 	}
-	// A part of a name that does not fit must end the statement, not be cut; and
-	// what the server does to other tables may hold this one up for a while.
+	// Strict mode makes ALTER TABLE fail instead of truncating a key. The lock timeout is raised because
+	// schema changes to other tables can delay this one.
 	if _, err := conn.ExecContext(ctx, "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES'),"+
 		" SESSION innodb_lock_wait_timeout = 50"); err != nil {
 		return err
 	}
-	defer discard(conn) // so that the next user has the pool's own settings
+	defer discard(conn) // The changed session settings must not return to the pool.
 	for _, statement := range plan {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
-			return s.tooLong(inStatement{err, statement})
+			return s.explainTooLong(statementError{err, statement})
 		}
 	}
 	return nil
 }
 
-// inStatement is an error of a statement that holds no values and may be shown.
-type inStatement struct {
+// statementError is an error together with the statement that caused it. The statement must contain no keys,
+// because users see it.
+type statementError struct {
 	error
 	statement string
 }
 
-func (e inStatement) Unwrap() error { return e.error }
+func (e statementError) Unwrap() error { return e.error }
 
-// patience is how long, in seconds, an instance waits for another's migration,
-// if its context lets it. A server ends the wait when the connection ends.
-const patience = 3600
+// migrationLockWait is how many seconds an instance waits for another instance's migration, unless its context
+// ends first.
+const migrationLockWait = 3600
 
-// lock takes a lock of the server's by name. It ends with the connection.
+// lock takes a named server lock (GET_LOCK) for this table and purpose, waiting up to the given seconds. The
+// server also releases the lock when the connection ends.
 func (s *Store) lock(ctx context.Context, conn *sql.Conn, what string, seconds int) (release func(), err error) {
 	name := "CONCAT('dedup." + what + ".', LEFT(SHA2(CONCAT(COALESCE(DATABASE(), ''), '." +
 		s.options.Table + "'), 256), 32))"
@@ -103,20 +105,20 @@ func (s *Store) lock(ctx context.Context, conn *sql.Conn, what string, seconds i
 		return nil, errLocked
 	}
 	return func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 		defer cancel()
 		if _, err := conn.ExecContext(ctx, "DO RELEASE_LOCK("+name+")"); err != nil {
-			discard(conn) // the lock must not stay with the pool
+			discard(conn) // Closing the connection releases the lock.
 		}
 	}, nil
 }
 
-// column is one of the table, as its file in the folder sql defines it.
+// column is an expected column of the table, parsed from the CREATE TABLE statement.
 type column struct {
 	name       string
 	kind       string // in lower case, such as varbinary
 	length     int64  // in bytes, 0 for numbers
-	defaulted  bool
+	hasDefault bool
 	definition string
 }
 
@@ -124,50 +126,52 @@ var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\))?
 
 func (l *layout) columns() []column {
 	var columns []column
-	for _, m := range columnPattern.FindAllStringSubmatch(sqlFile(l.table), -1) {
-		length, _ := strconv.ParseInt(m[3], 10, 64) // "" is 0: a number
+	for _, m := range columnPattern.FindAllStringSubmatch(sqlFile(l.schemaFile), -1) {
+		length, _ := strconv.ParseInt(m[3], 10, 64) // Numeric types have no length, which gives 0.
 		columns = append(columns, column{
 			name: m[1], kind: strings.ToLower(m[2]), length: length,
-			defaulted:  strings.Contains(m[4], " DEFAULT "),
+			hasDefault: strings.Contains(m[4], " DEFAULT "),
 			definition: strings.Join(strings.Fields(strings.TrimSuffix(m[0], ",")), " "),
 		})
 	}
 	return columns
 }
 
-// plan compares the live table with the one that it should be.
+// plan returns the statements that bring the table to the expected schema. It refuses to alter a table shared
+// with Java consumers that has obstacles.
 func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
-	live, err := s.inspect(ctx, conn)
+	info, err := s.inspect(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
-	if obstacles := s.inTheWay(live); obstacles != nil && s.compat() {
+	if obstacles := s.obstacleErrors(info); obstacles != nil && s.compat() {
 		return nil, obstacles
 	}
-	return s.mend(live), nil
+	return s.migrationStatements(info), nil
 }
 
-// mend returns the statements that make the live table what it should be.
-func (s *Store) mend(live *live) []string {
-	if live == nil {
-		return []string{strings.TrimSpace(uncommented(strings.TrimSuffix(s.Schema(), ";\n")))}
+// migrationStatements returns the CREATE TABLE statement if info is nil, and otherwise the ALTER TABLE
+// statements that the table needs.
+func (s *Store) migrationStatements(info *tableInfo) []string {
+	if info == nil {
+		return []string{strings.TrimSpace(compactSQL(strings.TrimSuffix(s.Schema(), ";\n")))}
 	}
 	var clauses []string
-	for _, c := range live.changes(s.layout) {
+	for _, c := range info.changes(s.layout) {
 		clauses = append(clauses, c.clause)
 	}
 	if len(clauses) == 0 {
 		return nil
 	}
 	var statements []string
-	if recoded := live.recoded(s.layout.names); s.compat() && len(recoded) > 0 {
+	if recoded := info.charsetChanges(s.layout.keyColumns); s.compat() && len(recoded) > 0 {
 		statements = append(statements, "ALTER TABLE "+s.table()+" "+strings.Join(recoded, ", "))
 	}
 	return append(statements, "ALTER TABLE "+s.table()+" "+strings.Join(clauses, ", "))
 }
 
-// inTheWay is a problem for each of what no statement of the plan mends.
-func (s *Store) inTheWay(l *live) error {
+// obstacleErrors returns a Problem for each obstacle of the table, joined into one error.
+func (s *Store) obstacleErrors(l *tableInfo) error {
 	if l == nil {
 		return nil
 	}
@@ -178,12 +182,13 @@ func (s *Store) inTheWay(l *live) error {
 	return errors.Join(errs...)
 }
 
-// failed is the error of a call. The call must have given its connection back: see reconnect.
-func (s *Store) failed(op string, err error) error {
+// storeError wraps the error of an operation in a classified [store.Error], and closes idle connections if the
+// error calls for it. The operation must already have returned its connection to the pool.
+func (s *Store) storeError(op string, err error) error {
 	if neterr.As[*Problem](err) {
 		return err
 	}
-	s.reconnect(err)
+	s.closeIdleConns(err)
 	class, _ := classify(err)
 	return &store.Error{Driver: "mysqlstore", Op: op, Class: class, Err: cause(err, nil)}
 }

@@ -9,59 +9,58 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// If somebody changes a global variable or init_connect, new connections of the pool get
-// the new values. With some of these, a claim would never be committed, or be granted to
-// everybody. So each statement checks its own connection, without a round trip, and fails
-// before it writes anything. The connections are then corrected and the statement is
-// repeated.
+// A change to a global variable or to init_connect affects new connections of the pool. With some values a
+// claim would never be committed, or be granted to every caller. Each statement therefore checks its own
+// session, without an extra round trip, and fails before it writes. The Store then resets the sessions and
+// retries the statement.
 
-// committedNow is now, and an error without autocommit. A statement needs it once.
-// sql/upsert.sql fails in the same way where its assignments are not made one after the
-// other.
-const committedNow = "(" + now + " * (~0 + (1 - @@autocommit) > 0))"
+// nowIfAutocommit is an SQL expression for the current time that overflows, and so fails the statement, if
+// autocommit is off. sql/upsert.sql uses the same overflow to detect simultaneous assignments.
+const nowIfAutocommit = "(" + now + " * (~0 + (1 - @@autocommit) > 0))"
 
-// keptNow is an error, too, where completion_type is CHAIN, which begins a transaction
-// after each that ends: what comes next on the connection would be a part of that. A
-// claim need not look, because no transaction of this package ends so.
-const keptNow = "(" + now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0))"
+// nowIfSafeSession is like nowIfAutocommit, but also fails if completion_type is CHAIN. That setting starts a
+// new transaction after each commit, and later statements would stay uncommitted. Claims skip this check,
+// because this package never ends a transaction while CHAIN is set.
+const nowIfSafeSession = "(" + now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0))"
 
-// unchained is for a transaction that has not looked.
-const unchained = "SET SESSION completion_type = 0"
+// disableChaining is run in transactions whose statements do not check completion_type themselves.
+const disableChaining = "SET SESSION completion_type = 0"
 
-// unchain has a transaction end without a next one if it was refused for that.
-func unchain(ctx context.Context, tx *sql.Tx, err error) {
-	if unfit(err) {
-		_, _ = tx.ExecContext(ctx, unchained) // or the connection is broken, and never used again
+// disableChainingIfNeeded turns CHAIN off if a statement has failed because of the session settings, so that
+// the coming rollback does not start another transaction.
+func disableChainingIfNeeded(ctx context.Context, tx *sql.Tx, err error) {
+	if isBadSession(err) {
+		_, _ = tx.ExecContext(ctx, disableChaining) // An error means a broken connection, which is not reused.
 	}
 }
 
-// unfit reports whether a statement has failed because of its connection's settings:
-// no other one has a ~ in its arithmetic. Where assignments are made at once, a column
-// cannot have two.
-func unfit(err error) bool {
-	answered, ok := errors.AsType[*mysql.MySQLError](err)
-	return ok && (answered.Number == erAssignedTwice ||
-		answered.Number == erOutOfRangeResult && strings.Contains(answered.Message, "~"))
+// isBadSession reports whether a statement failed because of its session settings. It recognizes the
+// deliberate overflow by the ~ in the message, and MariaDB's error for a column that is assigned twice under
+// SIMULTANEOUS_ASSIGNMENT.
+func isBadSession(err error) bool {
+	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && (serverErr.Number == erAssignedTwice ||
+		serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~"))
 }
 
-// refit sets the idle connections right.
-func (s *Store) refit(ctx context.Context) {
+// resetSessions corrects the session settings of all idle connections.
+func (s *Store) resetSessions(ctx context.Context) {
 	for range s.db.Stats().Idle {
 		conn, err := s.db.Conn(ctx)
 		if err != nil {
 			return
 		}
-		defer conn.Close() // gives it back to the pool, when the others have been taken from there
-		if setRight(ctx, conn) != nil {
-			return // the next try fails as this one did, and says what to do
+		defer conn.Close() // Holding each connection until the end makes the loop get a different one.
+		if resetSession(ctx, conn) != nil {
+			return // The next try then fails with an error that names the settings.
 		}
 	}
 }
 
-// setRight ends a transaction that completion_type has begun, too.
-func setRight(ctx context.Context, conn *sql.Conn) error {
+// resetSession corrects the settings of one session, and ends any transaction that CHAIN has started.
+func resetSession(ctx context.Context, conn *sql.Conn) error {
 	for _, statement := range []string{
-		unchained, "ROLLBACK", "SET SESSION autocommit = 1",
+		disableChaining, "ROLLBACK", "SET SESSION autocommit = 1",
 		"SET SESSION sql_mode = REPLACE(REPLACE(@@sql_mode, 'SIMULTANEOUS_ASSIGNMENT', ''), 'ORACLE', '')",
 	} {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {

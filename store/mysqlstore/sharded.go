@@ -18,7 +18,7 @@ import (
 // concurrent use.
 //
 // Do not change the function or the order of the shards while there are records: they
-// would be searched in the wrong database, and finished keys would run again. Add a
+// would be searched in the wrong database, and done keys would run again. Add a
 // shard only if no key moves, or after all records have expired.
 type Sharded struct {
 	pick   func(store.Key) int
@@ -76,12 +76,12 @@ func (s *Sharded) SharesWithJava() bool {
 	return slices.ContainsFunc(s.shards, (*Store).SharesWithJava)
 }
 
-// shard is the index of the shard of k, for a call of that name.
+// shard returns the index of the shard for a key. The name of the operation is used in errors.
 func (s *Sharded) shard(op string, k store.Key) (int, error) {
 	if err := k.Validate(); err != nil {
 		return 0, fmt.Errorf("mysqlstore: %s: %w", op, err)
 	}
-	i, err := s.picked(k)
+	i, err := s.safePick(k)
 	if err == nil && (i < 0 || i >= len(s.shards)) {
 		err = fmt.Errorf("returned %d for a key, want 0 to %d", i, len(s.shards)-1)
 	}
@@ -92,22 +92,22 @@ func (s *Sharded) shard(op string, k store.Key) (int, error) {
 	return i, nil
 }
 
-// picked calls the caller's function.
-func (s *Sharded) picked(k store.Key) (i int, err error) {
+// safePick calls the user's pick function and turns a panic into an error.
+func (s *Sharded) safePick(k store.Key) (i int, err error) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
 		case runtime.Error:
 			err = fmt.Errorf("panicked for a key: %w", r)
-		default: // it may hold the key, which errors do not
+		default: // The panic value may contain the key, which must not appear in errors.
 			err = fmt.Errorf("panicked for a key with a value of type %T", r)
 		}
 	}()
 	return s.pick(k), nil
 }
 
-// named has an error of a shard's server tell which.
-func named(i int, err error) error {
+// withShard adds the shard's number to a [store.Error]. It returns other errors unchanged.
+func withShard(i int, err error) error {
 	var failed *store.Error
 	if !errors.As(err, &failed) {
 		return err
@@ -117,13 +117,13 @@ func named(i int, err error) error {
 	return &copied
 }
 
-// on makes a call about one key at its shard.
-func (s *Sharded) on(op string, k store.Key, call func(*Store) error) error {
+// onShard calls a function with the shard of the key, and adds the shard's number to its error.
+func (s *Sharded) onShard(op string, k store.Key, call func(*Store) error) error {
 	i, err := s.shard(op, k)
 	if err != nil {
 		return err
 	}
-	return named(i, call(s.shards[i]))
+	return withShard(i, call(s.shards[i]))
 }
 
 // Claim asks for the right to run each key, at all shards at the same time. It returns
@@ -154,21 +154,21 @@ func (s *Sharded) Renew(ctx context.Context, renewals []store.Renewal) {
 		(*Store).Renew)
 }
 
-// scatter has every shard answer for its own keys, in their order. about returns the
-// name of an element's step, its key, and where its error belongs.
-func scatter[E any](ctx context.Context, s *Sharded, all []E, about func(*E) (op string, k store.Key, err *error),
-	ask func(*Store, context.Context, []E)) {
+// scatter groups the elements by shard, sends each group to its shard in parallel, and copies the results
+// back. The describe function returns an element's operation name, its key, and a pointer to its error field.
+func scatter[E any](ctx context.Context, s *Sharded, all []E, describe func(*E) (op string, k store.Key, err *error),
+	send func(*Store, context.Context, []E)) {
 	if len(all) == 1 {
-		op, k, err := about(&all[0])
-		*err = s.on(op, k, func(shard *Store) error {
-			ask(shard, ctx, all)
+		op, k, err := describe(&all[0])
+		*err = s.onShard(op, k, func(shard *Store) error {
+			send(shard, ctx, all)
 			return *err
 		})
 		return
 	}
-	parts, places, used := make([][]E, len(s.shards)), make([][]int, len(s.shards)), []int(nil)
+	parts, indexes, used := make([][]E, len(s.shards)), make([][]int, len(s.shards)), []int(nil)
 	for place := range all {
-		op, k, err := about(&all[place])
+		op, k, err := describe(&all[place])
 		i, failure := s.shard(op, k)
 		*err = failure
 		if failure != nil {
@@ -177,21 +177,21 @@ func scatter[E any](ctx context.Context, s *Sharded, all []E, about func(*E) (op
 		if parts[i] == nil {
 			used = append(used, i)
 		}
-		parts[i], places[i] = append(parts[i], all[place]), append(places[i], place)
+		parts[i], indexes[i] = append(parts[i], all[place]), append(indexes[i], place)
 	}
-	together(used, func(i int) {
-		ask(s.shards[i], ctx, parts[i])
-		for n, place := range places[i] {
+	inParallel(used, func(i int) {
+		send(s.shards[i], ctx, parts[i])
+		for n, place := range indexes[i] {
 			all[place] = parts[i][n]
-			_, _, err := about(&all[place])
-			*err = named(i, *err)
+			_, _, err := describe(&all[place])
+			*err = withShard(i, *err)
 		}
 	})
 }
 
-// FencingToken returns a higher number than every one before for k, at its shard.
+// FencingToken returns a number that is higher than every earlier one for k, from the key's shard.
 func (s *Sharded) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
-	err = s.on("fence", k, func(shard *Store) (err error) {
+	err = s.onShard(opFencingToken, k, func(shard *Store) (err error) {
 		n, err = shard.FencingToken(ctx, k, t)
 		return err
 	})
@@ -202,8 +202,8 @@ func (s *Sharded) FencingToken(ctx context.Context, k store.Key, t store.Owner) 
 // tables that do needs.
 func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (v store.ClaimResult, err error) {
-	var failure error // of do, which is returned as it is
-	err = s.on("transact", r.Key, func(shard *Store) (err error) {
+	var failure error // the handler's error, which is returned without a shard number
+	err = s.onShard("transact", r.Key, func(shard *Store) (err error) {
 		v, err = shard.Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			failure = do(ctx, tx, attempt)
 			return failure
@@ -218,7 +218,7 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 
 // Get reads the record of k at its shard.
 func (s *Sharded) Get(ctx context.Context, k store.Key) (r store.Record, err error) {
-	err = s.on("get", k, func(shard *Store) (err error) {
+	err = s.onShard("get", k, func(shard *Store) (err error) {
 		r, err = shard.Get(ctx, k)
 		return err
 	})
@@ -227,11 +227,11 @@ func (s *Sharded) Get(ctx context.Context, k store.Key) (r store.Record, err err
 
 // Forget removes the record of k at its shard.
 func (s *Sharded) Forget(ctx context.Context, k store.Key) error {
-	return s.on("forget", k, func(shard *Store) error { return shard.Forget(ctx, k) })
+	return s.onShard("forget", k, func(shard *Store) error { return shard.Forget(ctx, k) })
 }
 
-// together has shards work side by side, and returns when all have.
-func together(shards []int, work func(shard int)) {
+// inParallel calls work for each shard concurrently and waits for all calls to return.
+func inParallel(shards []int, work func(shard int)) {
 	if len(shards) == 1 {
 		work(shards[0])
 		return

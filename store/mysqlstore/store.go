@@ -19,15 +19,15 @@ import (
 // safe for concurrent use and needs no closing. Before you close its pool, call
 // [Store.Wait] to let calls in the background finish.
 type Store struct {
-	db         *sql.DB
-	options    Options
-	layout     *layout
-	texts      texts
-	line       *batcher.Batcher[[sha256.Size]byte, *call]
-	background batcher.Tasks
-	gate       gate
-	lone       [3]lone // by loneOf
-	resets     neterr.ResetLimiter
+	db            *sql.DB
+	options       Options
+	layout        *layout
+	statements    statements
+	batcher       *batcher.Batcher[[sha256.Size]byte, *call]
+	background    batcher.Tasks
+	directSlots   semaphore
+	preparedStmts [3]preparedStmt // for claims, completes and transactions; see preparedFor
+	resets        neterr.ResetLimiter
 }
 
 var (
@@ -39,7 +39,7 @@ var (
 	_ store.Monitor    = (*Store)(nil)
 )
 
-// New returns a Store that uses db. Use this pool for nothing else: a callback that
+// New returns a Store that uses db. Use this pool for nothing else: a handler that
 // holds its last connection would wait for itself. You close it. New does no I/O and
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
@@ -55,34 +55,33 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 	if err := errors.Join(missing, o.validate()); err != nil {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
-	s := &Store{db: db, options: o, layout: l, texts: l.texts("`" + o.Table + "`"), gate: make(gate, batches)}
-	s.line = batcher.New(travel, &s.background, (*call).record, s.exchange)
+	s := &Store{db: db, options: o, layout: l, statements: l.statements("`" + o.Table + "`")}
+	s.directSlots = make(semaphore, maxDirectBatches)
+	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
 	return s, nil
 }
 
-// overdue is how long a call, whose row may be locked, can hold up others.
-const overdue = 50 * time.Millisecond
+// slowAfter is how long a batch, which may be waiting for a row lock, can delay other batches.
+const slowAfter = 50 * time.Millisecond
 
-// travel is how calls of different callers share statements. A commit takes
-// about as long for many rows as for one. Calls about one record are kept apart:
-// beside each other they would wait for its row, each on a connection.
-var travel = batcher.Limits{
+// batchLimits controls how the calls of concurrent callers share statements. Batching pays off because a
+// commit takes about as long for many rows as for one.
+var batchLimits = batcher.Limits{
 	MaxInFlight: 2, FullSize: 8,
-	SlowAfter: overdue, MaxSlow: 8,
+	SlowAfter: slowAfter, MaxSlow: 8,
 	MinTimeout: time.Second,
 }
 
-// Wait returns when s has no statements in the background any more, whose callers have
-// given up. Call it before you close the pool. It takes at most a second after the last
-// call has returned, or after the deadline of a cancelled call. If ctx ends first, Wait
-// returns its error.
+// Wait blocks until the Store has no background statements, whose callers have given up. Call it before you
+// close the pool. It takes at most a second after the last call has returned, or after the deadline of a
+// cancelled call. If ctx ends first, Wait returns its error.
 func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) }
 
 // compat reports whether the records are shared with the Java original.
 func (s *Store) compat() bool { return s.layout != &native }
 
-// stored is how the table has a key.
-func (s *Store) stored(k store.Key) (parts store.Key, id [sha256.Size]byte) {
+// storedKey returns the key as the table stores it, with long parts hashed, and the hash of that key.
+func (s *Store) storedKey(k store.Key) (parts store.Key, id [sha256.Size]byte) {
 	parts = k.Bounded()
 	if s.compat() {
 		parts = javaParts(k)
@@ -90,15 +89,15 @@ func (s *Store) stored(k store.Key) (parts store.Key, id [sha256.Size]byte) {
 	return parts, rule.Hash(parts)
 }
 
-// beyond is how far expire_time of a claim is after its lease, in milliseconds.
-func (s *Store) beyond(c *call) int64 {
+// expiryMargin returns the milliseconds from the end of a claim's lease to its expire_time.
+func (s *Store) expiryMargin(c *call) int64 {
 	if s.compat() {
 		return s.skewOf(c)
 	}
-	return c.horizon
+	return c.attemptRetention
 }
 
-// skewOf is what a record notes of Options.Skew.
+// skewOf returns the value of the column skew_ms: Options.Skew for a claim, and 0 for other operations.
 func (s *Store) skewOf(c *call) int64 {
 	if c.op == opClaim {
 		return s.options.Skew.Milliseconds()
@@ -113,28 +112,28 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
 	for i := range claims {
 		c, q := &calls[i], &claims[i]
-		s.ask(c, opClaim, q.Key, q.Owner, q.Validate())
-		c.lease, c.horizon, c.patience = q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds(), q.Linger
+		s.initValidCall(c, opClaim, q.Key, q.Owner, q.Validate())
+		c.lease, c.attemptRetention, c.linger = q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds(), q.Linger
 		c.noTakeOver = q.NoTakeOver
 	}
 	calls = s.run(ctx, calls)
 	for i := range claims {
-		claims[i].Result, claims[i].Err = calls[i].verdict, calls[i].failure()
+		claims[i].Result, claims[i].Err = calls[i].claimResult, calls[i].storeError()
 	}
 }
 
-// Settle ends each claim. Every 128 completes take one statement, and a second one if any
-// of their claims was lost. Releases take two in a transaction. Each park takes one.
+// Settle ends each claim. Every 128 completes take one statement, and a second one if any of their claims was
+// lost. Releases take two in a transaction. Each dead letter takes one.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	calls := make([]call, len(settlements))
 	for i := range settlements {
 		c, t := &calls[i], &settlements[i]
-		s.ask(c, t.End.String(), t.Key, t.Owner, t.Validate())
-		c.keep, c.ran = t.Retention.Milliseconds(), t.Ran
+		s.initValidCall(c, t.End.String(), t.Key, t.Owner, t.Validate())
+		c.retention, c.ran = t.Retention.Milliseconds(), t.Ran
 	}
 	calls = s.run(ctx, calls)
 	for i := range settlements {
-		settlements[i].Result, settlements[i].Err = calls[i].completion, calls[i].failure()
+		settlements[i].Result, settlements[i].Err = calls[i].completeResult, calls[i].storeError()
 	}
 }
 
@@ -143,19 +142,19 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	calls := make([]call, len(renewals))
 	for i := range renewals {
-		s.ask(&calls[i], opRenew, renewals[i].Key, renewals[i].Owner, renewals[i].Validate())
+		s.initValidCall(&calls[i], opRenew, renewals[i].Key, renewals[i].Owner, renewals[i].Validate())
 	}
 	calls = s.run(ctx, calls)
 	for i := range renewals {
-		renewals[i].Err = calls[i].failure()
+		renewals[i].Err = calls[i].storeError()
 	}
 }
 
-// FencingToken returns a higher number than every one before for k, and at least the server's
-// time in milliseconds.
+// FencingToken returns a number that is higher than every earlier one for k, and at least the server's time in
+// milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	calls := make([]call, 1)
-	s.ask(&calls[0], opFence, k, t, k.ValidateOwned(t))
+	s.initValidCall(&calls[0], opFencingToken, k, t, k.ValidateOwned(t))
 	calls = s.run(ctx, calls)
-	return calls[0].fence, calls[0].failure()
+	return calls[0].fencingToken, calls[0].storeError()
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// errLocked says that another connection holds the lock.
+// errLocked means that another connection holds the named lock for a migration or a sweep.
 var errLocked = errors.New("another instance is still migrating the table; try again later")
 
-// grace is how long this package tries to tidy up after a context's end.
-const grace = time.Second
+// unlockTimeout is the time allowed for releasing a named lock, even after the caller's context has ended.
+const unlockTimeout = time.Second
 
 // Sweep removes up to limit expired records, the oldest first, up to 128 in one
 // statement. It returns 0 while another connection sweeps this table.
@@ -27,7 +27,7 @@ func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	}
 	removed, err := s.sweep(ctx, limit)
 	if err != nil {
-		return removed, s.failed("sweep", err)
+		return removed, s.storeError("sweep", err)
 	}
 	return removed, nil
 }
@@ -37,7 +37,7 @@ func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
 	if err != nil {
 		return 0, s.noConn(err)
 	}
-	defer conn.Close() // gives it back to the pool
+	defer conn.Close()
 	release, err := s.lock(ctx, conn, "sweep", 0)
 	switch {
 	case errors.Is(err, errLocked):
@@ -48,7 +48,7 @@ func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
 	defer release()
 	removed := 0
 	for removed < limit {
-		n := min(limit-removed, largest)
+		n := min(limit-removed, maxRows)
 		gone, found, err := s.sweepStep(ctx, conn, n)
 		removed += gone
 		if err != nil {
@@ -61,11 +61,12 @@ func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
 	return removed, nil
 }
 
-// sweepStep removes up to n records, and tells how many it found.
+// sweepStep deletes up to n expired records with one statement. It returns how many it deleted and how many it
+// found; a record that was claimed again in between is not deleted.
 func (s *Store) sweepStep(ctx context.Context, conn *sql.Conn, n int) (removed, found int, err error) {
 	var all []expired
 	err = onPrimary(ctx, conn, func() (err error) {
-		all, err = s.stale(ctx, conn, n)
+		all, err = s.findExpired(ctx, conn, n)
 		return err
 	})
 	if err != nil || len(all) == 0 {
@@ -77,9 +78,9 @@ func (s *Store) sweepStep(ctx context.Context, conn *sql.Conn, n int) (removed, 
 	for i, e := range all {
 		calls[i] = e.call
 	}
-	slices.SortFunc(calls, s.order)
-	cut := s.texts.sweep
-	result, err := execute(ctx, conn, string(append(s.appendKeys([]byte(cut[0]), calls), cut[1]...)))
+	slices.SortFunc(calls, s.compareKeys)
+	fragments := s.statements.sweep
+	result, err := execute(ctx, conn, string(append(s.appendKeys([]byte(fragments[0]), calls), fragments[1]...)))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -87,18 +88,19 @@ func (s *Store) sweepStep(ctx context.Context, conn *sql.Conn, n int) (removed, 
 	return int(gone), len(all), err
 }
 
-// expired is a record that counts as absent.
+// expired identifies an expired row that a sweep has found.
 type expired struct {
-	call *call // with its key
-	at   int64 // expire_time
+	call *call // only the key is set
+	at   int64 // the row's expire_time
 }
 
-// stale returns up to limit expired rows for each status, without locking them.
-func (s *Store) stale(ctx context.Context, conn *sql.Conn, limit int) (found []expired, err error) {
-	cut, names := s.texts.stale, make([]string, s.layout.keys)
+// findExpired returns up to limit expired rows for each status, without locking them.
+func (s *Store) findExpired(ctx context.Context, conn *sql.Conn, limit int) (found []expired, err error) {
+	fragments, names := s.statements.findExpired, make([]string, s.layout.uniqueColumns)
 	var at int64
-	for _, status := range s.layout.sweeps {
-		err := forEachRow(ctx, conn, cut[0]+status+cut[1]+strconv.Itoa(limit)+cut[2], scanTargets(names, &at), func() {
+	for _, status := range s.layout.sweepConditions {
+		query := fragments[0] + status + fragments[1] + strconv.Itoa(limit) + fragments[2]
+		err := forEachRow(ctx, conn, query, scanTargets(names, &at), func() {
 			c := &call{}
 			if s.compat() {
 				c.parts = store.Key{Application: names[0], Topic: names[1], Tag: names[2], ID: names[3]}

@@ -30,76 +30,79 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return store.ClaimResult{}, fmt.Errorf("mysqlstore: transact: %w", err)
 	}
 	x := &transaction{store: s}
-	s.call(&x.record, opTransact, r.Key, r.Owner)
-	x.record.keep = r.Retention.Milliseconds()
+	s.initCall(&x.record, opTransact, r.Key, r.Owner)
+	x.record.retention = r.Retention.Milliseconds()
 	v, err := x.begin(ctx)
 	if err != nil {
 		return store.ClaimResult{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 	}
-	defer x.rollback(ctx) // does nothing after the commit
+	defer x.rollback(ctx) // This does nothing after the commit.
 	if v.State != store.Claimed {
 		return v, nil
 	}
 	if err := do(ctx, x.tx, v.Attempt); err != nil {
-		return v, x.takeBack(ctx, err)
+		return v, x.abort(ctx, err)
 	}
-	ending, cancel := context.WithTimeout(ctx, endTime)
+	ending, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
-	if err := x.complete(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // which commit looks into
+	if err := x.complete(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // commit handles ErrTxDone.
 		x.rollback(ctx)
 		return v, s.transactFailed(err, store.NotApplied)
 	}
 	return v, x.commit(ending)
 }
 
-// transaction is one that the record of a key is part of.
+// transaction is a user's transaction that also writes the record of a key.
 type transaction struct {
-	store  *Store
-	record call // says done; its op is opTransact
-	tx     *sql.Tx
-	watch  *watch
-	fresh  bool // there was no record: the new one says done already
+	store    *Store
+	record   call // the call that inserts the done record
+	tx       *sql.Tx
+	state    *txState
+	inserted bool // the key had no record, so a done record was inserted at the start
 }
 
-// errUndone is a transaction whose record has gone, or a part of it.
-var errUndone = errors.New("an error such as a deadlock or a lock wait timeout has ended the transaction, and the" +
-	" callback did not return it: return the errors of your statements")
+// errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
+// nil.
+var errRolledBack = errors.New("an error such as a deadlock or a lock wait timeout has ended the transaction, and the" +
+	" handler did not return it: return the errors of your statements")
 
-// errEnded is a transaction that its callback has ended.
-var errEnded = errors.New("the callback has ended the transaction itself: remove its Commit or Rollback," +
+// errEnded means that the handler committed or rolled back the transaction itself.
+var errEnded = errors.New("the handler has ended the transaction itself: remove its Commit or Rollback," +
 	" and return nil or an error")
 
-// errCommitted is what is left of a callback that has failed after such an end.
-var errCommitted = errors.New("mysqlstore: the key is done although the callback failed, because the callback had" +
+// errCommitted means that the handler failed after it had committed the transaction, including the done
+// record.
+var errCommitted = errors.New("mysqlstore: the key is done although the handler failed, because the handler had" +
 	" committed its transaction, with Commit or with a statement such as CREATE TABLE: remove that")
 
-// takeBack rolls back because the callback has failed, and returns its error.
-func (x *transaction) takeBack(ctx context.Context, failure error) error {
+// abort rolls back after the handler has failed, and returns the handler's error. It adds errCommitted if the
+// record turns out to be committed.
+func (x *transaction) abort(ctx context.Context, failure error) error {
 	x.rollback(ctx)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()
-	if readOnly(failure) {
-		x.store.reconnect(failure)
+	if isReadOnly(failure) {
+		x.store.closeIdleConns(failure)
 		return failure
 	}
 	mine, err := x.committed(ctx, "")
-	x.store.reconnect(err)
+	x.store.closeIdleConns(err)
 	if mine {
 		return errors.Join(failure, errCommitted)
 	}
 	return failure
 }
 
-// begin begins a transaction that claims. Nearly always there is no record: one
-// that says done is inserted at once. Otherwise the transaction is begun again,
-// because a refused INSERT keeps the row locked for readers, and two of them would
-// deadlock. Before the callback has run a deadlock can be repeated.
+// begin starts the transaction and claims the key. It first tries to insert a done record, because most keys
+// are new. If the key has a record, it starts a new transaction for the claim: the failed INSERT holds a
+// shared lock on the row, and two such transactions would deadlock. Deadlocks are retried here, because the
+// handler has not run yet.
 func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error) {
-	x.store.prepared(ctx, &x.record) // before it is on a connection, of which there may be one
+	x.store.prepare(ctx, &x.record) // Preparing needs a connection, and the pool may have only one.
 	claim := x.insert
 	for try := 0; ; try++ {
-		x.watch = new(watch)
-		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, watchKey{}, x.watch), nil)
+		x.state = new(txState)
+		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, txStateKey{}, x.state), nil)
 		if err != nil {
 			return v, x.store.noConn(err)
 		}
@@ -111,64 +114,64 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 			err = fmt.Errorf("%w: another transaction may have locked the record; set innodb_lock_wait_timeout below"+
 				" the deadline of this call", err)
 		}
-		unchain(ctx, x.tx, err)
+		disableChainingIfNeeded(ctx, x.tx, err)
 		x.rollback(ctx)
-		if number(err) == erDuplicate && x.fresh {
-			x.store.prepared(ctx, &call{op: opClaim})
-			x.store.prepared(ctx, &call{op: opComplete})
-			claim, x.fresh = x.claim, false
+		if errorNumber(err) == erDuplicate && x.inserted {
+			x.store.prepare(ctx, &call{op: opClaim})
+			x.store.prepare(ctx, &call{op: opComplete})
+			claim, x.inserted = x.claim, false
 			continue
 		}
-		if unfit(err) {
-			x.store.refit(ctx)
+		if isBadSession(err) {
+			x.store.resetSessions(ctx)
 		}
-		if !deadlock(err) && !unfit(err) || try >= deadlocks || !batcher.Backoff(ctx, try, leastPause, mostPause) {
+		temporary := isDeadlock(err) || isBadSession(err)
+		if !temporary || try >= maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return v, err
 		}
 	}
 }
 
-// insert makes a record that says done.
+// insert inserts a done record. It fails with a duplicate-key error if the key already has a record.
 func (x *transaction) insert(ctx context.Context) (v store.ClaimResult, err error) {
-	x.fresh = true
+	x.inserted = true
 	_, err = x.execute(ctx, &x.record, func() string {
-		return x.store.texts.upsert[0] + string(x.store.appendRow(nil, &x.record, keptNow))
+		return x.store.statements.upsert[0] + string(x.store.appendRow(nil, &x.record, nowIfSafeSession))
 	})
-	if lockTimeout(err) {
-		return store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeft}, nil
+	if isLockTimeout(err) {
+		return store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeaseLeft}, nil
 	}
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, err
 }
 
-// claim takes over a record if it may.
+// claim claims a key that already has a record, inside the transaction.
 func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
-	if _, err := x.tx.ExecContext(ctx, unchained); err != nil {
+	if _, err := x.tx.ExecContext(ctx, disableChaining); err != nil {
 		return store.ClaimResult{}, err
 	}
 	claim := x.record
-	claim.op, claim.keep = opClaim, 0
-	claim.lease, claim.horizon = time.Minute.Milliseconds(), time.Minute.Milliseconds() // which nobody ever sees
+	claim.op, claim.retention = opClaim, 0
+	claim.lease, claim.attemptRetention = time.Minute.Milliseconds(), time.Minute.Milliseconds() // never committed
 	err := x.upsert(ctx, &claim)
-	return claim.verdict, err
+	return claim.claimResult, err
 }
 
-// complete finds out whether everything is still there that the transaction has
-// written, and has the record say done. It looks before it writes: where the server
-// has undone the transaction what is written would be committed by itself.
+// complete verifies that the server has not rolled the transaction back, and then marks the record as done. It
+// checks first, because after a rollback the write would be committed on its own.
 func (x *transaction) complete(ctx context.Context) error {
-	if x.watch.over.Load() {
-		return errUndone
+	if x.state.aborted.Load() {
+		return errRolledBack
 	}
-	if x.watch.doubtful() {
+	if x.state.maybeRolledBack() {
 		found, err := x.ownsRow(ctx, x.tx, " FOR UPDATE")
 		if err != nil {
 			return err
 		}
 		if !found {
-			return errUndone
+			return errRolledBack
 		}
 	}
-	if x.fresh {
+	if x.inserted {
 		return nil
 	}
 	complete := x.record
@@ -176,50 +179,51 @@ func (x *transaction) complete(ctx context.Context) error {
 	if err := x.upsert(ctx, &complete); err != nil {
 		return err
 	}
-	if complete.completion != store.Completed {
-		return errUndone
+	if complete.completeResult != store.Completed {
+		return errRolledBack
 	}
 	return nil
 }
 
-// upsert makes a claim or a complete in the transaction.
+// upsert executes a claim or a complete inside the transaction.
 func (x *transaction) upsert(ctx context.Context, c *call) error {
-	result, err := x.execute(ctx, c, func() string { return x.store.upsert([]*call{c}) })
+	result, err := x.execute(ctx, c, func() string { return x.store.upsertText([]*call{c}) })
 	if err == nil {
-		err = x.store.answer(ctx, x.tx, result, c)
+		err = x.store.setResults(ctx, x.tx, result, c)
 	}
 	if err != nil {
-		c.failed(err)
+		c.setError(err)
 	}
 	return c.err
 }
 
-// execute executes the prepared statement of c, or else its text.
+// execute executes the call with its prepared statement if there is one, and otherwise as SQL text.
 func (x *transaction) execute(ctx context.Context, c *call, text func() string) (sql.Result, error) {
-	if stmt := x.store.prepared(ctx, c); stmt != nil {
-		result, err := x.tx.StmtContext(ctx, stmt).ExecContext(ctx, x.store.loneArgs(c)...)
-		if !neverPrepares(err) {
+	if stmt := x.store.prepare(ctx, c); stmt != nil {
+		result, err := x.tx.StmtContext(ctx, stmt).ExecContext(ctx, x.store.preparedArgs(c)...)
+		if !isPrepareRefused(err) {
 			return result, err
 		}
-		x.store.unprepared(c.op, err) // nothing was executed
+		x.store.disablePreparedIfRefused(c.op, err) // Nothing was executed, so the SQL text can be sent.
 	}
 	return x.tx.ExecContext(ctx, text())
 }
 
-// commit commits. When the answer is lost the record tells what has happened.
+// commit commits the transaction. If the reply to COMMIT is lost, it reads the record to learn whether the
+// commit happened.
 func (x *transaction) commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return x.store.transactFailed(err, store.NotApplied)
 	}
-	err := x.end(ctx)
+	err := x.sendCommit(ctx)
 	if err == nil {
 		return nil
 	}
-	if readOnly(err) { // the server has refused the commit and rolled back
+	if isReadOnly(err) { // The server has refused the commit and rolled back.
 		return x.store.transactFailed(err, store.NotApplied)
 	}
-	x.store.reconnect(err)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTime)
+	x.store.closeIdleConns(err)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
 	defer cancel()
 	for try := 0; ; try++ {
 		mine, errRead := x.committed(ctx, " LOCK IN SHARE MODE")
@@ -229,46 +233,45 @@ func (x *transaction) commit(ctx context.Context) error {
 		case errRead == nil:
 			return x.store.transactFailed(err, store.NotApplied)
 		}
-		x.store.reconnect(errRead)
-		if !batcher.Backoff(ctx, try, leastPause, mostPause) {
+		x.store.closeIdleConns(errRead)
+		if !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return x.store.transactFailed(err, store.MaybeApplied)
 		}
 	}
 }
 
-// end sends COMMIT under ctx. Commit of package sql has no context, and a
-// connection that does not give it one needs a Rollback to be free.
-func (x *transaction) end(ctx context.Context) error {
-	if x.watch.told.Load() {
-		x.watch.ending.Store(&ctx)
+// sendCommit sends COMMIT with a context, which sql.Tx.Commit does not take. A watched connection gets the
+// context through txState; on other connections COMMIT is sent as a statement.
+func (x *transaction) sendCommit(ctx context.Context) error {
+	if x.state.watched.Load() {
+		x.state.endCtx.Store(&ctx)
 		return x.tx.Commit()
 	}
 	_, err := x.tx.ExecContext(ctx, "COMMIT")
-	_ = x.tx.Rollback() // ends the connection's part in it, whatever has become of that
+	_ = x.tx.Rollback() // This only returns the connection to the pool.
 	return err
 }
 
-// rollback sends ROLLBACK, as end sends COMMIT. The server does it by itself, too,
-// when the connection is closed because that takes too long.
+// rollback sends ROLLBACK with a timeout. If the timeout passes, the driver closes the connection, and the
+// server rolls back by itself.
 func (x *transaction) rollback(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()
-	x.watch.ending.Store(&ctx)
-	if !x.watch.told.Load() {
+	x.state.endCtx.Store(&ctx)
+	if !x.state.watched.Load() {
 		_, _ = x.tx.ExecContext(ctx, "ROLLBACK")
 	}
 	_ = x.tx.Rollback()
 }
 
-// How long the end of a transaction may take, and how long it is looked for when
-// its answer was lost. The callback's context may have no end, and then a lost reply
-// would not be noticed before the network gives up.
-const endTime, readBackTime = 5 * time.Second, 5 * time.Second
+// endTimeout limits a commit or rollback, and readBackTimeout limits the check after a lost commit reply. The
+// handler's context may have no deadline, so a lost reply would otherwise block until TCP gives up.
+const endTimeout, readBackTimeout = 5 * time.Second, 5 * time.Second
 
 // committed reports whether the record is done and has the owner ID of this transaction. With the
 // locking clause LOCK IN SHARE MODE it first waits for the transaction to end on the server.
 func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
-	return reading(ctx, x.store, func(conn *sql.Conn) (bool, error) {
+	return readFromPrimary(ctx, x.store, func(conn *sql.Conn) (bool, error) {
 		return x.ownsRow(ctx, conn, " AND status = 'CONSUMED'"+lockingClause)
 	})
 }
@@ -284,10 +287,10 @@ func (x *transaction) ownsRow(ctx context.Context, from querier, suffix string) 
 	return err == nil, err
 }
 
-// transactFailed is the error of a transaction, of this class unless what the
-// server said is known to be permanent.
+// transactFailed wraps the error of a transaction in a [store.Error] of the given class, or of the class
+// NotRetryable if the error is known to be permanent.
 func (s *Store) transactFailed(err error, class store.ErrorClass) error {
-	s.reconnect(err)
+	s.closeIdleConns(err)
 	if errors.Is(err, sql.ErrTxDone) {
 		err = errEnded
 	}

@@ -13,53 +13,54 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// call is one step of one record, and what came of it.
+// call is one operation on one record, such as a claim or a renewal, together with its result.
 type call struct {
 	op     string
 	script *script
 	name   string
-	token  string
+	owner  string
 
-	numbers [3]int64 // what the script takes beside the token
+	args [3]int64 // the numeric arguments of the script, which follow the owner ID
 
-	patience time.Duration // how long it may wait for others to go with it
+	linger time.Duration // how long the call may wait for other calls to share its pipeline
 
-	// The fast path, if there is one: a SET, and what turns the value that it
-	// met into the script's answer, or into nil if the script must decide.
-	fast   fastCmd
-	judge  func(c *call, met string, found bool) []int64
-	longer int64 // the keep that a fast complete has overwritten, or 0
+	// fast is a plain command that is tried before the script; it is nil if only the script runs. interpret
+	// turns the value that this command found into the reply that the script would have given, or into nil if
+	// the script must decide.
+	fast                 fastCmd
+	interpret            func(c *call, previous string, found bool) []int64
+	overwrittenRetention int64 // a longer retention that the fast path replaced, or 0
 
-	asks bool  // the fast path is a question: a PTTL and then a GETEX
-	left int64 // the answer to PTTL, in milliseconds
+	lookUp bool  // the fast command only reads (PTTL and GETEX), so every Redis version supports it
+	ttl    int64 // the reply to PTTL, in milliseconds
 
-	answer  []int64
-	err     error
-	open    bool  // the fast path has left it to the script
-	plain   bool  // the last try was made without script flags
-	invalid bool  // the caller's mistake, as err says: nothing was sent
-	applied bool  // perhaps: a try failed in a way that leaves this open
-	earlier error // of a try that was repeated, or nil
+	reply        []int64
+	err          error
+	needsScript  bool  // the fast path could not decide, so the script must run
+	sentPlain    bool  // the last try sent the script without script flags
+	invalid      bool  // the caller's arguments were invalid, so nothing was sent
+	maybeApplied bool  // a failed try may have changed the record
+	earlierErr   error // the error of the last try that was retried, or nil
 }
 
-// address cuts the name of c from the text that begins with it, and returns the
-// rest: a string of its own for each would cost as much as all else in a call.
-func (c *call) address(name, text []byte) (value string) {
+// setTarget sets the Redis key and the owner ID of the call, and returns the record value to write. The text
+// holds the key name followed by the value, so that all three strings share one allocation.
+func (c *call) setTarget(name, text []byte) (value string) {
 	all := string(text)
 	c.name, value = all[:len(name)], all[len(name):]
-	c.token = value[len("P|"):][:2*len(store.Owner{})]
+	c.owner = value[len("P|"):][:2*len(store.Owner{})]
 	return value
 }
 
-// ask makes a call for each element of list, as prepare says, and has take read its
-// result. The calls of those that prepare refuses are not made. Nothing writes into list
-// after ask has returned.
-func ask[T any](
+// doEach executes one call for each element of list. The prepare function builds the call, or returns an error
+// to skip it; the take function copies the result into the element. Nothing writes to list after doEach has
+// returned.
+func doEach[T any](
 	ctx context.Context, s *Store, list []T, prepare func(context.Context, *call, *T) error, take func(*T, *call),
 ) {
-	room := s.rooms.Get().(*[]call)
-	*room = slices.Grow(*room, len(list))
-	all, calls := (*room)[:len(list)], make([]*call, 0, len(list))
+	buf := s.callPool.Get().(*[]call)
+	*buf = slices.Grow(*buf, len(list))
+	all, calls := (*buf)[:len(list)], make([]*call, 0, len(list))
 	for i := range all {
 		c := &all[i]
 		c.err = prepare(ctx, c, &list[i])
@@ -70,46 +71,45 @@ func ask[T any](
 		calls = append(calls, c)
 	}
 	s.do(ctx, calls)
-	s.prolong(ctx, calls)
+	s.restoreRetention(ctx, calls)
 	for i := range all {
 		take(&list[i], &all[i])
 	}
 	clear(all)
-	s.rooms.Put(room)
+	s.callPool.Put(buf)
 }
 
-// run makes one call.
-func (s *Store) run(ctx context.Context, op string, script *script, name, token string,
+// run executes one script on one record and returns the script's reply.
+func (s *Store) run(ctx context.Context, op string, script *script, name, owner string,
 	numbers ...int64) ([]int64, error) {
-	c := &call{op: op, script: script, name: name, token: token}
-	copy(c.numbers[:], numbers)
+	c := &call{op: op, script: script, name: name, owner: owner}
+	copy(c.args[:], numbers)
 	s.do(ctx, []*call{c})
 	return c.result()
 }
 
-// do makes all calls, in one round trip if all goes well. What must wait for a
-// claim on the wire goes after the others.
+// do executes the calls, normally in one round trip. A claim or release whose owner still has an abandoned
+// claim in flight waits for that claim, and is sent after the other calls.
 func (s *Store) do(ctx context.Context, calls []*call) {
-	var held []*call
-	if s.left.count.Load() > 0 {
-		calls, held = s.left.hold(calls)
+	var waiting []*call
+	if s.abandoned.count.Load() > 0 {
+		calls, waiting = s.abandoned.partition(calls)
 	}
-	s.repeat(ctx, calls)
-	for _, c := range held {
-		c.err = s.left.wait(ctx, c)
+	s.sendWithRetries(ctx, calls)
+	for _, c := range waiting {
+		c.err = s.abandoned.wait(ctx, c)
 		if c.err == nil {
-			s.repeat(ctx, []*call{c})
+			s.sendWithRetries(ctx, []*call{c})
 		}
 	}
 }
 
-// repeat makes all calls, and repeats those that are worth it as often as the
-// client's options say. It does so itself, and keeps go-redis from it, because
-// only then every failed try is seen: when the first one may have been applied,
-// a second that was refused proves nothing.
-func (s *Store) repeat(ctx context.Context, calls []*call) {
-	if s.fast.Load() != works && ctx.Err() == nil {
-		s.checkFastPath(ctx, calls)
+// sendWithRetries sends the calls and retries temporary failures as often as the client's options allow. The
+// retries of go-redis are turned off, because the Store must see every failed try: if the first try may have
+// been applied, a refused second try does not prove that nothing changed.
+func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
+	if s.fastPath.Load() != fastPathSupported && ctx.Err() == nil {
+		s.selectPath(ctx, calls)
 	}
 	if err := ctx.Err(); err != nil {
 		for _, c := range calls {
@@ -118,93 +118,96 @@ func (s *Store) repeat(ctx context.Context, calls []*call) {
 		return
 	}
 	for try := 0; len(calls) > 0; try++ {
-		s.exchange(ctx, calls, "evalsha")
+		s.roundTrip(ctx, calls, "evalsha")
 		if !slices.ContainsFunc(calls, (*call).unanswered) {
 			s.resets.Succeeded()
 			return
 		}
 		s.fallBackToScripts(ctx, calls)
 		s.repairConnections(ctx, calls)
-		calls = batcher.Filter(calls, (*call).again)
-		if len(calls) > 0 && (try == s.limits.retries || !batcher.Backoff(ctx, try, s.limits.minPause, s.limits.maxPause)) {
+		calls = batcher.Filter(calls, (*call).shouldRetry)
+		if len(calls) > 0 && (try == s.settings.retries || !s.backoff(ctx, try)) {
 			return
 		}
 	}
 }
 
-func (c *call) unanswered() bool { return c.err != nil || c.open }
+// backoff sleeps before a retry, as the client's options say. It returns false if ctx ends first.
+func (s *Store) backoff(ctx context.Context, try int) bool {
+	return batcher.Backoff(ctx, try, s.settings.minBackoff, s.settings.maxBackoff)
+}
 
-// again reports whether to repeat the call, after each try.
-func (c *call) again() bool {
+func (c *call) unanswered() bool { return c.err != nil || c.needsScript }
+
+// shouldRetry reports whether the last try failed with a temporary error. It also records the failure in the
+// call, so it must be called after every failed try.
+func (c *call) shouldRetry() bool {
 	if c.err == nil {
 		return false
 	}
-	class, again := classify(c.err)
-	c.applied = c.applied || class == store.MaybeApplied
-	if again {
-		c.earlier = c.err
+	class, retry := classify(c.err)
+	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
+	if retry {
+		c.earlierErr = c.err
 	}
-	return again
+	return retry
 }
 
-// result is the answer of the script, or the error in the form that the
-// contract asks for.
+// result returns the script's reply, or the call's error as a [store.Error] that does not contain the key.
 func (c *call) result() ([]int64, error) {
 	if c.invalid {
 		return nil, c.err
 	}
-	if c.err == nil && len(c.answer) != c.script.answers {
-		c.err = fmt.Errorf("the script answered %d numbers, want %d", len(c.answer), c.script.answers)
+	if c.err == nil && len(c.reply) != c.script.replyLen {
+		c.err = fmt.Errorf("the script answered %d numbers, want %d", len(c.reply), c.script.replyLen)
 	}
 	if c.err == nil {
-		return c.answer, nil
+		return c.reply, nil
 	}
 	class, _ := classify(c.err)
-	if c.applied && class == store.NotApplied {
+	if c.maybeApplied && class == store.NotApplied {
 		class = store.MaybeApplied
 	}
 	cause := redacted(c.cause())
-	if c.name != "" && strings.Contains(cause.Error(), c.name) { // a server or a proxy has repeated the key
+	if c.name != "" && strings.Contains(cause.Error(), c.name) { // A server or proxy has echoed the key.
 		cause = errors.New(strings.ReplaceAll(cause.Error(), c.name, "…"))
 	}
 	return nil, &store.Error{Driver: "redisstore", Op: c.op, Class: class, Err: cause}
 }
 
-// cause is the last error. When that is only the end of the time for the call,
-// it also says what an earlier try met, such as a port that nobody listens on.
+// cause returns the error of the last try. If that is only a timeout or a cancellation, it adds the error of
+// the try before, such as "connection refused".
 func (c *call) cause() error {
-	if c.earlier == nil || !neterr.IsContext(c.err) {
+	if c.earlierErr == nil || !neterr.IsContext(c.err) {
 		return c.err
 	}
-	return fmt.Errorf("%w, after: %v", c.err, redacted(c.earlier))
+	return fmt.Errorf("%w, after: %v", c.err, redacted(c.earlierErr))
 }
 
-// send makes one try of each call: the fast path where there is one, and the
-// script of what that leaves open. A server that does not have a script is sent
-// its source, one that cannot read its flags is sent the script without them.
+// fallBackToScripts finishes a try. It runs the script for calls that the fast path could not decide, sends
+// the source if the server lacks the script, and omits script flags if the server rejects them.
 func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
-	if open := batcher.Filter(calls, func(c *call) bool { return c.open }); len(open) > 0 {
-		s.exchange(ctx, open, "evalsha")
+	if open := batcher.Filter(calls, func(c *call) bool { return c.needsScript }); len(open) > 0 {
+		s.roundTrip(ctx, open, "evalsha")
 	}
 	if missing := batcher.Filter(calls, (*call).lacksScript); len(missing) > 0 {
-		s.exchange(ctx, missing, "eval")
+		s.roundTrip(ctx, missing, "eval")
 	}
-	if flagged := batcher.Filter(calls, (*call).flagged); len(flagged) > 0 {
+	if flagged := batcher.Filter(calls, (*call).flagsRejected); len(flagged) > 0 {
 		s.noFlags.Store(true)
-		s.exchange(ctx, flagged, "evalsha")
+		s.roundTrip(ctx, flagged, "evalsha")
 		s.fallBackToScripts(ctx, flagged)
 	}
 }
 
 func (c *call) lacksScript() bool { return errorCode(c.err) == "NOSCRIPT" }
 
-// flagged reports whether the server refused the script because of its flags.
-func (c *call) flagged() bool {
-	return c.err != nil && c.script.plain != nil && !c.plain && strings.Contains(c.err.Error(), "compiling script")
+// flagsRejected reports whether the server could not compile the script because it does not know script flags.
+func (c *call) flagsRejected() bool {
+	return c.err != nil && c.script.plain != nil && !c.sentPlain && strings.Contains(c.err.Error(), "compiling script")
 }
 
-// redacted removes what a server repeats of a command it does not know: the
-// arguments of AUTH among them.
+// redacted removes the arguments that Redis echoes in an "unknown command" error. They may include a password.
 func redacted(err error) error {
 	if text, _, found := strings.Cut(err.Error(), "with args beginning with"); found {
 		return errors.New(text + "with args […]")

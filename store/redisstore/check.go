@@ -17,9 +17,9 @@ import (
 // Problem is something wrong with a server or its client. It is an error, so that
 // problems can be joined.
 type Problem struct {
-	Server string // host:port, "" when it is about the client or the cluster
-	Field  string // the setting, as its own documentation calls it
-	Text   string // what is wrong with it
+	Server string // host:port; empty if the problem concerns the client or the whole cluster
+	Field  string // the name of the setting in the documentation of Redis or go-redis
+	Text   string // what is wrong with the setting
 	Remedy string
 
 	// Advice marks a problem that costs records only if something else fails, too,
@@ -51,26 +51,25 @@ func (s *Store) Check(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Inspect is Check with the advice. It returns all problems, and the errors that
-// stopped the check.
+// Inspect is like [Store.Check], but also returns the problems that are only advice. The error holds the
+// failures that stopped the check.
 func (s *Store) Inspect(ctx context.Context) ([]*Problem, error) {
 	problems, errServers := s.inspectServers(ctx)
-	scripts, errScripts := s.tryScripts(ctx)
-	fast, errFast := s.judgeFastPath(ctx)
+	scripts, errScripts := s.checkScripts(ctx)
+	fast, errFast := s.inspectFastPath(ctx)
 	return slices.Concat(problems, scripts, fast), errors.Join(errServers, errScripts, errFast)
 }
 
-// inspectServers reads INFO of every master.
+// inspectServers reads INFO from every master and returns the problems in the servers' settings.
 func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
 	var mu sync.Mutex // guards all
 	var all []*Problem
-	// look adds the problems about one server.
-	look := func(ctx context.Context, server string, client redis.Cmdable) error {
+	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {
 		text, err := client.Info(ctx).Result()
 		if err != nil {
 			return storeError("info of "+server, err)
 		}
-		found := s.judge(server, parseInfo(text))
+		found := s.checkInfo(server, parseInfo(text))
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, found...)
@@ -80,56 +79,56 @@ func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
 		ForEachMaster(context.Context, func(context.Context, *redis.Client) error) error
 	})
 	if !ok {
-		err := look(ctx, s.limits.server, s.client)
+		err := inspect(ctx, s.settings.server, s.client)
 		return all, err
 	}
 	err := cluster.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
-		return look(ctx, node.Options().Addr, node)
+		return inspect(ctx, node.Options().Addr, node)
 	})
 	slices.SortStableFunc(all, func(a, b *Problem) int { return strings.Compare(a.Server, b.Server) })
 	return all, err
 }
 
-// scratch is the name of a record to try things with. It has one colon between
-// the braces, that of a record has three.
-func (s *Store) scratch() string {
+// testKeyName returns a new Redis key name for a test record. It cannot collide with a real record, whose name
+// has three colons between the braces.
+func (s *Store) testKeyName() string {
 	return s.options.Prefix + "{check:" + store.NewOwner().String() + "}"
 }
 
-// tryScripts takes a scratch record through its life.
-func (s *Store) tryScripts(ctx context.Context) ([]*Problem, error) {
-	name, a, b := s.scratch(), store.NewOwner().String(), store.NewOwner().String()
-	const lease, horizon, keep = 60_000, 60_000, 1_000 // ms; the record is gone after keep
-	var kept time.Time                                 // since when that counts
-	const positive = -1                                // wanted: any number above 0
+// checkScripts runs the scripts on a test record, from claim to done, and reports the first wrong reply.
+func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
+	name, a, b := s.testKeyName(), store.NewOwner().String(), store.NewOwner().String()
+	const lease, attemptRetention, retention = 60_000, 60_000, 1_000 // milliseconds
+	var retainedSince time.Time                                      // when the short retention began
+	const positive = -1                                              // stands for any reply above 0
 	for _, step := range []struct {
 		op     string
 		script *script
-		token  string
+		owner  string
 		args   []int64
 		want   int64
 	}{
-		{"claim", claimScript, a, []int64{lease, horizon, 0, 0}, 1},
-		{"claim of another", claimScript, b, []int64{lease, horizon, 0, 0}, 2},
+		{"claim", claimScript, a, []int64{lease, attemptRetention, 0, 0}, 1},
+		{"claim of another", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 2},
 		{"renew", renewScript, a, nil, 1},
-		{"fence", fenceScript, a, nil, positive},
+		{"fencing token", fencingTokenScript, a, nil, positive},
 		{"release", releaseScript, a, []int64{1}, 1},
-		{"claim of a released key", claimScript, b, []int64{lease, horizon, 0, 0}, 1},
-		{"park", parkScript, b, []int64{keep}, 1},
-		{"complete", completeScript, b, []int64{keep}, 3},
-		{"longer keep", prolongScript, b, []int64{keep}, 1},
-		{"claim of a done key", claimScript, a, []int64{lease, horizon, 0, 0}, 3},
-		{"look", lookScript, "", nil, int64(store.StatusDone)},
+		{"claim of a released key", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 1},
+		{"dead letter", deadLetterScript, b, []int64{retention}, 1},
+		{"complete", completeScript, b, []int64{retention}, 3},
+		{"restore retention", restoreRetentionScript, b, []int64{retention}, 1},
+		{"claim of a done key", claimScript, a, []int64{lease, attemptRetention, 0, 0}, 3},
+		{"get", getScript, "", nil, int64(store.StatusDone)},
 	} {
-		if step.op == "park" {
-			kept = time.Now()
+		if step.op == "dead letter" {
+			retainedSince = time.Now()
 		}
-		answer, err := s.run(ctx, "check: "+step.op, step.script, name, step.token, step.args...)
+		answer, err := s.run(ctx, "check: "+step.op, step.script, name, step.owner, step.args...)
 		if err != nil {
 			return nil, err
 		}
-		if !kept.IsZero() && time.Since(kept) > keep*time.Millisecond { // the server was busy
-			return s.tryScripts(ctx)
+		if !retainedSince.IsZero() && time.Since(retainedSince) > retention*time.Millisecond {
+			return s.checkScripts(ctx) // The server was slow, so the test record may have expired.
 		}
 		if answer[0] != step.want && (step.want != positive || answer[0] <= 0) {
 			return []*Problem{{
@@ -144,7 +143,7 @@ func (s *Store) tryScripts(ctx context.Context) ([]*Problem, error) {
 	}
 	return []*Problem{{
 		Field:  "redis_version",
-		Text:   "the server is older than 7.0, so finished keys cannot be recorded when its memory is full",
+		Text:   "the server is older than 7.0, so done keys cannot be recorded when its memory is full",
 		Remedy: "use Redis 7.0 or later, or keep memory free",
 		Advice: true,
 	}}, nil

@@ -12,13 +12,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// replies classifies what a server answers instead of a result, by how the
-// answer begins: the first row that fits counts. Every script ends with its
-// write, so one that ends in an error has not written.
-var replies = []struct {
+// errorReplies classifies the error replies of Redis by their prefix; the first match wins. Every script
+// writes as its last step, so a script that ends in an error has changed nothing.
+var errorReplies = []struct {
 	prefix string
 	class  store.ErrorClass
-	again  bool
+	retry  bool
 }{
 	{"LOADING ", store.NotApplied, true},
 	{"MASTERDOWN ", store.NotApplied, true},
@@ -54,13 +53,13 @@ var replies = []struct {
 	{"The user executing the script", store.NotRetryable, false}, // Redis 6.2
 }
 
-// classify tells what a failed try may have done, and whether trying again at
-// once is worth it. What it does not know is Unknown.
-func classify(err error) (class store.ErrorClass, again bool) {
-	if text, ok := reply(err); ok {
-		for _, r := range replies {
+// classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
+// An unknown error counts as MaybeApplied.
+func classify(err error) (class store.ErrorClass, retry bool) {
+	if text, ok := serverError(err); ok {
+		for _, r := range errorReplies {
 			if strings.HasPrefix(text, r.prefix) {
-				return r.class, r.again
+				return r.class, r.retry
 			}
 		}
 		return store.MaybeApplied, false
@@ -84,16 +83,16 @@ func storeError(op string, err error) error {
 	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: redacted(err)}
 }
 
-// errorCode is the first word of a server's error, such as WRONGTYPE, or "".
+// errorCode returns the first word of a Redis error reply, such as WRONGTYPE, or "" for any other error.
 func errorCode(err error) string {
-	text, _ := reply(err)
+	text, _ := serverError(err)
 	code, _, _ := strings.Cut(text, " ")
 	return code
 }
 
-// reply returns the error that a server answered. Redis 6.2 puts one that a
-// script ran into behind the script's name and line, and sometimes a minus.
-func reply(err error) (text string, ok bool) {
+// serverError returns the text of err if err is an error reply from Redis. It strips the script name and line
+// number that Redis 6.2 puts before an error raised inside a script.
+func serverError(err error) (text string, ok bool) {
 	e, ok := errors.AsType[redis.Error](err)
 	if !ok {
 		return "", false
@@ -107,8 +106,8 @@ func reply(err error) (text string, ok bool) {
 	return text, true
 }
 
-// isReply reports whether a server answered err.
-func isReply(err error) bool {
-	_, ok := reply(err)
+// isServerError reports whether err is an error reply from Redis, as opposed to a network or client error.
+func isServerError(err error) bool {
+	_, ok := serverError(err)
 	return ok
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Commands are never used again: a hook of the client may keep them, and go-redis still has
-// those whose callers have given up.
+// Command objects are never reused: a client hook may keep a reference to a command, and go-redis still writes
+// to commands whose callers have given up.
 
-// once is a command that go-redis sends once. It still follows redirections of
-// a cluster, which mean that the command was not run.
-type once struct{ redis.Cmder }
+// noRetry wraps a command so that go-redis does not retry it. go-redis still follows cluster redirections,
+// which is safe because a redirected command has not run.
+type noRetry struct{ redis.Cmder }
 
-// NoRetry is asked by go-redis.
-func (once) NoRetry() bool { return true }
+// NoRetry tells go-redis not to retry the command.
+func (noRetry) NoRetry() bool { return true }
 
-// textCmd answers the value of a record. It is allocated together with its arguments.
+// textCmd is a command with a string reply. It embeds its arguments to save an allocation.
 type textCmd struct {
 	redis.StringCmd
 	args [6]any
@@ -29,12 +29,12 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 	return cmd
 }
 
-// NoRetry is asked by go-redis.
+// NoRetry tells go-redis not to retry the command.
 func (*textCmd) NoRetry() bool { return true }
 
-// rawCmd is a textCmd whose usual answer is nil. Otherwise go-redis would make an error of that
-// and compare it with a dozen others. It does not see real errors either, such as a redirection:
-// the script that follows meets them again.
+// rawCmd is a command whose reply is usually nil. It reads the raw reply, because go-redis would turn nil into
+// an error and compare that with a dozen other errors. As a result go-redis does not follow a redirection of
+// this command; the script that runs next is redirected instead.
 type rawCmd struct {
 	redis.RawCmd
 	args [7]any
@@ -46,10 +46,10 @@ func newRawCmd(ctx context.Context, args ...any) *rawCmd {
 	return cmd
 }
 
-// NoRetry is asked by go-redis.
+// NoRetry tells go-redis not to retry the command.
 func (*rawCmd) NoRetry() bool { return true }
 
-// Result is that of a StringCmd.
+// Result parses the raw reply and returns it as [redis.StringCmd.Result] would.
 func (cmd *rawCmd) Result() (string, error) {
 	raw, err := cmd.RawCmd.Result()
 	switch {
@@ -65,22 +65,23 @@ func (cmd *rawCmd) Result() (string, error) {
 	return "", otherReply(bytes.TrimPrefix(head, []byte("-")))
 }
 
-// otherReply is an answer that is neither a value nor nil, usually an error.
+// otherReply is a raw Redis reply that is neither a string nor nil. It is usually an error reply.
 type otherReply string
 
 func (r otherReply) Error() string { return string(r) }
 
-// RedisError makes it a [redis.Error].
+// RedisError marks the type as a [redis.Error].
 func (otherReply) RedisError() {}
 
-// command returns the next command of c: that of its fast path, or its script.
+// command returns the Redis command for the next try of a call: the fast-path command if there is one,
+// otherwise the script. The verb is "evalsha" or "eval".
 func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 	if c.fast != nil {
 		return c.fast
 	}
 	script := c.script
-	c.plain = s.noFlags.Load()
-	if c.plain && script.plain != nil {
+	c.sentPlain = s.noFlags.Load()
+	if c.sentPlain && script.plain != nil {
 		script = script.plain
 	}
 	if s.compat {
@@ -90,16 +91,16 @@ func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 	if verb == "eval" {
 		text = script.source
 	}
-	args := append(make([]any, 0, 6+len(c.numbers)), verb, text, 1, c.name)
+	args := append(make([]any, 0, 6+len(c.args)), verb, text, 1, c.name)
 	if s.compat {
 		args[2] = 2
 		args = append(args, companion(c.name))
 	}
-	args = append(args, c.token)
-	for _, n := range c.numbers[:script.takes] {
+	args = append(args, c.owner)
+	for _, n := range c.args[:script.numArgs] {
 		args = append(args, n)
 	}
 	cmd := redis.NewIntSliceCmd(ctx, args...)
 	cmd.SetFirstKeyPos(3)
-	return once{cmd}
+	return noRetry{cmd}
 }

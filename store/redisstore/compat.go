@@ -25,7 +25,7 @@ func NewJavaCompatible(client redis.UniversalClient, o Options) (*Store, error) 
 		return nil, err
 	}
 	s.compat = true
-	s.fast.Store(refused) // A shared record has two Redis keys, which one SET cannot write.
+	s.fastPath.Store(fastPathUnsupported) // A shared record has two Redis keys, which one SET cannot write.
 	return s, nil
 }
 
@@ -34,8 +34,8 @@ func (s *Store) SharesWithJava() bool { return s.compat }
 
 const compatPrefix = "MSGDEDUP:"
 
-// compatName is the original's name of the record. Nothing in it is escaped,
-// bounded or hashed; without a tag its place is left out.
+// compatName returns the Redis key that the Java original uses for a record. The parts are not escaped,
+// shortened or hashed, and an empty tag is left out.
 func compatName(k store.Key) string {
 	if k.Tag == "" {
 		return compatPrefix + k.Application + ":" + k.Topic + ":" + k.ID
@@ -43,13 +43,11 @@ func compatName(k store.Key) string {
 	return compatPrefix + k.Application + ":" + k.Topic + ":" + k.Tag + ":" + k.ID
 }
 
-// companion names the key of what the original has no place for, in the slot of
-// the main key called name, whatever bytes that has.
+// companion returns the name of the second Redis key of a record that is shared with Java consumers. That key
+// holds the owner ID and the attempt count, and is in the same cluster slot as the main key.
 //
-// All companions begin with a brace, so none is the name of a main key. The name
-// can be read back from each: it is what follows "}:o:" if the first } is
-// followed by that, else what is between the braces. So no two main keys share
-// a companion.
+// Companion names begin with a brace, so they never collide with a main key. Each contains the whole name of
+// its main key at an unambiguous position, so two main keys never share a companion.
 func companion(name string) string {
 	if !strings.Contains(name, "}") {
 		return "{" + name + "}:o"

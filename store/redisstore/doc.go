@@ -22,34 +22,31 @@
 //
 // Only the server measures time: clocks of clients are never used. Every record
 // has an expiry. If the reply to a claim was lost, the claim is repeated, and the
-// server recognises its token. When the server is out of memory, claims fail, but
+// server recognizes its owner ID. When the server is out of memory, claims fail, but
 // Settle and Renew work. Errors never contain a password.
 //
 // On Redis 6.2, Settle fails as well when memory is full, and scripts ignore
 // min-replicas-to-write.
 //
-// # Calls that travel together
+// # Batching
 //
-// A call for several keys is one pipeline. A call for one key is sent at once; others
-// that arrive while it is under way wait for its end, or until they are many, and are
-// then sent together in one pipeline. This costs a fraction of many round trips. A call
-// that takes longer than 20 ms does not hold up others any more, and each master of a
-// cluster has a queue of its own. [Options].NoPipelining turns this off.
+// A call for several keys is one pipeline. A call for one key is sent at once. Calls that
+// arrive while it is in flight wait until it returns or until there are 16 of them, and then
+// share one pipeline. A call that takes longer than 20 ms no longer delays others, and each
+// master of a cluster has its own queue. [Options].NoPipelining turns batching off.
 //
-// Every call returns by the deadline of its context, or up to a quarter of ReadTimeout
-// later if others were sent with it, and is not sent after it. A
-// cancelled call that waits for others returns at once; one that was sent alone, or that
-// others were sent with, returns after ReadTimeout at the latest.
+// No call is sent after the deadline of its context. Every call returns by that deadline,
+// or up to a quarter of ReadTimeout later if it shares a pipeline. A cancelled call that is
+// still waiting returns at once; one that is being sent returns within ReadTimeout.
 //
-// If a caller gives up while its claim is under way, the claim may still be
-// granted. The next claim or release with the same token therefore waits for it.
-// If a release cannot wait that long, the Store sends it later. If the claim
-// arrives even later, through a connection that was given up, its key stays busy
-// for one lease.
+// If a caller gives up while its claim is in flight, the claim may still be granted. The
+// next claim or release with the same owner ID therefore waits for it. If a release cannot
+// wait that long, the Store sends it later. If the claim arrives even later, through a
+// connection that was given up, its key stays busy for one lease.
 //
-// A Store has goroutines only while such calls are under way: until the latest
-// deadline of their callers, plus ReadTimeout and a third of MinLease, at most. It
-// needs no closing; [Store.Wait] returns when nothing is under way.
+// A Store has goroutines only while such calls are in flight: at most until the latest
+// deadline of their callers, plus ReadTimeout and a third of MinLease. It needs no
+// closing; [Store.Wait] returns when nothing is in flight.
 //
 // # What it does not promise
 //
@@ -58,9 +55,9 @@
 // Keys without their records run again. Complete reports this as Recreated, and
 // [Store.Heartbeat] detects it, as well as a change of the server's clock.
 //
-// If a key is completed twice, the second complete restores a longer keep of the
-// first in a second step. If the process ends between the two steps, the shorter
-// keep counts.
+// If a key is completed twice and the first retention was longer, the second complete
+// restores it in a second step. If the process ends between the two steps, the shorter
+// retention counts.
 //
 // A done record that has lost its expiry still answers Done. It gets a new expiry
 // from the next complete, not from a claim.
@@ -68,24 +65,23 @@
 // # Records
 //
 // The name of a record is Options.Prefix, then [store.Key.String] in braces, which
-// make it a hash tag. Its value has one of these forms, with 32 hex digits as token,
-// durations in milliseconds, and fence 0 if there is none:
+// make it a hash tag. Its value has one of these forms, with 32 hex digits as owner ID,
+// durations in milliseconds, and a fencing token of 0 if none was issued:
 //
-//	P|token|attempt|runs|lease|horizon|fence   in flight   expires after lease + horizon
-//	R|token|attempt|runs|horizon|fence         released    expires after horizon
-//	D|token|keep                               done        expires after keep
-//	X|token|attempt|keep                       parked      expires after keep
+//	P|owner|attempt|runs|lease|attemptRetention|fencingToken   claimed    expires after lease + attemptRetention
+//	R|owner|attempt|runs|attemptRetention|fencingToken         released   expires after attemptRetention
+//	D|owner|retention                                          done       expires after retention
+//	X|owner|attempt|retention                                  dead       expires after retention
 //
-// The last 16 digits of a token name the message, see [store.Owner.For]. attempt
-// counts the claims, without those released before a run, and runs those released
-// after one.
+// The last 16 digits of an owner ID identify the message, see [store.Owner.For]. attempt
+// counts the claims, except those released before the handler ran. runs counts the claims
+// released after the handler ran. A claim has expired when the record's time to live is
+// no longer than its attempt retention.
 //
-// [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and
-// Options.Prefix{…}application:doubt for 31 days. Between the braces is the word
-// pulse or, in a cluster, a number; there is no colon, unlike in a record's name.
-// Each board of notes is a hash with the name Options.Prefix, notes: and a digest.
-//
-// A claim has lapsed when the record expires within its horizon.
+// [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and, after
+// a suspected loss, Options.Prefix{…}application:doubt for 31 days. Between the braces is the
+// word "pulse" or, in a cluster, a number; there is no colon, unlike in a record's name.
+// Each group of metadata is a hash whose name is Options.Prefix, "notes:" and a digest.
 //
 // # Scans
 //
@@ -97,7 +93,7 @@
 //
 // A cluster is read slot by slot, with one short script for each of the 16384 slots.
 // This took 0.1 s without records. If a slot has more than 100,000 names, because
-// another program puts everything under one hash tag, the scan ends with a Permanent
+// another program puts everything under one hash tag, the scan ends with a NotRetryable
 // error: reading the slot would block its server.
 //
 // A scan misses no record that the servers have kept, even if they restart, fail
@@ -116,7 +112,7 @@
 //
 // A cluster client also needs +cluster|slots, and +command, which go-redis
 // otherwise asks for again and again. Forget also needs +del, Scan +scan or, of a cluster,
-// +cluster|getkeysinslot. +hset and +hgetall are for notes, in which the listeners keep their
+// +cluster|getkeysinslot. +hset and +hgetall are for metadata, in which the listeners keep their
 // key settings and the counts for dedupctl. LookUp is faster with +getex.
 //
 // # Beside the Java original
@@ -135,8 +131,8 @@
 //	MSGDEDUP:<application>:<topic>:<id>        without a tag
 //
 // with nothing escaped, hashed or cut. Both sides find the same record only if the
-// key is UTF-8. The value is CONSUMING during the lease and while the key is parked,
-// or CONSUMED for keep, rounded up to whole seconds. The second key, the companion,
+// key is UTF-8. The value is CONSUMING during the lease and while the key is dead,
+// or CONSUMED for the retention, rounded up to whole seconds. The second key, the companion,
 // has a value as described above. It is in the same slot of a cluster, and is called
 //
 //	{<main>}:o            when no } is in the main key's name
@@ -147,11 +143,11 @@
 // key once more, call Forget or delete both Redis keys.
 //
 // These records can be read and forgotten by key, but not listed, because a name does
-// not show where the tag ends and the ID begins. Scan returns a Permanent error that
+// not show where the tag ends and the ID begins. Scan returns a NotRetryable error that
 // wraps [errors.ErrUnsupported], so package reconcile does not work with them.
 //
-// The names of pulses and notes begin with dedup-pulse: instead of the prefix. While a cluster
-// moves a slot, calls on its records may fail; repeat them.
+// The keys of heartbeats and metadata begin with "dedup-pulse:" instead of the prefix. While a
+// cluster moves a slot, calls on its records may fail; repeat them.
 //
 // Between Go consumers the contract of package store holds, except for names, where
 // the original escapes nothing: the tag a with the ID b:c, and no tag with the ID
@@ -164,12 +160,12 @@
 //     deletes a Go consumer's claim, other Go consumers still respect that, and Java
 //     consumers do again after the next renewal. If it deletes a done record, Go
 //     consumers remember it for ten more minutes. If it completes a key that is done
-//     already, its retention replaces our keep, even by a shorter one.
+//     already, its retention replaces ours, even by a shorter one.
 //   - It claims with two commands. If the record expires between them, it runs the
 //     message without a claim (rule 1).
 //   - It records no failures and no crashes. Only attempts of Go consumers are
 //     counted, and after a crash of the original no Verifier is called.
-//   - It does not know parked records: it retries their messages until they reach the
+//   - It does not know dead records: it retries their messages until they reach the
 //     dead-letter queue. It also runs messages whose record has an unknown value,
 //     which is Corrupt for Go consumers.
 //   - It stores no durations (rule 7). If one of its records has lost its expiry, we

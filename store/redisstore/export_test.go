@@ -8,44 +8,44 @@ import (
 
 // DecodeLua is a script that answers what the scripts make of a record: its kind,
 // token and keep, 0 for one without, or nothing.
-var DecodeLua = lua("record") + "return record and {record.kind, record.token, record.kind == 'D' and record.keep or 0}"
+var DecodeLua = lua("record") + "return record and {record.kind, record.owner, record.kind == 'D' and record.retention or 0}"
 
 // Decode is what Go makes of a record.
-func Decode(value string) (kind, token string, keep int64, ok bool) {
+func Decode(value string) (kind, owner string, retention int64, ok bool) {
 	r, ok := decode(value)
 	if !ok {
 		return "", "", 0, false
 	}
-	return string(r.kind), r.token, r.keep, true
+	return string(r.kind), r.owner, r.retention, true
 }
 
 // FastClaim is the command of the fast path of a claim.
-func FastClaim(name string, t store.Owner, lease, horizon int64) []any {
-	return fastClaim(context.Background(), name, string(appendClaim(nil, t, lease, horizon)), lease, horizon).Args()
+func FastClaim(name string, t store.Owner, lease, attemptRetention int64) []any {
+	return fastClaim(context.Background(), name, string(appendClaim(nil, t, lease, attemptRetention)), lease, attemptRetention).Args()
 }
 
 // FastComplete is the command of the fast path of a complete.
-func FastComplete(name string, t store.Owner, keep int64) []any {
-	return fastComplete(context.Background(), name, string(appendDone(nil, t, keep)), keep).Args()
+func FastComplete(name string, t store.Owner, retention int64) []any {
+	return fastComplete(context.Background(), name, string(appendDone(nil, t, retention)), retention).Args()
 }
 
 // JudgeClaim is what the fast path makes of the value that a claim met: the
 // answer of the script, or nil.
-func JudgeClaim(met string, found bool) []int64 { return judgeClaim(nil, met, found) }
+func JudgeClaim(previous string, found bool) []int64 { return interpretClaim(nil, previous, found) }
 
 // JudgeComplete is the same for a complete by token, and the longer keep that it
 // has overwritten, or 0.
-func JudgeComplete(token string, keep int64, met string, found bool) (answer []int64, longer int64) {
-	c := &call{token: token, numbers: [3]int64{keep}}
-	answer = judgeComplete(c, met, found)
-	return answer, c.longer
+func JudgeComplete(owner string, retention int64, previous string, found bool) (answer []int64, longer int64) {
+	c := &call{owner: owner, args: [3]int64{retention}}
+	answer = interpretComplete(c, previous, found)
+	return answer, c.overwrittenRetention
 }
 
 // The sources of scripts.
 var (
 	ClaimLua    = claimScript.source
 	CompleteLua = completeScript.source
-	ProlongLua  = prolongScript.source
+	ProlongLua  = restoreRetentionScript.source
 	ReleaseLua  = releaseScript.source
 	RenewLua    = renewScript.source
 )
@@ -56,7 +56,7 @@ var Classify = classify
 // ClassifiedReplies are the beginnings of answers that the table knows.
 func ClassifiedReplies() []string {
 	var prefixes []string
-	for _, r := range replies {
+	for _, r := range errorReplies {
 		prefixes = append(prefixes, r.prefix)
 	}
 	return prefixes
@@ -70,7 +70,7 @@ func (s *Store) KeyOf(name string) (k store.Key, hashed, ok bool) { return s.key
 
 // PlaceAgain reads a place and writes it again.
 func (s *Store) PlaceAgain(text string) (string, error) {
-	p, err := s.parsePlace(text)
+	p, err := s.parseCursor(text)
 	if err != nil {
 		return "", err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// info is the answer of INFO: values by name.
+// info holds the fields of a Redis INFO reply by name.
 type info map[string]string
 
 func parseInfo(text string) info {
@@ -20,9 +20,9 @@ func parseInfo(text string) info {
 	return values
 }
 
-// judge returns what is wrong with a server that says i of itself.
-func (s *Store) judge(server string, i info) []*Problem {
-	all := []*Problem{s.judgeEviction(i), s.judgeMode(i), judgeVersion(i), judgePersistence(i)}
+// checkInfo returns the problems that the INFO reply of a server shows.
+func (s *Store) checkInfo(server string, i info) []*Problem {
+	all := []*Problem{s.checkEviction(i), s.checkClusterMode(i), checkVersion(i), checkPersistence(i)}
 	all = slices.DeleteFunc(all, func(p *Problem) bool { return p == nil })
 	for _, p := range all {
 		p.Server = server
@@ -30,7 +30,7 @@ func (s *Store) judge(server string, i info) []*Problem {
 	return all
 }
 
-func (s *Store) judgeEviction(i info) *Problem {
+func (s *Store) checkEviction(i info) *Problem {
 	policy := i["maxmemory_policy"]
 	f := &Problem{
 		Field:  "maxmemory-policy",
@@ -49,8 +49,8 @@ func (s *Store) judgeEviction(i info) *Problem {
 	return f
 }
 
-func (s *Store) judgeMode(i info) *Problem {
-	if i["cluster_enabled"] != "1" || s.limits.cluster {
+func (s *Store) checkClusterMode(i info) *Problem {
+	if i["cluster_enabled"] != "1" || s.settings.cluster {
 		return nil
 	}
 	return &Problem{
@@ -60,7 +60,7 @@ func (s *Store) judgeMode(i info) *Problem {
 	}
 }
 
-func judgeVersion(i info) *Problem {
+func checkVersion(i info) *Problem {
 	version := i["redis_version"]
 	major, rest, _ := strings.Cut(version, ".")
 	minor, _, _ := strings.Cut(rest, ".")
@@ -77,7 +77,7 @@ func judgeVersion(i info) *Problem {
 	}
 }
 
-func judgePersistence(i info) *Problem {
+func checkPersistence(i info) *Problem {
 	if i["aof_enabled"] == "1" {
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// appendName appends the record's name. The braces make the whole key its hash
-// tag, so that a cluster spreads records evenly whatever the key contains.
+// appendName appends the Redis key name of a record. The braces make the whole business key the hash tag, so
+// that a cluster spreads records evenly whatever the key contains.
 func (s *Store) appendName(text []byte, k store.Key) []byte {
 	if s.compat {
 		return append(text, compatName(k)...)
@@ -18,9 +18,9 @@ func (s *Store) appendName(text []byte, k store.Key) []byte {
 
 func (s *Store) name(k store.Key) string { return string(s.appendName(nil, k)) }
 
-// beginning is how the names of an application's records begin, or those of all
-// records if application is "".
-func (s *Store) beginning(application string) string {
+// namePrefix returns the common prefix of the Redis key names of an application's records, or of all records
+// if application is empty.
+func (s *Store) namePrefix(application string) string {
 	text := s.options.Prefix + "{"
 	if application != "" {
 		text += strings.TrimRight(store.Key{Application: application}.String(), ":") + ":"
@@ -28,10 +28,9 @@ func (s *Store) beginning(application string) string {
 	return text
 }
 
-// keyOf reads a key back from the name of its record. It reports false for a
-// name that no record has.
+// keyOf parses the Redis key name of a record. It reports false for a name that is not a record's.
 func (s *Store) keyOf(name string) (k store.Key, hashed, ok bool) {
-	text, ok := strings.CutPrefix(name, s.beginning(""))
+	text, ok := strings.CutPrefix(name, s.namePrefix(""))
 	if !ok || !strings.HasSuffix(text, "}") {
 		return store.Key{}, false, false
 	}

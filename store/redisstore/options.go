@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
-// Options are the settings of a [Store]. The zero Options are good.
+// Options are the settings of a [Store]. The zero value uses the defaults.
 type Options struct {
 	// Prefix begins the name of every record. Stores with different prefixes
 	// do not share records. Letters, digits and _ . : / - only. Default "dedup:".
@@ -41,8 +41,8 @@ func ClientOptions(address string) *redis.Options {
 		Addr:                  address,
 		ContextTimeoutEnabled: true,                      // calls end with their context's deadline
 		ReadTimeout:           settings.RedisReadTimeout, // × (MaxRetries + 1) must be below a third of the lease
-		DialerRetries:         1,                         // or a refused connection is reported as a missed deadline
-		Protocol:              2,                         // with 3 the client looks for pushed messages before every reply
+		DialerRetries:         1,                         // otherwise a refused connection is reported as a missed deadline
+		Protocol:              2,                         // with RESP3 the client checks for push messages before every reply
 	}
 }
 
@@ -70,52 +70,52 @@ func (o Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// limits is what a client's own options say about one call.
-type limits struct {
-	server             string // host:port, or "" for a cluster
-	cluster            bool
-	contextTimeout     bool
-	read, write        time.Duration
-	retries            int
-	retriesOption      string // what the client calls retries
-	minPause, maxPause time.Duration
-	readsFromReplicas  bool
+// clientSettings holds the options of a go-redis client that affect timeouts, retries and routing.
+type clientSettings struct {
+	server                 string // host:port, or "" for a cluster
+	cluster                bool
+	contextTimeout         bool
+	read, write            time.Duration
+	retries                int
+	retriesOption          string // the name of the client's option for retries, for error messages
+	minBackoff, maxBackoff time.Duration
+	readsFromReplicas      bool
 }
 
-// limitsOf reads the options of a client, which are as go-redis has filled them
-// in: 0 means off and negative means that no deadline is ever set.
-func limitsOf(client redis.UniversalClient) (limits, error) {
+// settingsOf reads the options of a client. go-redis has already applied its defaults, so a timeout of 0 means
+// "off", and a negative timeout means that no deadline is ever set on the connection.
+func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 	if v := reflect.ValueOf(client); client == nil || v.Kind() == reflect.Pointer && v.IsNil() {
-		return limits{}, errors.New("client is nil")
+		return clientSettings{}, errors.New("client is nil")
 	}
 	switch c := client.(type) {
 	case interface{ Options() *redis.Options }:
 		o := c.Options()
-		return limits{
+		return clientSettings{
 			server:         o.Addr,
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries: o.MaxRetries, retriesOption: "MaxRetries",
-			minPause: o.MinRetryBackoff, maxPause: o.MaxRetryBackoff,
+			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
 		}, nil
 	case interface{ Options() *redis.ClusterOptions }:
 		o := c.Options()
-		return limits{
+		return clientSettings{
 			cluster:        true,
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries: o.MaxRedirects, retriesOption: "MaxRedirects",
-			minPause: o.MinRetryBackoff, maxPause: o.MaxRetryBackoff,
+			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
 			readsFromReplicas: o.ReadOnly || o.RouteByLatency || o.RouteRandomly,
 		}, nil
 	case interface{ Options() *redis.RingOptions }:
-		return limits{}, errors.New("client is a redis.Ring, which loses records when a server fails;" +
+		return clientSettings{}, errors.New("client is a redis.Ring, which loses records when a server fails;" +
 			" use a Client, a FailoverClient or a ClusterClient")
 	}
-	return limits{}, fmt.Errorf("client is a %T, whose options cannot be read; give it the method"+
+	return clientSettings{}, fmt.Errorf("client is a %T, whose options cannot be read; give it the method"+
 		" Options() of *redis.Client or *redis.ClusterClient", client)
 }
 
-// validate reports every client option that would break a promise.
-func (l limits) validate(minLease time.Duration) error {
+// validate reports every client option that could make a call outlast its deadline or read stale data.
+func (l clientSettings) validate(minLease time.Duration) error {
 	var errs []error
 	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !l.contextTimeout {

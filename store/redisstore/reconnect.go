@@ -15,56 +15,56 @@ import (
 // repairConnections reacts to the errors of one try. If a server did not reply, a cluster client
 // reloads its slot map. If an error points to bad connections, the idle connections are closed.
 func (s *Store) repairConnections(ctx context.Context, calls []*call) {
-	if slices.ContainsFunc(calls, func(c *call) bool { return c.err != nil && !isReply(c.err) }) {
-		s.reload(ctx)
+	if slices.ContainsFunc(calls, func(c *call) bool { return c.err != nil && !isServerError(c.err) }) {
+		s.reloadSlots(ctx)
 	}
-	if i := slices.IndexFunc(calls, func(c *call) bool { return ofConnection(c.err) }); i >= 0 {
-		s.reconnect(calls[i].name, calls[i].err)
+	if i := slices.IndexFunc(calls, func(c *call) bool { return isConnectionError(c.err) }); i >= 0 {
+		s.closeIdleConns(calls[i].name, calls[i].err)
 	} else if calls[0].err == nil {
 		s.resets.Succeeded()
 	}
 }
 
-// reload makes a cluster client fetch the slot map in the background. By itself go-redis does so
+// reloadSlots makes a cluster client fetch the slot map in the background. By itself go-redis does so
 // only once a minute or after a redirection, and a dead server sends no redirections.
-func (s *Store) reload(ctx context.Context) {
+func (s *Store) reloadSlots(ctx context.Context) {
 	if cluster, ok := s.client.(interface{ ReloadState(context.Context) }); ok {
 		cluster.ReloadState(ctx)
 	}
 }
 
-// reconnect closes the idle connections to the server of a name if err shows that they may be open and
-// useless. go-redis closes only a connection that has failed, so each of the others would cost a call.
-// It does so at most once a second, and after a timeout only if no call has succeeded in the last second.
-func (s *Store) reconnect(name string, err error) {
-	if !ofConnection(err) || !s.resets.Allow(isReply(err)) {
+// closeIdleConns closes the idle connections to the server of the named key if err suggests that they are
+// useless, for example after a failover. go-redis closes a connection only after it has failed, so each stale
+// connection would otherwise cost one call.
+func (s *Store) closeIdleConns(name string, err error) {
+	if !isConnectionError(err) || !s.resets.Allow(isServerError(err)) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
 	client := s.client
-	if cluster, ok := client.(masters); ok {
+	if cluster, ok := client.(clusterClient); ok {
 		if client, err = cluster.MasterForKey(ctx, name); err != nil {
 			return
 		}
 	}
 	stats := client.PoolStats()
 	for range stats.IdleConns {
-		_ = client.Process(ctx, once{redis.NewCmd(ctx, "ping", unsendable{})}) // it is meant to fail
+		_ = client.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // The failure closes the connection.
 	}
 	if stats.PipelineStats == nil {
 		return
 	}
 	for range stats.PipelineStats.IdleConns {
 		pipe := client.Pipeline()
-		_ = pipe.Process(ctx, once{redis.NewCmd(ctx, "ping", unsendable{})}) // only queues
-		_, _ = pipe.Exec(ctx)                                                // it is meant to fail
+		_ = pipe.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // Queuing cannot fail.
+		_, _ = pipe.Exec(ctx)                                                   // The failure closes the connection.
 	}
 }
 
-// ofConnection reports whether connecting again might cure this error.
-func ofConnection(err error) bool {
+// isConnectionError reports whether a new connection might avoid the error.
+func isConnectionError(err error) bool {
 	switch errorCode(err) {
 	case "READONLY", "MASTERDOWN", "LOADING", "NOAUTH":
 		return true
@@ -73,11 +73,11 @@ func ofConnection(err error) bool {
 	return ok && timeout.Timeout() && !neterr.IsNotSent(err) && !neterr.IsOp(err, "dial")
 }
 
-// unsendable is an argument that cannot be encoded. go-redis has no call that closes a pooled connection,
-// but it closes the one on which such a command fails, and sends nothing.
+// unsendable is a command argument that cannot be encoded. go-redis has no method that closes a pooled
+// connection, but it closes the connection on which encoding fails, without sending anything.
 type unsendable struct{}
 
-// MarshalBinary fails.
+// MarshalBinary always fails.
 func (unsendable) MarshalBinary() ([]byte, error) {
 	return nil, errors.New("redisstore: closing an idle connection after a failure")
 }

@@ -2,22 +2,23 @@ package redisstore
 
 import "strings"
 
-// record is a value taken apart. lua/record.lua says what values there are.
+// record holds the fields of a Redis value that the fast path needs. lua/record.lua describes the format.
 type record struct {
-	kind  byte
-	token string
-	keep  int64 // in milliseconds; 0 if it is not done
+	kind      byte
+	owner     string
+	retention int64 // in milliseconds; 0 unless the record is done
 }
 
-// decode is decode of lua/record.lua: it refuses what that refuses.
+// decode parses the Redis value of a record. It must accept exactly the same values as decode in
+// lua/record.lua.
 func decode(value string) (r record, ok bool) {
 	const ownerEnd = len("P|") + 32
 	if len(value) <= ownerEnd || value[1] != '|' || value[ownerEnd] != '|' {
 		return record{}, false
 	}
-	fields := shapes[value[0]]
-	r = record{kind: value[0], token: value[2:ownerEnd]}
-	if fields == "" || !isHex(r.token) {
+	fields := fieldRules[value[0]]
+	r = record{kind: value[0], owner: value[2:ownerEnd]}
+	if fields == "" || !isHex(r.owner) {
 		return record{}, false
 	}
 	rest, more := value[ownerEnd+1:], true
@@ -27,12 +28,12 @@ func decode(value string) (r record, ok bool) {
 			return record{}, false
 		}
 		digits, rest, more = strings.Cut(rest, "|")
-		n, ok := number(digits)
+		n, ok := parseNumber(digits)
 		if !ok || n == 0 && fields[i] == '+' {
 			return record{}, false
 		}
 		if r.kind == 'D' {
-			r.keep = n
+			r.retention = n
 		}
 	}
 	return r, !more
@@ -47,7 +48,7 @@ func isHex(s string) bool {
 	return true
 }
 
-// hexDigits is a table because comparisons are slow on random digits.
+// hexDigits marks the lower-case hex digits. A table lookup is faster than comparisons on random digits.
 var hexDigits = func() (set [256]bool) {
 	for _, c := range "0123456789abcdef" {
 		set[c] = true
@@ -55,16 +56,16 @@ var hexDigits = func() (set [256]bool) {
 	return set
 }()
 
-// shapes describes the numeric fields of each kind of record: + must be positive, 0 may be zero.
-var shapes = [256]string{
+// fieldRules describes the numeric fields of each kind of record: + must be positive, 0 may be zero.
+var fieldRules = [256]string{
 	'P': "00++0", // attempt, runs, lease, attempt retention, fencing token
 	'R': "00+0",  // attempt, runs, attempt retention, fencing token
 	'D': "+",     // retention
 	'X': "0+",    // attempt, retention
 }
 
-// number reads at most 13 digits without leading zeros.
-func number(digits string) (n int64, ok bool) {
+// parseNumber parses a decimal number of at most 13 digits without leading zeros.
+func parseNumber(digits string) (n int64, ok bool) {
 	if digits == "" || len(digits) > 13 || digits[0] == '0' && len(digits) > 1 {
 		return 0, false
 	}

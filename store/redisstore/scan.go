@@ -11,24 +11,23 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// Scan lists records in no particular order. Read "Scans" in the package comment
-// first: a scan can be slow, and may show a record twice. A Store made by
-// [NewJavaCompatible] cannot list its records: the error is Permanent and wraps
-// [errors.ErrUnsupported].
+// Scan lists records in no particular order. Read "Scans" in the package comment first: a scan can be slow,
+// and may show a record twice. A Store made by [NewJavaCompatible] cannot list its records: the error is
+// NotRetryable and wraps [errors.ErrUnsupported].
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	err := q.Validate()
-	p := s.newPlace(q.Limit)
+	p := s.newCursor(q.Limit)
 	if err == nil && q.After != "" {
-		p, err = s.parsePlace(q.After)
+		p, err = s.parseCursor(q.After)
 	}
 	if err != nil {
 		return store.Page{}, fmt.Errorf("redisstore: scan: %w", err)
 	}
 	if s.compat {
-		return store.Page{}, notListed(fmt.Errorf("%w: records that are shared with the Java original cannot be"+
+		return store.Page{}, scanUnsupported(fmt.Errorf("%w: records that are shared with the Java original cannot be"+
 			" listed; call Get with a key", errors.ErrUnsupported))
 	}
-	page, err := s.page(ctx, q, p)
+	page, err := s.readPage(ctx, q, p)
 	if err != nil {
 		return store.Page{}, err
 	}
@@ -38,27 +37,26 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	return page, nil
 }
 
-// What one page asks for at most, so that it takes a bounded time however few
-// records there are among the names of the servers.
+// These limits bound the time that one page of a scan takes, even if few of the server's keys are records.
 const (
-	mostRounds = 16
-	mostStep   = 1024 // buckets or slots in one round
-	mostLooks  = 1000 // records in one round trip
+	maxRounds = 16
+	maxStep   = 1024 // buckets or slots in one round
+	maxGets   = 1000 // records in one round trip
 )
 
-// page makes the page at p, and moves p to the next.
-func (s *Store) page(ctx context.Context, q store.Query, p *place) (store.Page, error) {
-	if err := s.gather(ctx, p, s.beginning(q.Application), q.Limit); err != nil {
+// readPage returns the page of records at the cursor, and advances the cursor.
+func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.Page, error) {
+	if err := s.collectNames(ctx, p, s.namePrefix(q.Application), q.Limit); err != nil {
 		return store.Page{}, err
 	}
 	var page store.Page
-	for part := range slices.Chunk(p.take(q.Limit), mostLooks) {
-		for _, c := range s.looks(ctx, q, part) {
-			r, err := sight(c.result())
+	for part := range slices.Chunk(p.take(q.Limit), maxGets) {
+		for _, c := range s.getRecords(ctx, q, part) {
+			r, err := parseRecord(c.result())
 			if err != nil {
 				return store.Page{}, err
 			}
-			if meets(&r, q) {
+			if matches(&r, q) {
 				r.Key, r.Hashed, _ = s.keyOf(c.name)
 				page.Records = append(page.Records, r)
 			}
@@ -67,83 +65,84 @@ func (s *Store) page(ctx context.Context, q store.Query, p *place) (store.Page, 
 	return page, nil
 }
 
-// gather reads names until there are enough for a page, or until it has read for
-// long enough.
-func (s *Store) gather(ctx context.Context, p *place, beginning string, limit int) error {
+// collectNames reads key names into the cursor until there are enough for a page, the scan has reached its
+// end, or maxRounds rounds have passed.
+func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limit int) error {
 	if err := ctx.Err(); err != nil {
 		return storeError("scan", neterr.NotSent(err))
 	}
-	more := s.keyspace
-	if s.limits.cluster {
-		more = s.slots
+	more := s.scanServer
+	if s.settings.cluster {
+		more = s.scanSlots
 	}
-	there := make(map[string]bool, len(p.names))
+	seen := make(map[string]bool, len(p.names))
 	for _, name := range p.names {
-		there[name] = true
+		seen[name] = true
 	}
 	read, found := 0, 0
-	for round := 0; round < mostRounds && len(p.names) < limit && !p.end; round++ {
+	for round := 0; round < maxRounds && len(p.names) < limit && !p.end; round++ {
 		read += p.step
-		names, err := more(ctx, p, beginning)
+		names, err := more(ctx, p, prefix)
 		if err != nil {
 			return err
 		}
 		for _, name := range names {
-			if _, _, ok := s.keyOf(name); ok && !there[name] {
-				there[name] = true
+			if _, _, ok := s.keyOf(name); ok && !seen[name] {
+				seen[name] = true
 				p.names = append(p.names, name)
 				found++
 			}
 		}
-		p.pace(read, found, limit-len(p.names))
+		p.adjustStep(read, found, limit-len(p.names))
 	}
-	p.pace(read, found, limit)
+	p.adjustStep(read, found, limit)
 	return nil
 }
 
-// looks reads the records with these names, in one round trip if q asks for all,
-// else in two.
-func (s *Store) looks(ctx context.Context, q store.Query, names []string) []*call {
+// getRecords reads the records with the given key names. With a status filter it first reads the values with
+// GET, and runs the script only for those that may match.
+func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) []*call {
 	calls := make([]*call, len(names))
 	for i, name := range names {
-		calls[i] = &call{op: "scan", script: lookScript, name: name}
+		calls[i] = &call{op: "scan", script: getScript, name: name}
 		if q.Status != 0 {
-			calls[i].fast, calls[i].judge = newTextCmd(ctx, "get", name), judgeLook(q.Status)
+			calls[i].fast, calls[i].interpret = newTextCmd(ctx, "get", name), filterByStatus(q.Status)
 		}
 	}
 	s.do(ctx, calls)
 	return calls
 }
 
-// meets reports whether q asks for the record. Its application has been asked for.
-func meets(r *store.Record, q store.Query) bool {
+// matches reports whether the record passes the query's Status and Overdue filters.
+func matches(r *store.Record, q store.Query) bool {
 	return r.Status != 0 && (q.Status == 0 || q.Status == r.Status) && (q.Overdue == 0 || -r.LeaseLeft >= q.Overdue)
 }
 
-// kinds are those of records that may have a status, 0 for what cannot be read.
-var kinds = [...]string{
+// kindsByStatus lists, for each status, the first bytes that a record's value can have. The zero byte stands
+// for a value that cannot be parsed.
+var kindsByStatus = [...]string{
 	store.StatusRunning: "P", store.StatusRetrying: "PR", store.StatusDone: "D", store.StatusDead: "X",
 	store.StatusCorrupt: "\x00",
 }
 
-// judgeLook leaves the values to the script that may be asked for: it is dearer
-// than to read them, and most records are done while most scans are for others.
-func judgeLook(status store.Status) func(*call, string, bool) []int64 {
-	return func(_ *call, met string, found bool) []int64 {
-		r, ok := decode(met)
+// filterByStatus returns an interpret function that reports a record as absent if its value cannot have the
+// status. This saves running the script for the many done records when a scan asks for another status.
+func filterByStatus(status store.Status) func(*call, string, bool) []int64 {
+	return func(_ *call, previous string, found bool) []int64 {
+		r, ok := decode(previous)
 		if !ok {
 			r.kind = 0
 		}
-		if found && strings.IndexByte(kinds[status], r.kind) >= 0 {
+		if found && strings.IndexByte(kindsByStatus[status], r.kind) >= 0 {
 			return nil
 		}
-		return nothing
+		return replyNoRecord
 	}
 }
 
-// nothing is the answer of lua/look.lua about what is not there.
-var nothing = make([]int64, lookFields)
+// replyNoRecord is the reply of lua/get.lua for a key without a record.
+var replyNoRecord = make([]int64, getReplyLen)
 
-func notListed(err error) error {
+func scanUnsupported(err error) error {
 	return &store.Error{Driver: "redisstore", Op: "scan", Class: store.NotRetryable, Err: err}
 }

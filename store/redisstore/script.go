@@ -8,10 +8,10 @@ import (
 
 // script is a Lua script that acts on one record. Its source includes lua/master.lua and lua/record.lua.
 type script struct {
-	source  string
-	sha     string
-	takes   int // how many numeric arguments follow the owner ID
-	answers int // how many numbers the script returns
+	source   string
+	sha      string
+	numArgs  int // how many numeric arguments follow the owner ID
+	replyLen int // how many numbers the script returns
 
 	plain  *script // the variant without script flags, for Redis before 7.0; nil if the script has no flags
 	compat *script // the variant for records that are shared with Java consumers
@@ -23,32 +23,32 @@ const allowOOM = "#!lua flags=allow-oom\n"
 // When the server is out of memory, new claims must fail but running claims must be able to end.
 // The renew and forget scripts need no allowOOM flag, because they write no value.
 var (
-	claimScript    = newScript("", "", lua("compat_claim"), lua("claim"), 3, 3)
-	completeScript = newScript(allowOOM, "", lua("compat_complete"), lua("complete"), 1, 1)
-	prolongScript  = newScript(allowOOM, "", "", lua("restore_retention"), 1, 1)
-	releaseScript  = newScript(allowOOM, "", "", lua("release"), 1, 1)
-	parkScript     = newScript(allowOOM, "", "", lua("dead_letter"), 1, 1)
-	renewScript    = newScript("", "", "", lua("renew"), 0, 1)
-	fenceScript    = newScript("", "", "", lua("fencing_token"), 0, 1)
-	lookScript     = newScript("", "", "", lua("get"), 0, lookFields)
-	forgetScript   = newScript("", lua("forget_prelude"), lua("forget_prelude"), lua("forget"), 0, 1)
-	slotScript     = compile(lua("slot"), 0, 0)
+	claimScript            = newScript("", "", lua("compat_claim"), lua("claim"), 3, 3)
+	completeScript         = newScript(allowOOM, "", lua("compat_complete"), lua("complete"), 1, 1)
+	restoreRetentionScript = newScript(allowOOM, "", "", lua("restore_retention"), 1, 1)
+	releaseScript          = newScript(allowOOM, "", "", lua("release"), 1, 1)
+	deadLetterScript       = newScript(allowOOM, "", "", lua("dead_letter"), 1, 1)
+	renewScript            = newScript("", "", "", lua("renew"), 0, 1)
+	fencingTokenScript     = newScript("", "", "", lua("fencing_token"), 0, 1)
+	getScript              = newScript("", "", "", lua("get"), 0, getReplyLen)
+	forgetScript           = newScript("", lua("forget_prelude"), lua("forget_prelude"), lua("forget"), 0, 1)
+	slotScript             = compile(lua("slot"), 0, 0)
 )
 
 // newScript builds a script and its variants. The Lua code in prelude runs before the record is
 // read; the variant for Java consumers runs compatPrelude at that point instead.
-func newScript(flags, prelude, compatPrelude, body string, takes, answers int) *script {
-	s := compile(flags+lua("master")+prelude+lua("record")+body, takes, answers)
-	s.compat = compile(flags+lua("master")+compatPrelude+lua("record")+lua("compat")+body, takes, answers)
+func newScript(flags, prelude, compatPrelude, body string, numArgs, replyLen int) *script {
+	s := compile(flags+lua("master")+prelude+lua("record")+body, numArgs, replyLen)
+	s.compat = compile(flags+lua("master")+compatPrelude+lua("record")+lua("compat")+body, numArgs, replyLen)
 	if flags != "" {
-		s.plain = newScript("", prelude, compatPrelude, body, takes, answers)
+		s.plain = newScript("", prelude, compatPrelude, body, numArgs, replyLen)
 	}
 	return s
 }
 
-func compile(source string, takes, answers int) *script {
+func compile(source string, numArgs, replyLen int) *script {
 	sum := sha1.Sum([]byte(source))
-	return &script{source: source, sha: hex.EncodeToString(sum[:]), takes: takes, answers: answers}
+	return &script{source: source, sha: hex.EncodeToString(sum[:]), numArgs: numArgs, replyLen: replyLen}
 }
 
 //go:embed lua/*.lua

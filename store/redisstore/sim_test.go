@@ -100,7 +100,7 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 			}
 		}},
 		{"putting the longer keep back over another's", 7, func(r *rules) {
-			r.prolong = strings.Replace(redisstore.ProlongLua, "record.kind == 'D')", "record.token == token)", 1)
+			r.prolong = strings.Replace(redisstore.ProlongLua, "record.kind == 'D')", "record.owner == owner)", 1)
 		}},
 		{"a claim that waits for its copy", 418, func(r *rules) { r.claimWaits = false }},
 		{"a release that waits for its claim", 11, func(r *rules) { r.releaseWaits = false }},

@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-const slots = 16384
+const slotCount = 16384
 
-// slot is the cluster's hash slot of a string without hash tag.
+// slot returns the Redis Cluster hash slot of a string that has no hash tag.
 func slot(s string) int {
 	var crc uint16 // CRC-16/XMODEM
 	for i := 0; i < len(s); i++ {
@@ -21,21 +21,21 @@ func slot(s string) int {
 			}
 		}
 	}
-	return int(crc % slots)
+	return int(crc % slotCount)
 }
 
-// hashTag returns what a cluster hashes of name when that is a part of it: what
-// is between the first { and the first } after it, unless that is nothing.
+// hashTag returns the hash tag of a Redis key name: the text between the first { and the next }. It reports
+// false if there is no such text or the text is empty.
 func hashTag(name string) (tag string, ok bool) {
 	_, rest, _ := strings.Cut(name, "{")
 	tag, _, ok = strings.Cut(rest, "}")
 	return tag, ok && tag != ""
 }
 
-// slotNumbers has for every slot the smallest number whose digits hash to it.
-var slotNumbers = sync.OnceValue(func() *[slots]string {
-	var numbers [slots]string
-	for n, missing := 0, slots; missing > 0; n++ {
+// slotNumbers returns, for every cluster slot, the smallest decimal number that hashes to the slot.
+var slotNumbers = sync.OnceValue(func() *[slotCount]string {
+	var numbers [slotCount]string
+	for n, missing := 0, slotCount; missing > 0; n++ {
 		digits := strconv.Itoa(n)
 		if at := slot(digits); numbers[at] == "" {
 			numbers[at] = digits

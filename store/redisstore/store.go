@@ -19,18 +19,18 @@ import (
 // use and needs no closing. Before you close its client, call [Store.Wait] to let
 // calls in the background finish.
 type Store struct {
-	client  redis.UniversalClient
-	options Options
-	limits  limits
-	compat  bool // records are shared with the Java original
+	client   redis.UniversalClient
+	options  Options
+	settings clientSettings
+	compat   bool // records are shared with the Java original
 
-	noFlags atomic.Bool  // the server knows no script flags; found out by running one
-	fast    atomic.Int32 // what is known of the fast path
+	noFlags  atomic.Bool  // the server has rejected script flags, so it is older than Redis 7.0
+	fastPath atomic.Int32 // whether the server supports the fast path; see fastPathUnknown
 
 	resets     neterr.ResetLimiter
-	rooms      sync.Pool // of empty *[]call
-	lines      lines
-	left       leftClaims
+	callPool   sync.Pool // holds zeroed *[]call buffers
+	batchers   serverBatchers
+	abandoned  abandonedClaims
 	background batcher.Tasks
 }
 
@@ -45,28 +45,27 @@ var (
 // [Store.Check] to test the server.
 func New(client redis.UniversalClient, o Options) (*Store, error) {
 	o = o.withDefaults()
-	l, err := limitsOf(client)
+	l, err := settingsOf(client)
 	if err == nil {
 		err = l.validate(o.MinLease)
 	}
 	if err := errors.Join(err, o.validate()); err != nil {
 		return nil, fmt.Errorf("redisstore: %w", err)
 	}
-	s := &Store{client: client, options: o, limits: l}
-	s.rooms.New = func() any { return new([]call) }
-	s.lines.one, s.lines.byServer = s.newLine(), map[string]*lineTo{}
+	s := &Store{client: client, options: o, settings: l}
+	s.callPool.New = func() any { return new([]call) }
+	s.batchers.fallback, s.batchers.byServer = s.newBatcher(), map[string]*cmdBatcher{}
 	return s, nil
 }
 
-// Wait returns when s has no calls in the background any more: calls whose callers
-// have given up, and releases that wait for them. Call it before you close the client.
-// It takes at most ReadTimeout plus MinLease / 3 after the last call has returned, or
-// after the deadline of a cancelled call. It also waits for calls that you make
-// meanwhile. If ctx ends first, Wait returns its error.
+// Wait blocks until the Store has no background work: calls whose callers have given up, and releases that
+// wait for those calls. Call it before you close the client. It takes at most ReadTimeout plus MinLease / 3
+// after the last call has returned, or after the deadline of a cancelled call. It also waits for calls that
+// you make meanwhile. If ctx ends first, Wait returns its error.
 func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) }
 
-// states are the verdicts of lua/claim.lua; its 0 is not one.
-var states = [...]store.State{
+// claimStates maps the first number in the reply of lua/claim.lua to a state. The number 0 means "not owner".
+var claimStates = [...]store.State{
 	1: store.Claimed, 2: store.Busy, 3: store.Done, 4: store.DeadLettered, 5: store.Corrupt,
 }
 
@@ -74,29 +73,30 @@ var states = [...]store.State{
 // of the same key are handled in their order. If the name of a record holds a value of
 // another Redis type, the answer is Corrupt.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
-	ask(ctx, s, claims, s.claim, func(r *store.Claim, c *call) { r.Result, r.Err = verdict(c.result()) })
+	doEach(ctx, s, claims, s.prepareClaim, func(r *store.Claim, c *call) {
+		r.Result, r.Err = parseClaimResult(c.result())
+	})
 }
 
-// claim makes c the claim of r.
-func (s *Store) claim(ctx context.Context, c *call, r *store.Claim) error {
+func (s *Store) prepareClaim(ctx context.Context, c *call, r *store.Claim) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: claim: %w", err)
 	}
-	lease, horizon := r.Lease.Milliseconds(), r.AttemptRetention.Milliseconds()
-	var text [textSize]byte
+	lease, attemptRetention := r.Lease.Milliseconds(), r.AttemptRetention.Milliseconds()
+	var text [bufferSize]byte
 	name := s.appendName(text[:0], r.Key)
-	value := c.address(name, appendClaim(name, r.Owner, lease, horizon))
-	c.op, c.script, c.patience = "claim", claimScript, r.Linger
-	c.numbers = [3]int64{lease, horizon}
+	value := c.setTarget(name, appendClaim(name, r.Owner, lease, attemptRetention))
+	c.op, c.script, c.linger = "claim", claimScript, r.Linger
+	c.args = [3]int64{lease, attemptRetention}
 	if r.NoTakeOver {
-		c.numbers[2] = 1
+		c.args[2] = 1
 	}
-	c.fast, c.judge = fastClaim(ctx, c.name, value, lease, horizon), judgeClaim
+	c.fast, c.interpret = fastClaim(ctx, c.name, value, lease, attemptRetention), interpretClaim
 	return nil
 }
 
-// verdict reads the answer to a claim.
-func verdict(answer []int64, err error) (store.ClaimResult, error) {
+// parseClaimResult turns the reply of lua/claim.lua into a ClaimResult.
+func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
 	switch {
 	case err != nil && errorCode(err) == "WRONGTYPE":
 		return store.ClaimResult{State: store.Corrupt}, nil
@@ -105,7 +105,7 @@ func verdict(answer []int64, err error) (store.ClaimResult, error) {
 	case answer[0] == 0:
 		return store.ClaimResult{}, store.ErrNotOwner
 	}
-	v := store.ClaimResult{State: at(states[:], answer[0]), ExpiryRestored: answer[2] == 1}
+	v := store.ClaimResult{State: elementOrZero(claimStates[:], answer[0]), ExpiryRestored: answer[2] == 1}
 	switch v.State {
 	case store.Claimed:
 		v.Attempt, v.Runs, v.ExpiryRestored = int(answer[1]), int(answer[2]), false
@@ -115,28 +115,27 @@ func verdict(answer []int64, err error) (store.ClaimResult, error) {
 	return v, nil
 }
 
-// completions are the results of lua/complete.lua.
-var completions = [...]store.CompleteResult{
+// completeResults maps the reply of lua/complete.lua to a CompleteResult.
+var completeResults = [...]store.CompleteResult{
 	1: store.Completed, 2: store.CompletedByOther, 3: store.Late, 4: store.Recreated, 5: store.Repaired,
 }
 
-// Settle ends the claims, all in one round trip (one per server of a cluster). On Redis
-// 7.0 and later it works even when the server's memory is full. A Complete replaces a
-// string that is not a record. A value of another Redis type stays, and Err is Permanent.
+// Settle ends the claims, all in one round trip (one per server of a cluster). On Redis 7.0 and later it works
+// even when the server's memory is full. A Complete replaces a string that is not a record. A value of another
+// Redis type stays, and Err is NotRetryable.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
-	ask(ctx, s, settlements, s.settle, func(t *store.Settlement, c *call) {
+	doEach(ctx, s, settlements, s.prepareSettle, func(t *store.Settlement, c *call) {
 		answer, err := c.result()
 		t.Result, t.Err = 0, err
 		if t.End != store.Complete {
-			t.Err = owned(answer, err)
+			t.Err = ownerError(answer, err)
 		} else if err == nil {
-			t.Result = at(completions[:], answer[0])
+			t.Result = elementOrZero(completeResults[:], answer[0])
 		}
 	})
 }
 
-// settle makes c the end of a claim.
-func (s *Store) settle(ctx context.Context, c *call, t *store.Settlement) error {
+func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement) error {
 	c.op = t.End.String()
 	if err := t.Validate(); err != nil {
 		return fmt.Errorf("redisstore: %s: %w", c.op, err)
@@ -144,40 +143,40 @@ func (s *Store) settle(ctx context.Context, c *call, t *store.Settlement) error 
 	switch t.End {
 	case store.Complete:
 		ms := t.Retention.Milliseconds()
-		var text [textSize]byte
+		var text [bufferSize]byte
 		name := s.appendName(text[:0], t.Key)
-		value := c.address(name, appendDone(name, t.Owner, ms))
-		c.script, c.numbers[0] = completeScript, ms
-		c.fast, c.judge = fastComplete(ctx, c.name, value, ms), judgeComplete
+		value := c.setTarget(name, appendDone(name, t.Owner, ms))
+		c.script, c.args[0] = completeScript, ms
+		c.fast, c.interpret = fastComplete(ctx, c.name, value, ms), interpretComplete
 		return nil
 	case store.DeadLetter:
-		c.script, c.numbers[0] = parkScript, t.Retention.Milliseconds()
+		c.script, c.args[0] = deadLetterScript, t.Retention.Milliseconds()
 	case store.Release:
 		c.script = releaseScript
 		if t.Ran {
-			c.numbers[0] = 1
+			c.args[0] = 1
 		}
 	}
-	c.name, c.token = s.name(t.Key), t.Owner.String()
+	c.name, c.owner = s.name(t.Key), t.Owner.String()
 	return nil
 }
 
-// at is list[i], or the zero value, which means "deliver again", when a script
-// has answered what it never should.
-func at[T any](list []T, i int64) (value T) {
+// elementOrZero returns list[i], or the zero value if a script has returned an index that is out of range.
+// Callers treat a zero result as "deliver again".
+func elementOrZero[T any](list []T, i int64) (value T) {
 	if 0 <= i && i < int64(len(list)) {
 		value = list[i]
 	}
 	return value
 }
 
-// owned turns the answer 0 of a script that acts for the owner into an error.
-func owned(answer []int64, err error) error {
+// ownerError returns err, or ErrNotOwner if a script that checks the owner ID has returned 0.
+func ownerError(answer []int64, err error) error {
 	if err == nil && answer[0] == 0 {
 		return store.ErrNotOwner
 	}
 	return err
 }
 
-// textSize is room for a record's name and value of a usual length.
-const textSize = 256
+// bufferSize is the size of a stack buffer that holds the key name and the value of a typical record.
+const bufferSize = 256

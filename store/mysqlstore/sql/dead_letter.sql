@@ -1,11 +1,10 @@
--- Takes a claim out of circulation for {keep} milliseconds. A repeat changes
--- nothing.
+-- Marks a claimed record as dead for {retention} milliseconds. Repeating the statement changes nothing.
 --
--- Answers: the last insert id is 1 if the record matched, else 0.
+-- Result: the last insert ID is 1 if the row matched, else 0.
 UPDATE {table} SET
 decision = 0 * LAST_INSERT_ID(1),
-expire_time = IF({state} = 'CONSUMING', {now} + {keep}, expire_time),
-keep_ms = IF({state} = 'CONSUMING', {keep}, keep_ms),
+expire_time = IF({state} = 'CONSUMING', {now} + {retention}, expire_time),
+keep_ms = IF({state} = 'CONSUMING', {retention}, keep_ms),
 change_time = IF({state} = 'CONSUMING', {now}, change_time),
-{setParked}
+{setDead}
 WHERE ({owned}) AND {state} IN ('CONSUMING', 'PARKED') AND NOT ({absent})

@@ -1,8 +1,7 @@
--- Draws the next number of the owner. A record that has lost its expiry gets it
--- back.
+-- Issues the next fencing token to the owner of a claim, and restores the record's expiry if it was lost.
 --
--- Answers: the last insert id is the number, or 0 if no record matched.
+-- Result: the last insert ID is the fencing token, or 0 if no row matched.
 UPDATE {table} SET
 fence = LAST_INSERT_ID(GREATEST(fence + 1, {now})),
-expire_time = LEAST(expire_time, {now} + lease_ms + {over})
+expire_time = LEAST(expire_time, {now} + lease_ms + {expiryMargin})
 WHERE ({owned}) AND {state} = 'CONSUMING' AND NOT ({absent})

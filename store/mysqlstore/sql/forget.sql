@@ -1,5 +1,5 @@
--- Removes a record, but not while the lease of a claim is running.
+-- Deletes a record, unless it is a claim whose lease is still running.
 --
--- Answers: the number of rows, 0 or 1.
+-- Result: the number of deleted rows, 0 or 1.
 DELETE FROM {table} WHERE {keys}
 AND NOT ({state} = 'CONSUMING' AND {leaseEnd} > {now} AND NOT ({absent})) AND NOT ({absent})

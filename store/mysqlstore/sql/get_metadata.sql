@@ -1,3 +1,3 @@
--- The notes of some boards, each with its age in milliseconds.
-SELECT {names}, note, GREATEST({now} - change_time, 0)
-FROM {table} WHERE ({boards}) AND topic = '' AND expire_time > {now}
+-- Reads the metadata items of the given groups, each with its age in milliseconds.
+SELECT {keyColumns}, note, GREATEST({now} - change_time, 0)
+FROM {table} WHERE ({groups}) AND topic = '' AND expire_time > {now}

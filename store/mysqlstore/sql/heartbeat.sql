@@ -1,9 +1,9 @@
--- One sign of life of a node, or that an application doubts its records. It is a
--- row with a status of its own, which is no record: nobody else can have its key,
--- because no topic is empty.
+-- Writes a node's heartbeat, or the marker that an application suspects a loss of records. The row cannot collide
+-- with a record, because its topic is empty.
 --
--- decision keeps the number from before for beat.sql, 0 if there was none.
-INSERT INTO {table} ({names}, status, owner, attempts, lease_ms, horizon_ms, keep_ms, fence, change_time, expire_time)
+-- The column fence holds the sequence number. The column decision keeps the previous sequence number for
+-- heartbeat_reply.sql, or 0 if there was none.
+INSERT INTO {table} ({keyColumns}, status, owner, attempts, lease_ms, horizon_ms, keep_ms, fence, change_time, expire_time)
 VALUES ({row})
 ON DUPLICATE KEY UPDATE
 decision = IF(expire_time <= {now}, 0, fence),

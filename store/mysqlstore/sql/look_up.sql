@@ -1,5 +1,5 @@
--- Which of several records are done, and for how many milliseconds. A read-only
--- server knows none: they may have been forgotten since it was the primary.
-SELECT {key}, LEAST(expire_time, {latest}) - {now}
+-- Returns the done records among the given keys, each with its remaining retention in milliseconds. A read-only
+-- server returns no rows, because the records may have been deleted since it was the primary.
+SELECT {uniqueKey}, LEAST(expire_time, {latestExpiry}) - {now}
 FROM {table} WHERE ({keys}) AND {state} = 'CONSUMED' AND NOT ({absent})
 AND NOT (@@read_only OR @@innodb_read_only)

@@ -1,4 +1,3 @@
--- What became of calls that the result of their statement does not answer: one
--- row for each record that is still there.
-SELECT {key}, {state}, owner, attempts, runs, found, decision, fence, {absent}, {leaseEnd} - {now}
+-- Reads the rows of calls whose results the last insert ID and the affected row count did not determine.
+SELECT {uniqueKey}, {state}, owner, attempts, runs, found, decision, fence, {absent}, {leaseEnd} - {now}
 FROM {table} WHERE {keys}

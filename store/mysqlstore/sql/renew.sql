@@ -1,8 +1,7 @@
--- Starts the stored lease of claims anew, lapsed ones included.
+-- Restarts the stored lease of claims, including expired claims that nobody has taken over.
 --
--- Answers: the last insert id is 1 if a record matched, else 0. Several records
--- are read back by read.sql.
+-- Result: the last insert ID is 1 if a row matched, else 0. Several rows are read back with read_back.sql.
 UPDATE {table} SET
 decision = 0 * LAST_INSERT_ID(1),
-expire_time = {now} + lease_ms + {over}
+expire_time = {now} + lease_ms + {expiryMargin}
 WHERE ({owned}) AND {state} = 'CONSUMING' AND NOT ({absent})

@@ -1,5 +1,5 @@
--- Removes records that count as absent still, in the order of their keys, as
--- every statement takes rows: with one that goes by expire_time claims deadlock.
+-- Deletes the given rows if they are still expired. Rows are locked in key order, as in all other statements;
+-- deleting in the order of expire_time would deadlock with claims.
 --
--- Answers: the number of rows.
+-- Result: the number of deleted rows.
 DELETE FROM {table} WHERE ({keys}) AND {absent}

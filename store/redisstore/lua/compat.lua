@@ -1,47 +1,49 @@
--- compat: how every script goes on, after record.lua, when the records are shared with the Java original. It makes
--- of what the original did a record that the rule of the script can judge, and shows the original what the rule
--- writes.
--- KEYS   1 main: all that the original knows. Its value is one of two words:
---          CONSUMING   in flight, expires when the lease ends; parked, expires after keep
---          CONSUMED    done, expires after keep
---        2 record: as in record.lua and in the same slot; a done one is kept for up to MEMORY only
--- A claim of ours expires in main exactly its horizon before it expires in the record. By that it is told from a
--- claim of the original's, which has the same value and no owner.
-local MEMORY = 600000         -- how long it is remembered who completed, and that done was not to be deleted
-local SKEW = 10               -- how far the migration of a slot may move the two expiries apart
-local CLAIM_EXPIRE = 60000    -- the original's default, for a claim of its own that has no expiry
-local DONE_EXPIRE = 86400000  -- the same for done
+-- Runs after record.lua when the records are shared with Java consumers. It turns the value that Java consumers
+-- see into a record for the script that follows, and redefines write and extend to update both Redis keys.
+-- KEYS   1 main key, the only one that Java consumers use. Its value is one of:
+--          CONSUMING   running, expires with the lease; or dead, expires after the retention
+--          CONSUMED    done, expires after the retention
+--        2 companion, in the format of record.lua; for a done record it lives for COMPANION_TTL at most
+-- The main key of a Go claim expires exactly the attempt retention before its companion. Only this tells a
+-- Go claim from a Java claim, which has the same value and no owner ID.
+local COMPANION_TTL = 600000 -- how long the companion of a done record lives, in milliseconds
+local SKEW = 10 -- how far a slot migration may shift the two expiries apart, in milliseconds
+local CLAIM_EXPIRE = 60000 -- the Java default for a claim; used if the main key has no expiry
+local DONE_EXPIRE = 86400000 -- the Java default for a done record; used if the main key has no expiry
 
-local word = redis.call('GET', KEYS[1])
-local left = word and redis.call('PTTL', KEYS[1])
-if left == 0 then word = false end -- it ends within this millisecond
+local main_value = redis.call('GET', KEYS[1])
+local main_ttl = main_value and redis.call('PTTL', KEYS[1])
+if main_ttl == 0 then main_value = false end -- The main key expires within this millisecond.
 
--- held reports whether main shows the claim of the record. A server before 7.2 reads its clock for every PTTL, so
--- the second look is for one that was held up between the first two.
+-- held reports whether the main key still belongs to the claim in the companion. Redis before 7.2 reads its
+-- clock for every PTTL, so the TTL is read once more in case the server stalled between the first two reads.
 local function held()
-  local function shows(ttl) return ttl > record.horizon and math.abs(ttl - record.horizon - left) <= SKEW end
-  return left == -1 or shows(ttl) or shows(redis.call('PTTL', KEYS[2]))
+  local function shows(ttl)
+    return ttl > record.attempt_retention and math.abs(ttl - record.attempt_retention - main_ttl) <= SKEW
+  end
+  return main_ttl == -1 or shows(ttl) or shows(redis.call('PTTL', KEYS[2]))
 end
 
-local foreign = false -- the record stands for what the original wrote
-if word == 'CONSUMED' then
-  foreign = not record or record.kind ~= 'D'
-  if foreign then
-    record = {kind = 'D', token = '', keep = left == -1 and DONE_EXPIRE or left}
+local from_java = false -- true if the record was derived from a value that a Java consumer wrote
+if main_value == 'CONSUMED' then
+  from_java = not record or record.kind ~= 'D'
+  if from_java then
+    record = {kind = 'D', owner = '', retention = main_ttl == -1 and DONE_EXPIRE or main_ttl}
   else
-    record.keep = math.max(record.keep, left)
+    record.retention = math.max(record.retention, main_ttl)
   end
-  raw, ttl = word, left
-elseif word == 'CONSUMING' then
-  foreign = not raw or record and (record.kind == 'R' or record.kind == 'P' and not held())
-  if foreign then
-    record = {kind = 'P', token = '', attempt = 0, runs = 0, lease = left == -1 and CLAIM_EXPIRE or left, horizon = 0, fence = 0}
-    raw, ttl = word, left
-  elseif left == -1 then
-    ttl = left
+  raw, ttl = main_value, main_ttl
+elseif main_value == 'CONSUMING' then
+  from_java = not raw or record and (record.kind == 'R' or record.kind == 'P' and not held())
+  if from_java then
+    local lease = main_ttl == -1 and CLAIM_EXPIRE or main_ttl
+    record = {kind = 'P', owner = '', attempt = 0, runs = 0, lease = lease, attempt_retention = 0, fencing_token = 0}
+    raw, ttl = main_value, main_ttl
+  elseif main_ttl == -1 then
+    ttl = main_ttl
   end
-elseif word then
-  raw, record = word, nil
+elseif main_value then
+  raw, record = main_value, nil
 end
 
 local function clock()
@@ -49,17 +51,18 @@ local function clock()
   return time[1] * 1000 + math.floor(time[2] / 1000)
 end
 
--- A server without memory permits what follows a first write that needs none; so the record comes first here.
+-- The companion is written first: after a first write that needs no memory, a server that is out of memory
+-- allows the script's other writes, too.
 extend = function(life)
-  local now, claim = clock(), record.kind == 'P' and not foreign
-  if not foreign then
-    redis.call('PEXPIREAT', KEYS[2], now + (record.kind == 'D' and math.min(life, MEMORY) or life))
+  local now, claim = clock(), record.kind == 'P' and not from_java
+  if not from_java then
+    redis.call('PEXPIREAT', KEYS[2], now + (record.kind == 'D' and math.min(life, COMPANION_TTL) or life))
   end
-  if claim and not word then
-    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life - record.horizon)
+  if claim and not main_value then
+    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life - record.attempt_retention)
   elseif claim then
-    redis.call('PEXPIREAT', KEYS[1], now + life - record.horizon)
-  elseif left == -1 then
+    redis.call('PEXPIREAT', KEYS[1], now + life - record.attempt_retention)
+  elseif main_ttl == -1 then
     redis.call('PEXPIREAT', KEYS[1], now + life)
   end
 end
@@ -73,9 +76,9 @@ write = function(life, kind, ...)
   elseif kind == 'X' then
     redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life)
   else
-    life = math.ceil(life / 1000) * 1000 -- whole seconds, as the original's SETEX
+    life = math.ceil(life / 1000) * 1000 -- whole seconds, like the SETEX of Java consumers
     redis.call('SET', KEYS[1], 'CONSUMED', 'PXAT', now + life)
-    life = math.min(life, MEMORY)
+    life = math.min(life, COMPANION_TTL)
   end
   redis.call('SET', KEYS[2], table.concat({kind, ...}, '|'), 'PXAT', now + life)
 end

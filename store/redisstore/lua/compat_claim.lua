@@ -1,14 +1,15 @@
--- The usual claims over shared records, before anything else: of a key that is done, and of one that neither side
--- knows. KEYS, ARGV and result are those of compat.lua and claim.lua, which decide on every other.
+-- A shortcut for the two common claims on records that are shared with Java consumers: the key is done, or it
+-- has no record. All other cases fall through to compat.lua and claim.lua, which describe KEYS, ARGV and the result.
 do
-  local word = redis.call('GET', KEYS[1])
-  if word == 'CONSUMED' and redis.call('PTTL', KEYS[1]) > 0 then return {3, 0, 0} end
-  if not word and not redis.call('GET', KEYS[2]) then
-    local token, lease, horizon = ARGV[1], ARGV[2], ARGV[3]
+  local main_value = redis.call('GET', KEYS[1])
+  if main_value == 'CONSUMED' and redis.call('PTTL', KEYS[1]) > 0 then return {3, 0, 0} end
+  if not main_value and not redis.call('GET', KEYS[2]) then
+    local owner, lease, attempt_retention = ARGV[1], ARGV[2], ARGV[3]
     local time = redis.call('TIME')
     local ends = time[1] * 1000 + math.floor(time[2] / 1000) + lease
     redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', ends)
-    redis.call('SET', KEYS[2], 'P|' .. token .. '|1|0|' .. lease .. '|' .. horizon .. '|0', 'PXAT', ends + horizon)
+    redis.call('SET', KEYS[2], 'P|' .. owner .. '|1|0|' .. lease .. '|' .. attempt_retention .. '|0',
+      'PXAT', ends + attempt_retention)
     return {1, 1, 0}
   end
 end

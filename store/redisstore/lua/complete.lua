@@ -1,13 +1,13 @@
--- complete: records that the effect happened, whatever the record says. The longer keep stays.
+-- Marks the key as done, whatever its record says. If the key is already done, the longer retention wins.
 -- KEYS   1 record
--- ARGV   1 token, 2 keep
--- Result what it found, all meaning that the record now says done
---        {1} completed: the caller's own claim, or its own complete
---        {2} already done by somebody else
---        {3} late: released, parked or taken over meanwhile
+-- ARGV   1 owner ID, 2 retention
+-- Result the state that the script found; in every case the key is done afterwards
+--        {1} completed: the caller held the claim, or had already completed it
+--        {2} another owner had already completed the key
+--        {3} late: the claim had been released, dead-lettered or taken over
 --        {4} recreated: there was no record
---        {5} repaired: the value was none of ours
-local token, keep = ARGV[1], tonumber(ARGV[2])
+--        {5} repaired: the value was not a valid record
+local owner, retention = ARGV[1], tonumber(ARGV[2])
 
 local found = 3
 if not raw then
@@ -15,10 +15,10 @@ if not raw then
 elseif not record then
   found = 5
 elseif record.kind == 'D' then
-  found = record.token == token and 1 or 2
-  keep = math.max(keep, record.keep)
-elseif record.kind == 'P' and record.token == token then
+  found = record.owner == owner and 1 or 2
+  retention = math.max(retention, record.retention)
+elseif record.kind == 'P' and record.owner == owner then
   found = 1
 end
-write(keep, 'D', token, keep)
+write(retention, 'D', owner, retention)
 return {found}

@@ -1,4 +1,5 @@
--- forget, before anything else: a value of another type is removed, which every other script leaves alone.
+-- Runs before forget.lua and deletes keys that hold another Redis type than a string. Reading the record would
+-- fail on such a key with WRONGTYPE.
 local dropped = 0
 for _, key in ipairs(KEYS) do
   local value = redis.pcall('GET', key)

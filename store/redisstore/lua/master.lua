@@ -1,6 +1,6 @@
--- master: ends the script on a replica, such as a demoted master, whose data may be stale. A replica refuses every
--- write; this SET changes nothing on a master. It is a command that a server without memory refuses, too, so that
--- such a server still refuses the script's real write.
+-- Ends the script with READONLY on a replica, such as a demoted master, whose data may be stale. The test is a SET
+-- whose condition never holds: a replica refuses it, and a master changes nothing. A server that is out of memory
+-- refuses SET as well, so the test does not count as a first write that would let the real write through.
 -- KEYS   1 any key of the script
 do
   local condition = redis.call('PTTL', KEYS[1]) == -2 and 'XX' or 'NX'

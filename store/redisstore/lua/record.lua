@@ -1,30 +1,30 @@
--- record: how every script begins. Its last key is the record (the only key, but for compat.lua), and its value is
--- one of
---   P|token|attempt|runs|lease|horizon|fence   in flight, expires after lease + horizon
---   R|token|attempt|runs|horizon|fence         released, expires after horizon
---   D|token|keep                               done, expires after keep
---   X|token|attempt|keep                       parked, expires after keep
--- token is 32 lower-case hex digits, of which the last 16 name the message or are zeros; attempt counts the claims that
--- were not given back, runs those that were released after a run; durations are milliseconds, fence 0 means that none
--- was drawn.
--- A value of another type ends the script here: GET raises WRONGTYPE and nothing has changed.
+-- Reads and parses the record; every script about a record includes this file. The record is the script's last key,
+-- and its value has one of these forms:
+--   P|owner|attempt|runs|lease|attempt_retention|fencing_token   claimed, expires after lease + attempt_retention
+--   R|owner|attempt|runs|attempt_retention|fencing_token         released, expires after attempt_retention
+--   D|owner|retention                                            done, expires after retention
+--   X|owner|attempt|retention                                    dead, expires after retention
+-- owner is 32 lower-case hex digits; the last 16 identify the message or are zeros. attempt counts the claims, except
+-- those released before the handler ran. runs counts the claims released after the handler ran. Durations are
+-- milliseconds. fencing_token is 0 if none was issued.
+-- If the key holds another Redis type, GET raises WRONGTYPE and the script ends without a change.
 local raw = redis.call('GET', KEYS[#KEYS])
 local ttl = redis.call('PTTL', KEYS[#KEYS])
 
 local FIELDS = {
-  P = {'attempt', 'runs', 'lease', 'horizon', 'fence'},
-  R = {'attempt', 'runs', 'horizon', 'fence'},
-  D = {'keep'},
-  X = {'attempt', 'keep'},
+  P = {'attempt', 'runs', 'lease', 'attempt_retention', 'fencing_token'},
+  R = {'attempt', 'runs', 'attempt_retention', 'fencing_token'},
+  D = {'retention'},
+  X = {'attempt', 'retention'},
 }
-local MAY_BE_ZERO = {attempt = true, runs = true, fence = true}
+local MAY_BE_ZERO = {attempt = true, runs = true, fencing_token = true}
 
--- decode returns the fields of a value, or nil when no script here would write it.
--- Numbers have at most 13 digits, because Lua writes no more than 14 exactly and scripts add to them.
+-- decode returns the fields of a value, or nil if the value is not a valid record. Numbers have at most 13
+-- digits, because Lua prints only 14 digits exactly and scripts add to the numbers.
 local function decode(value)
-  local kind, token, rest = string.match(value, '^([PRDX])|([0-9a-f]+)|([%d|]+)$')
-  if not kind or #token ~= 32 then return nil end
-  local record, names, i = {kind = kind, token = token}, FIELDS[kind], 0
+  local kind, owner, rest = string.match(value, '^([PRDX])|([0-9a-f]+)|([%d|]+)$')
+  if not kind or #owner ~= 32 then return nil end
+  local record, names, i = {kind = kind, owner = owner}, FIELDS[kind], 0
   for digits in string.gmatch(rest .. '|', '(%d*)|') do
     i = i + 1
     local name, n = names[i], tonumber(digits)
@@ -35,20 +35,20 @@ local function decode(value)
   return i == #names and record or nil
 end
 
--- life is how long the record lives when it has just been written.
+-- life returns the full time to live of a record, in milliseconds.
 local function life(record)
-  if record.kind == 'P' then return record.lease + record.horizon end
-  return record.keep or record.horizon
+  if record.kind == 'P' then return record.lease + record.attempt_retention end
+  return record.retention or record.attempt_retention
 end
 
--- extend starts the life of the record anew.
+-- extend sets the time to live of the record.
 local function extend(life)
   redis.call('PEXPIRE', KEYS[1], life)
 end
 
--- rearm gives the record its expiry back if it has none, or one later than it can have been given
--- (PERSIST, a clock that jumped). It returns 1 if it did, else 0.
-local function rearm(record)
+-- restore_expiry resets the record's time to live if it has none or one that is too long, for example after
+-- PERSIST or a clock jump. It returns 1 if it did so, else 0.
+local function restore_expiry(record)
   local longest = life(record)
   if ttl >= 0 and ttl <= longest then return 0 end
   extend(longest)
@@ -56,7 +56,7 @@ local function rearm(record)
   return 1
 end
 
--- write replaces the record: its fields in order, and how long it lives.
+-- write replaces the record. Its arguments are the time to live and then the fields in order.
 local function write(life, ...)
   redis.call('SET', KEYS[1], table.concat({...}, '|'), 'PX', life)
 end

@@ -1,8 +1,8 @@
--- renew: starts the stored lease anew. It writes no value, so a server that is out of memory permits it.
+-- Restarts the stored lease. It only sets an expiry, which a server that is out of memory still allows.
 -- KEYS   1 record
--- ARGV   1 token
+-- ARGV   1 owner ID
 -- Result {1} renewed
 --        {0} not owner, nothing changed
-if not record or record.kind ~= 'P' or record.token ~= ARGV[1] then return {0} end
+if not record or record.kind ~= 'P' or record.owner ~= ARGV[1] then return {0} end
 extend(life(record))
 return {1}

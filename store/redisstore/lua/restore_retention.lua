@@ -1,11 +1,11 @@
--- prolong: gives done back the longer keep that a complete without a script has just overwritten. A later owner's
--- claim stays as it is.
+-- Restores the longer retention of a done record that a fast-path complete has just overwritten. It does not touch
+-- a newer claim.
 -- KEYS   1 record
--- ARGV   1 token, 2 keep
--- Result {1} done is kept at least that long
---        {0} it had ended, and somebody has claimed the key
-local token, keep = ARGV[1], tonumber(ARGV[2])
+-- ARGV   1 owner ID, 2 retention
+-- Result {1} the key is done for at least that long
+--        {0} the done record had expired and the key has been claimed again
+local owner, retention = ARGV[1], tonumber(ARGV[2])
 if raw and not (record and record.kind == 'D') then return {0} end
-if record and record.keep >= keep then return {1} end
-write(keep, 'D', record and record.token or token, keep)
+if record and record.retention >= retention then return {1} end
+write(retention, 'D', record and record.owner or owner, retention)
 return {1}

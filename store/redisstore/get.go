@@ -10,14 +10,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Get reads the record of k, in one round trip. A record that has lost its expiry is
-// shown with its full duration left. Claims of the Java original have no token and
-// no attempts, and its done records may have no token.
+// Get reads the record of k, in one round trip. A record that has lost its expiry is shown with its full
+// duration left. Claims of the Java original have no owner ID and no attempts, and its done records may have
+// no owner ID.
 func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if err := k.Validate(); err != nil {
 		return store.Record{}, fmt.Errorf("redisstore: get: %w", err)
 	}
-	r, err := sight(s.run(ctx, "get", lookScript, s.name(k), ""))
+	r, err := parseRecord(s.run(ctx, "get", getScript, s.name(k), ""))
 	switch {
 	case err != nil:
 		return store.Record{}, err
@@ -43,25 +43,25 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return err
 	case answer[0] == 2:
 		return store.ErrInFlight
-	case answer[0] == 0 && !c.applied: // else an earlier try has perhaps removed it
+	case answer[0] == 0 && !c.maybeApplied: // Otherwise an earlier try may have removed the record.
 		return store.ErrNoRecord
 	}
 	return nil
 }
 
-// lookFields is how many numbers lua/look.lua answers.
-const lookFields = 12
+// getReplyLen is how many numbers lua/get.lua returns.
+const getReplyLen = 12
 
-// sight reads the answer of lua/look.lua: a record without a key, a zero one for
-// an absent one.
-func sight(answer []int64, err error) (store.Record, error) {
+// parseRecord turns the reply of lua/get.lua into a Record without its key. If there is no record, the result
+// is the zero Record.
+func parseRecord(answer []int64, err error) (store.Record, error) {
 	switch {
 	case errorCode(err) == "WRONGTYPE":
 		return store.Record{Status: store.StatusCorrupt}, nil
 	case err != nil:
 		return store.Record{}, err
 	case answer[0] < 0 || answer[0] > int64(store.StatusCorrupt):
-		return store.Record{}, errors.New("redisstore: look: the script answered an unknown status")
+		return store.Record{}, errors.New("redisstore: get: the script answered an unknown status")
 	}
 	r := store.Record{
 		Status: store.Status(answer[0]), Attempt: int(answer[5]), Runs: int(answer[6]), FencingToken: answer[9],

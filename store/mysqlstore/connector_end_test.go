@@ -259,7 +259,7 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 func TestATransactionThatAChangedRowHasUndoneIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
-	for name, tell := range map[string]bool{"errors are told": true, "errors are not told": false} {
+	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, k := newShop(t, address, telling(tell, connectorTo(t, address, "innodb_snapshot_isolation=1"))), newKey()

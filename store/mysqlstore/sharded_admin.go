@@ -29,7 +29,7 @@ func (s *Sharded) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	page, err := s.shards[i].Scan(ctx, q)
 	switch {
 	case err != nil:
-		return store.Page{}, named(i, err)
+		return store.Page{}, withShard(i, err)
 	case page.Next != "":
 		page.Next = strconv.Itoa(i) + "/" + page.Next
 	case i+1 < len(s.shards):
@@ -52,13 +52,13 @@ func (s *Sharded) Sweep(ctx context.Context, limit int) (int, error) {
 		turn, more := shards[:n], slices.Clone(shards[n:])
 		share := (limit - removed) / n
 		var mu sync.Mutex // guards errs, removed and more
-		together(turn, func(i int) {
+		inParallel(turn, func(i int) {
 			n, err := s.shards[i].Sweep(ctx, share)
 			mu.Lock()
 			defer mu.Unlock()
 			removed += n
 			if err != nil {
-				errs = append(errs, named(i, err))
+				errs = append(errs, withShard(i, err))
 			} else if n == share {
 				more = append(more, i)
 			}
@@ -71,42 +71,42 @@ func (s *Sharded) Sweep(ctx context.Context, limit int) (int, error) {
 // Migrate does [Store.Migrate] for all shards at the same time. If one fails, the
 // others are still migrated. It may be repeated.
 func (s *Sharded) Migrate(ctx context.Context) error {
-	return s.numbered(func(_ int, shard *Store) error { return shard.Migrate(ctx) })
+	return s.forEachShard(func(_ int, shard *Store) error { return shard.Migrate(ctx) })
 }
 
 // Check checks all shards at the same time. Each problem names its shard.
 func (s *Sharded) Check(ctx context.Context) error {
-	return s.numbered(func(_ int, shard *Store) error { return shard.Check(ctx) })
+	return s.forEachShard(func(_ int, shard *Store) error { return shard.Check(ctx) })
 }
 
 // Wait does [Store.Wait] for all shards.
 func (s *Sharded) Wait(ctx context.Context) error {
-	return s.numbered(func(_ int, shard *Store) error { return shard.Wait(ctx) })
+	return s.forEachShard(func(_ int, shard *Store) error { return shard.Wait(ctx) })
 }
 
-func (s *Sharded) numbered(do func(i int, shard *Store) error) error {
+// forEachShard calls do for all shards in parallel, and joins their errors in the order of the shards.
+func (s *Sharded) forEachShard(do func(i int, shard *Store) error) error {
 	errs, shards := make([]error, len(s.shards)), make([]int, len(s.shards))
 	for i := range shards {
 		shards[i] = i
 	}
-	together(shards, func(i int) { errs[i] = located(i, do(i, s.shards[i])) })
+	inParallel(shards, func(i int) { errs[i] = withShardAll(i, do(i, s.shards[i])) })
 	return errors.Join(errs...)
 }
 
-// located has each of the errors joined in err, problems above all, name the
-// shard.
-func located(i int, err error) error {
+// withShardAll adds the shard's number to every error that is joined in err, including each [Problem].
+func withShardAll(i int, err error) error {
 	switch e := err.(type) {
 	case nil:
 		return nil
 	case *Problem:
 		return &Problem{fmt.Sprintf("shard %d: %s", i, e.Field), e.Text, e.Remedy}
 	case *store.Error:
-		return named(i, err)
+		return withShard(i, err)
 	case interface{ Unwrap() []error }:
 		var errs []error
 		for _, joined := range e.Unwrap() {
-			errs = append(errs, located(i, joined))
+			errs = append(errs, withShardAll(i, joined))
 		}
 		return errors.Join(errs...)
 	}

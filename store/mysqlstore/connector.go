@@ -1,0 +1,220 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"strings"
+	"sync/atomic"
+)
+
+// Connector makes transactions faster and safer: pass its result to sql.OpenDB. It
+// wraps the connections of c, the connector of go-sql-driver/mysql or of a wrapper
+// around that, so that [Store.Transact] sees the errors of your statements.
+//
+// A transaction then takes two round trips less. And if your handler hides a deadlock
+// or a lock wait timeout, its further statements fail and everything is rolled back.
+// Without a Connector, such statements can be committed without the earlier ones. Errors
+// that a stored procedure handles stay invisible, so these statements do not fail.
+//
+// The connections behave as those of c, except in [database/sql.Conn.Raw], whose
+// function gets the wrapper. Connections of other drivers are returned unchanged.
+func Connector(c driver.Connector) driver.Connector { return connector{c} }
+
+type connector struct{ driver.Connector }
+
+// Connect opens a connection and wraps it if it supports all the needed driver interfaces.
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if full, ok := conn.(fullConn); ok {
+		return &watchedConn{fullConn: full}, err
+	}
+	return conn, err
+}
+
+// Close closes the wrapped connector if that is an io.Closer.
+func (c connector) Close() error {
+	if closer, ok := c.Connector.(io.Closer); ok {
+		return closer.Close()
+	}
+	return nil
+}
+
+// txState is where a watched connection reports the errors of one transaction. Transact passes it to the
+// connection in the context of BeginTx.
+type txState struct {
+	watched atomic.Bool // the connection comes from Connector and reports errors here
+	failed  atomic.Bool // a statement failed or could not be watched, so a rollback is possible
+	aborted atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
+
+	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil until Transact ends it
+}
+
+type txStateKey struct{}
+
+// maybeRolledBack reports whether the server may have rolled the transaction back.
+func (w *txState) maybeRolledBack() bool { return !w.watched.Load() || w.failed.Load() }
+
+// fullConn lists the interfaces that a connection of go-sql-driver/mysql implements.
+type fullConn interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ConnPrepareContext
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.Pinger
+	driver.SessionResetter
+	driver.Validator
+	driver.NamedValueChecker
+}
+
+// watchedConn wraps a driver connection and reports statement errors to the state of its open transaction. It
+// needs no lock, because database/sql serializes the calls.
+type watchedConn struct {
+	fullConn
+	state            *txState // the state of the open transaction of Transact, or nil
+	txLeftOpen       bool     // a transaction could not be ended, so the connection must not be reused
+	hasUnwatchedStmt bool     // the connection has a prepared statement whose errors are not seen
+}
+
+// observe records an error in the state of the open transaction, and returns the error unchanged.
+func (c *watchedConn) observe(err error) error {
+	if err == nil || c.state == nil || errors.Is(err, driver.ErrSkip) || err == io.EOF {
+		return err
+	}
+	c.state.failed.Store(true)
+	if mayRollBack(err) {
+		c.state.aborted.Store(true)
+	}
+	return err
+}
+
+// checkUsable returns an error if the connection must not execute another statement, because its transaction
+// was aborted or could not be ended.
+func (c *watchedConn) checkUsable() error {
+	if c.txLeftOpen { // An outer driver wrapper may hide IsValid from the pool.
+		return driver.ErrBadConn
+	}
+	if c.state != nil && c.state.aborted.Load() {
+		return errTxAborted
+	}
+	return nil
+}
+
+// errTxAborted is returned to a handler that executes another statement after its transaction was aborted.
+var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
+	" return the error of that statement")
+
+// BeginTx begins a transaction, and watches it if ctx carries a txState.
+func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	if err := c.checkUsable(); err != nil {
+		return nil, err
+	}
+	tx, err := c.fullConn.BeginTx(ctx, o)
+	w, _ := ctx.Value(txStateKey{}).(*txState)
+	if err != nil || w == nil {
+		return tx, err
+	}
+	w.watched.Store(true)
+	w.failed.Store(c.hasUnwatchedStmt)
+	c.state = w
+	return watchedTx{tx, c, w}, nil
+}
+
+// IsValid reports whether the connection may be used again.
+func (c *watchedConn) IsValid() bool { return !c.txLeftOpen && c.fullConn.IsValid() }
+
+// ExecContext executes a statement.
+func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if err := c.checkUsable(); err != nil {
+		return nil, err
+	}
+	c.markUnwatchedIf(mayHideErrors(query))
+	result, err := c.fullConn.ExecContext(ctx, query, args)
+	return result, c.observe(err)
+}
+
+// QueryContext executes a query.
+func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	if err := c.checkUsable(); err != nil {
+		return nil, err
+	}
+	c.markUnwatchedIf(mayHideErrors(query))
+	rows, err := c.fullConn.QueryContext(ctx, query, args)
+	return c.watchRows(rows, err)
+}
+
+// PrepareContext prepares a statement.
+func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	if err := c.checkUsable(); err != nil {
+		return nil, err
+	}
+	stmt, err := c.fullConn.PrepareContext(ctx, query)
+	if err := c.observe(err); err != nil {
+		return nil, err
+	}
+	if full, ok := stmt.(fullStmt); ok {
+		return watchedStmt{full, c, mayHideErrors(query)}, nil
+	}
+	c.hasUnwatchedStmt = true
+	c.markUnwatchedIf(true)
+	return stmt, nil
+}
+
+// markUnwatchedIf records, if the condition holds, that errors of the open transaction may go unseen. Transact
+// then reads the record again before it commits.
+func (c *watchedConn) markUnwatchedIf(unwatched bool) {
+	if unwatched && c.state != nil {
+		c.state.failed.Store(true)
+	}
+}
+
+// mayHideErrors reports whether a statement might catch an error on the server, as stored procedures and
+// MariaDB's compound statements can. A false positive, such as a column named "handler", costs only one query.
+func mayHideErrors(query string) bool {
+	return containsFold(query, "call") || containsFold(query, "handler")
+}
+
+// containsFold reports whether the query contains a lower-case word, ignoring case. It does not copy the
+// query, which may be large.
+func containsFold(query, word string) bool {
+	for i := 0; i+len(word) <= len(query); i++ {
+		if query[i]|0x20 == word[0] && strings.EqualFold(query[i:i+len(word)], word) {
+			return true
+		}
+	}
+	return false
+}
+
+// watchedTx is a driver transaction that ends with the context in its txState, because Commit and Rollback of
+// database/sql take no context.
+type watchedTx struct {
+	driver.Tx
+	conn  *watchedConn
+	state *txState
+}
+
+// Commit commits if Transact has asked for it. If the handler calls Commit, it returns errEnded instead.
+func (t watchedTx) Commit() error {
+	return t.end("COMMIT", func() error {
+		t.conn.txLeftOpen = true
+		return errEnded
+	})
+}
+
+// Rollback rolls the transaction back.
+func (t watchedTx) Rollback() error { return t.end("ROLLBACK", t.Tx.Rollback) }
+
+func (t watchedTx) end(statement string, otherwise func() error) error {
+	t.conn.state = nil
+	ctx := t.state.endCtx.Load()
+	if ctx == nil {
+		return otherwise()
+	}
+	_, err := t.conn.fullConn.ExecContext(*ctx, statement, nil)
+	// After an error, such as an expired context, the transaction may still be open. The next transaction on
+	// this connection would commit it.
+	t.conn.txLeftOpen = err != nil
+	return err
+}

@@ -1,0 +1,80 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql/driver"
+)
+
+// fullStmt lists the interfaces that a prepared statement of go-sql-driver/mysql implements.
+type fullStmt interface {
+	driver.Stmt
+	driver.StmtExecContext
+	driver.StmtQueryContext
+	driver.NamedValueChecker
+}
+
+// watchedStmt is a prepared statement that reports its errors to its watchedConn.
+type watchedStmt struct {
+	fullStmt
+	conn          *watchedConn
+	mayHideErrors bool
+}
+
+// ExecContext executes the statement.
+func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	if err := s.conn.checkUsable(); err != nil {
+		return nil, err
+	}
+	s.conn.markUnwatchedIf(s.mayHideErrors)
+	result, err := s.fullStmt.ExecContext(ctx, args)
+	return result, s.conn.observe(err)
+}
+
+// QueryContext executes the query.
+func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	if err := s.conn.checkUsable(); err != nil {
+		return nil, err
+	}
+	s.conn.markUnwatchedIf(s.mayHideErrors)
+	rows, err := s.fullStmt.QueryContext(ctx, args)
+	return s.conn.watchRows(rows, err)
+}
+
+// fullRows lists the interfaces that a result set of go-sql-driver/mysql implements.
+type fullRows interface {
+	driver.Rows
+	driver.RowsNextResultSet
+	driver.RowsColumnTypeDatabaseTypeName
+	driver.RowsColumnTypeNullable
+	driver.RowsColumnTypePrecisionScale
+	driver.RowsColumnTypeScanType
+}
+
+// watchedRows is a result set that reports its errors to its watchedConn. A query that waits for locks can
+// fail at any row.
+type watchedRows struct {
+	fullRows
+	conn *watchedConn
+}
+
+// watchRows records the error of a query. Inside a watched transaction it wraps the rows, so that errors
+// during reading are recorded, too.
+func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error) {
+	if err != nil || c.state == nil {
+		return rows, c.observe(err)
+	}
+	if full, ok := rows.(fullRows); ok {
+		return &watchedRows{full, c}, nil
+	}
+	c.markUnwatchedIf(true)
+	return rows, nil
+}
+
+// Next reads a row.
+func (r *watchedRows) Next(into []driver.Value) error { return r.conn.observe(r.fullRows.Next(into)) }
+
+// NextResultSet goes to the next result.
+func (r *watchedRows) NextResultSet() error { return r.conn.observe(r.fullRows.NextResultSet()) }
+
+// Close discards the remaining rows, which can also fail.
+func (r *watchedRows) Close() error { return r.conn.observe(r.fullRows.Close()) }

@@ -1,0 +1,117 @@
+package redisstore
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+)
+
+// claimID identifies a claim by the Redis key of its record and its owner ID.
+type claimID struct{ name, owner string }
+
+// abandonedClaims tracks claims that were sent to Redis but whose callers gave up before the reply. Redis may
+// still execute such a claim, so the next claim or release of the same owner waits for it. Otherwise the old
+// claim could arrive after the release and block the key for a whole lease.
+type abandonedClaims struct {
+	count atomic.Int64 // the size of byID, readable without the lock
+
+	mu   sync.Mutex // guards byID and its values
+	byID map[claimID]*abandonedClaim
+}
+
+type abandonedClaim struct {
+	inFlight int           // how many tries of this claim are in flight
+	done     chan struct{} // closed when the last try has finished
+	release  *call         // a release to send afterwards because its caller could not wait; may be nil
+}
+
+// add records that one more try of the claim is in flight without a caller.
+func (l *abandonedClaims) add(o claimID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	claim := l.byID[o]
+	if claim == nil {
+		if l.byID == nil {
+			l.byID = map[claimID]*abandonedClaim{}
+		}
+		claim = &abandonedClaim{done: make(chan struct{})}
+		l.byID[o] = claim
+		l.count.Add(1)
+	}
+	claim.inFlight++
+}
+
+// finish records that one try of the claim has finished. After the last try it returns the postponed release,
+// if there is one.
+func (l *abandonedClaims) finish(o claimID) *call {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	claim := l.byID[o]
+	claim.inFlight--
+	if claim.inFlight > 0 {
+		return nil
+	}
+	delete(l.byID, o)
+	l.count.Add(-1)
+	close(claim.done)
+	return claim.release
+}
+
+// partition splits the calls into those that can be sent now and those that must wait for an abandoned claim.
+func (l *abandonedClaims) partition(calls []*call) (free, waiting []*call) {
+	for _, c := range calls {
+		if l.blocking(c) != nil {
+			waiting = append(waiting, c)
+		} else {
+			free = append(free, c)
+		}
+	}
+	return free, waiting
+}
+
+// blocking returns the abandoned claim that the call must wait for, or nil.
+func (l *abandonedClaims) blocking(c *call) *abandonedClaim {
+	if c.script != claimScript && c.script != releaseScript {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byID[claimID{c.name, c.owner}]
+}
+
+// wait blocks until the call's owner has no abandoned claim in flight. If ctx ends first and the call is a
+// release, the release is saved and sent when the claim has finished.
+func (l *abandonedClaims) wait(ctx context.Context, c *call) error {
+	claim := l.blocking(c)
+	if claim == nil {
+		return nil
+	}
+	select {
+	case <-claim.done:
+		return nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byID[claimID{c.name, c.owner}] == claim && c.script == releaseScript {
+		later := *c // The caller still reads the original call.
+		claim.release = &later
+	}
+	return ctx.Err()
+}
+
+// abandonClaim tracks a claim whose caller has given up. When pending is closed, a background goroutine sends
+// the release that was postponed meanwhile, if there is one.
+func (s *Store) abandonClaim(o claimID, pending <-chan struct{}) {
+	s.abandoned.add(o)
+	s.background.Go(func() {
+		<-pending
+		c := s.abandoned.finish(o)
+		if c == nil {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), s.options.MinLease/3)
+		defer cancel()
+		s.do(ctx, []*call{c}) // If the release fails, the key is free when the lease expires.
+	})
+}

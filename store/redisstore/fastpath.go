@@ -1,0 +1,184 @@
+package redisstore
+
+import (
+	"context"
+	"encoding/hex"
+	"slices"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// The fast path replaces the script of a claim or a complete by one SET command that returns the previous
+// value. If that value does not decide the result, the script runs and reads the record again.
+
+// appendClaim appends the Redis value of a record that is claimed for the first time.
+func appendClaim(value []byte, t store.Owner, lease, attemptRetention int64) []byte {
+	value = hex.AppendEncode(append(value, "P|"...), t[:])
+	value = strconv.AppendInt(append(value, "|1|0|"...), lease, 10)
+	value = strconv.AppendInt(append(value, '|'), attemptRetention, 10)
+	return append(value, "|0"...)
+}
+
+// appendDone appends the Redis value of a done record.
+func appendDone(value []byte, t store.Owner, retention int64) []byte {
+	value = hex.AppendEncode(append(value, "D|"...), t[:])
+	return strconv.AppendInt(append(value, '|'), retention, 10)
+}
+
+// fastCmd is a fast-path command. Result returns the value that the key had before, or [redis.Nil].
+type fastCmd interface {
+	redis.Cmder
+	Result() (string, error)
+}
+
+// fastClaim returns a SET NX command that claims the key if it has no record.
+func fastClaim(ctx context.Context, name, value string, lease, attemptRetention int64) fastCmd {
+	return newRawCmd(ctx, "set", name, value, "nx", "get", "px", lease+attemptRetention)
+}
+
+// fastComplete returns a SET command that overwrites any string value with a done record.
+func fastComplete(ctx context.Context, name, value string, retention int64) fastCmd {
+	return newTextCmd(ctx, "set", name, value, "px", retention, "get")
+}
+
+// interpretClaim turns the value that a fast claim found into the reply of lua/claim.lua, or into nil if the
+// script must decide. A matching owner ID does not prove that the claim still holds: the lease may have
+// expired, or the claim may have been released.
+func interpretClaim(_ *call, previous string, found bool) []int64 {
+	if !found {
+		return replyClaimed
+	}
+	if r, ok := decode(previous); ok && r.kind == 'D' {
+		return replyDone
+	}
+	return nil
+}
+
+// interpretComplete turns the value that a fast complete overwrote into the reply of lua/complete.lua. If that
+// value had a longer retention, the call remembers it so that it can be restored.
+func interpretComplete(c *call, previous string, found bool) []int64 {
+	r, ok := decode(previous)
+	switch own := r.owner == c.owner; {
+	case !found:
+		return replyRecreated
+	case !ok:
+		return replyRepaired
+	case r.kind == 'D':
+		if r.retention > c.args[0] {
+			c.overwrittenRetention = r.retention
+		}
+		if own {
+			return replyCompleted
+		}
+		return replyCompletedByOther
+	case r.kind == 'P' && own:
+		return replyCompleted
+	}
+	return replyLate
+}
+
+// These are the replies of the claim and complete scripts that the fast path can also give.
+var (
+	replyClaimed          = []int64{1, 1, 0}
+	replyDone             = []int64{3, 0, 0}
+	replyCompleted        = []int64{1}
+	replyCompletedByOther = []int64{2}
+	replyLate             = []int64{3}
+	replyRecreated        = []int64{4}
+	replyRepaired         = []int64{5}
+)
+
+// restoreRetention puts back the longer retention of done records that a fast complete has overwritten. Errors
+// are ignored, because the record is then still kept for as long as this caller asked.
+func (s *Store) restoreRetention(ctx context.Context, calls []*call) {
+	var restores []*call
+	for _, c := range calls {
+		if c.overwrittenRetention > 0 {
+			restores = append(restores, &call{
+				op: c.op, script: restoreRetentionScript, name: c.name, owner: c.owner, args: [3]int64{c.overwrittenRetention},
+			})
+		}
+	}
+	if len(restores) > 0 {
+		s.do(ctx, restores)
+	}
+}
+
+// The values of Store.fastPath say whether the server supports the fast path.
+const (
+	fastPathUnknown int32 = iota
+	fastPathProbing
+	fastPathSupported
+	fastPathUnsupported
+)
+
+// selectPath switches the calls to their scripts unless the server supports the fast path. The
+// first caller probes the server; concurrent callers use the scripts until the result is known.
+func (s *Store) selectPath(ctx context.Context, calls []*call) {
+	if !slices.ContainsFunc(calls, func(c *call) bool { return c.fast != nil && !c.lookUp }) {
+		return
+	}
+	if s.fastPath.CompareAndSwap(fastPathUnknown, fastPathProbing) {
+		_ = s.probeFastPath(ctx) // After an error the next call probes again.
+	}
+	if s.fastPath.Load() != fastPathSupported {
+		for _, c := range calls {
+			c.fast = nil
+		}
+	}
+}
+
+// probeFastPath tries the fast-path commands on a test record, in one round trip, and stores whether the
+// server supports them. It returns an error if the replies do not show that.
+func (s *Store) probeFastPath(ctx context.Context) error {
+	const lease, attemptRetention, retention = 60_000, 60_000, 1_000 // milliseconds
+	name, t := s.testKeyName(), store.NewOwner()
+	first := string(appendClaim(nil, t, lease, attemptRetention))
+	second := string(appendClaim(nil, store.NewOwner(), lease, attemptRetention))
+	done := string(appendDone(nil, t, retention))
+	cmds := []*redis.StringCmd{
+		redis.NewStringCmd(ctx, fastClaim(ctx, name, first, lease, attemptRetention).Args()...),
+		redis.NewStringCmd(ctx, fastClaim(ctx, name, second, lease, attemptRetention).Args()...),
+		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...),
+		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...), // GET might read a replica.
+	}
+	pipe := s.client.Pipeline()
+	for _, cmd := range cmds {
+		_ = pipe.Process(ctx, noRetry{cmd}) // Queuing cannot fail.
+	}
+	_, _ = pipe.Exec(ctx) // Each command holds its own error.
+	for i, want := range []string{"", first, first, done} {
+		previous, err := cmds[i].Result()
+		class, _ := classify(err)
+		switch {
+		case err == redis.Nil && want == "", err == nil && previous == want:
+		case err == redis.Nil, err == nil, isServerError(err) && class == store.MaybeApplied:
+			s.fastPath.Store(fastPathUnsupported)
+			return nil
+		default: // For example, the server is still loading its data.
+			s.fastPath.Store(fastPathUnknown)
+			return storeError("check: fast path", err)
+		}
+	}
+	s.fastPath.Store(fastPathSupported)
+	return nil
+}
+
+// inspectFastPath returns advice to upgrade if the server does not support the fast path.
+func (s *Store) inspectFastPath(ctx context.Context) ([]*Problem, error) {
+	if s.compat {
+		return nil, nil
+	}
+	if err := s.probeFastPath(ctx); err != nil || s.fastPath.Load() == fastPathSupported {
+		return nil, err
+	}
+	return []*Problem{{
+		Field:  "SET with NX and GET",
+		Text:   "the server does not take them together, so every claim and complete costs it a script",
+		Remedy: "use Redis 7.0 or later",
+		Advice: true,
+	}}, nil
+}

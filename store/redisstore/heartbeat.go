@@ -1,0 +1,181 @@
+package redisstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	contract "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+)
+
+// Heartbeat returns a reply for the server, or for every master of a cluster that has 64 slots in a row. It
+// asks all masters at the same time and does not retry. Do not use a proxy that sends INFO to changing
+// servers: every heartbeat would look like a failover.
+func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if err := p.Validate(); err != nil {
+		return nil, fmt.Errorf("redisstore: heartbeat: %w", err)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, storeError("heartbeat", neterr.NotSent(err))
+	}
+	shards, err := s.shards(ctx)
+	replies, errs := make([]*store.HeartbeatReply, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, part := range shards {
+		wg.Go(func() { replies[i], errs[i] = s.heartbeat(ctx, part, p) })
+	}
+	wg.Wait()
+	var answered []store.HeartbeatReply
+	for _, b := range replies {
+		if b != nil {
+			answered = append(answered, *b)
+		}
+	}
+	err = errors.Join(append(errs, err)...)
+	if err != nil {
+		s.reloadSlots(ctx)
+	}
+	return answered, err
+}
+
+// shard is a Redis master together with a hash tag that maps to one of its slots. Heartbeat replies identify a
+// shard by that tag, which stays the same after a failover.
+type shard struct {
+	tag    string
+	server string
+	client interface{ Pipeline() redis.Pipeliner }
+}
+
+// slotStride says that every 64th slot is sampled to find the masters of a cluster.
+const slotStride = 64
+
+// shards returns the servers that can lose records independently: the only server, or each master of a
+// cluster.
+func (s *Store) shards(ctx context.Context) ([]shard, error) {
+	cluster, ok := s.client.(clusterClient)
+	if !ok {
+		return []shard{{tag: "pulse", server: s.settings.server, client: s.client}}, nil
+	}
+	var shards []shard
+	seen := map[string]bool{}
+	for at := 0; at < slotCount; at += slotStride {
+		tag := slotNumbers()[at]
+		node, err := cluster.MasterForKey(ctx, tag)
+		if err != nil {
+			return shards, storeError("heartbeat", err)
+		}
+		if server := node.Options().Addr; !seen[server] {
+			seen[server] = true
+			shards = append(shards, shard{tag, server, node})
+		}
+	}
+	return shards, nil
+}
+
+// heartbeat sends the heartbeat to one shard, in one round trip.
+func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) (*store.HeartbeatReply, error) {
+	q := s.newHeartbeatCmds(ctx, at.tag, p)
+	pipe := at.client.Pipeline()
+	for _, cmd := range q.all() {
+		_ = pipe.Process(ctx, noRetry{cmd}) // Queuing cannot fail.
+	}
+	_, _ = pipe.Exec(ctx) // Each command holds its own error.
+	for _, cmd := range q.all() {
+		if errorCode(cmd.Err()) == "ASK" {
+			_ = s.client.Process(ctx, noRetry{cmd}) // The key has moved with its slot; the cluster client follows ASK.
+		}
+	}
+	b, err := q.reply(at)
+	if err != nil {
+		s.closeIdleConns(at.tag, err)
+		return nil, storeError("heartbeat of "+at.server, err)
+	}
+	return b, nil
+}
+
+// heartbeatCmds holds the Redis commands of one heartbeat to one shard. INFO is sent twice, because Redis 6.2
+// accepts only one section per command.
+type heartbeatCmds struct {
+	sequence              *redis.StringCmd
+	markLoss              *redis.StatusCmd // nil unless the heartbeat reports a suspected loss
+	lossTTL               *redis.DurationCmd
+	clock                 *redis.TimeCmd
+	serverInfo, statsInfo *redis.StringCmd
+}
+
+func (s *Store) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
+	name := s.heartbeatPrefix(tag, p.Application)
+	lossKey := name + "doubt"
+	q := heartbeatCmds{
+		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
+			"px", contract.HeartbeatRetention.Milliseconds(), "get"),
+		lossTTL:    redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
+		clock:      redis.NewTimeCmd(ctx, "time"),
+		serverInfo: redis.NewStringCmd(ctx, "info", "server"),
+		statsInfo:  redis.NewStringCmd(ctx, "info", "stats"),
+	}
+	if p.LossSuspected {
+		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", contract.SuspectedLossRetention.Milliseconds())
+	}
+	return q
+}
+
+func (q heartbeatCmds) all() []redis.Cmder {
+	all := []redis.Cmder{q.sequence, q.lossTTL, q.clock, q.serverInfo, q.statsInfo}
+	if q.markLoss != nil {
+		all = slices.Insert(all, 0, redis.Cmder(q.markLoss))
+	}
+	return all
+}
+
+// reply builds the HeartbeatReply from the executed commands.
+func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
+	before, err := q.sequence.Int64()
+	if err == redis.Nil {
+		before, err = 0, nil
+	}
+	for _, cmd := range q.all() {
+		if cmd != redis.Cmder(q.sequence) {
+			err = cmp.Or(err, cmd.Err())
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	fields := parseInfo(q.serverInfo.Val() + q.statsInfo.Val())
+	evicted, _ := strconv.ParseInt(fields["evicted_keys"], 10, 64) // 0 if a managed service hides the field
+	b := &store.HeartbeatReply{
+		Part: at.tag, Server: at.server, Before: before, Run: fields["run_id"], Evicted: evicted, Time: q.clock.Val(),
+		SinceLossSuspected: -1,
+	}
+	if left := q.lossTTL.Val(); left >= 0 {
+		b.SinceLossSuspected = max(0, contract.SuspectedLossRetention-left)
+	}
+	return b, nil
+}
+
+// monitorPrefix returns the prefix of the Redis keys for heartbeats and metadata. A Store that shares records
+// with Java consumers uses a separate prefix, so that these keys cannot collide with theirs.
+func (s *Store) monitorPrefix() string {
+	if s.compat {
+		return "dedup-pulse:"
+	}
+	return s.options.Prefix
+}
+
+// heartbeatPrefix returns the prefix of an application's heartbeat keys. Unlike a record's name it has no
+// colon between the braces.
+func (s *Store) heartbeatPrefix(tag, application string) string {
+	escaped := strings.TrimRight(store.Key{Application: application}.String(), ":")
+	return s.monitorPrefix() + "{" + tag + "}" + escaped + ":"
+}

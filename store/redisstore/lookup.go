@@ -1,0 +1,101 @@
+package redisstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// LookUp reports which keys are done, in one round trip (one per server of a cluster). It sends two read
+// commands for each key and runs no script.
+func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	doEach(ctx, s, queries, s.prepareLookUp, func(q *store.DoneQuery, c *call) {
+		r, err := parseRecord(c.result())
+		q.ExpiresIn, q.Err = 0, err
+		if r.Status == store.StatusDone {
+			q.ExpiresIn = r.ExpiresIn
+		}
+	})
+}
+
+// prepareLookUp builds the call for one query. The script runs only if the server refuses the plain commands.
+func (s *Store) prepareLookUp(ctx context.Context, c *call, q *store.DoneQuery) error {
+	if err := q.Validate(); err != nil {
+		return fmt.Errorf("redisstore: look up: %w", err)
+	}
+	c.op, c.script, c.name = "look up", getScript, s.name(q.Key)
+	c.lookUp, c.fast, c.interpret = true, newGetWithTTL(ctx, c.name), interpretLookUp
+	if s.compat {
+		c.interpret = interpretJavaLookUp
+	}
+	return nil
+}
+
+// getWithTTL is a GETEX command that is sent right after a PTTL of the same key. GETEX without options reads
+// like GET but counts as a write, so a replica never answers it. If the record is rewritten between the two
+// commands, the smaller of the TTL and the record's retention is still never too long.
+type getWithTTL struct {
+	*textCmd
+	ttl *redis.IntCmd
+}
+
+func newGetWithTTL(ctx context.Context, name string) *getWithTTL {
+	return &getWithTTL{newTextCmd(ctx, "getex", name), redis.NewIntCmd(ctx, "pttl", name)}
+}
+
+// Result returns the result of the GETEX, or the error of the PTTL if that has failed.
+func (d *getWithTTL) Result() (string, error) {
+	if err := d.ttl.Err(); err != nil {
+		return "", err
+	}
+	return d.textCmd.Result()
+}
+
+func isGetWithTTL(cmd redis.Cmder) bool {
+	_, ok := cmd.(*getWithTTL)
+	return ok
+}
+
+// insertTTLCommands returns the commands with the PTTL of each getWithTTL inserted before its GETEX.
+func insertTTLCommands(cmds []redis.Cmder) []redis.Cmder {
+	all := make([]redis.Cmder, 0, 2*len(cmds))
+	for _, cmd := range cmds {
+		if d, ok := cmd.(*getWithTTL); ok {
+			all = append(all, noRetry{d.ttl})
+		}
+		all = append(all, cmd)
+	}
+	return all
+}
+
+// interpretLookUp turns a record's value into the reply of lua/get.lua, with only the fields that LookUp
+// reads. A record that is not done is reported as absent.
+func interpretLookUp(c *call, previous string, found bool) []int64 {
+	if r, ok := decode(previous); found && ok && r.kind == 'D' {
+		return replyDoneFor(c.ttl, r.retention)
+	}
+	return replyNoRecord
+}
+
+// interpretJavaLookUp is like interpretLookUp, for the value CONSUMED that Java consumers use.
+func interpretJavaLookUp(c *call, previous string, found bool) []int64 {
+	const retention = 86_400_000 // one day, which lua/compat.lua also gives a done record without an expiry
+	if found && previous == "CONSUMED" {
+		return replyDoneFor(c.ttl, max(c.ttl, retention))
+	}
+	return replyNoRecord
+}
+
+// replyDoneFor returns the reply of lua/get.lua for a done record with left milliseconds to live. If left is
+// negative, because PTTL found no expiry or no record, the full retention is reported.
+func replyDoneFor(left, retention int64) []int64 {
+	answer := make([]int64, getReplyLen)
+	if left < 0 || left > retention {
+		left = retention
+	}
+	answer[0], answer[getReplyLen-1] = int64(store.StatusDone), left
+	return answer
+}

@@ -1,0 +1,94 @@
+package redisstore
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+)
+
+// roundTrip sends the calls once and stores their replies. A single call goes through the batcher, to share a
+// pipeline with other callers; several calls get a pipeline of their own.
+func (s *Store) roundTrip(ctx context.Context, calls []*call, verb string) {
+	if len(calls) == 1 && !s.options.NoPipelining {
+		s.sendBatched(ctx, calls[0], verb)
+		return
+	}
+	cmds := make([]redis.Cmder, len(calls))
+	for i, c := range calls {
+		cmds[i] = s.command(ctx, c, verb)
+	}
+	s.execute(ctx, cmds)
+	for i, c := range calls {
+		s.readReply(c, cmds[i])
+	}
+}
+
+// execute sends the commands in one round trip. Each command holds its own reply or error afterwards.
+func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) {
+	if slices.ContainsFunc(cmds, isGetWithTTL) {
+		cmds = insertTTLCommands(cmds)
+	}
+	if len(cmds) == 1 {
+		_ = s.client.Process(ctx, cmds[0]) // The command holds the error, too.
+		return
+	}
+	pipe := s.client.Pipeline()
+	_ = pipe.BatchProcess(ctx, cmds...) // Queuing cannot fail.
+	_, err := pipe.Exec(ctx)
+	if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
+		for _, cmd := range cmds { // A client hook failed the pipeline without sending it.
+			cmd.SetErr(err)
+		}
+	}
+}
+
+// sendBatched sends one call through the batcher. If the caller gives up after a claim was sent, the claim is
+// tracked as abandoned.
+func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
+	cmd := s.command(ctx, c, verb)
+	pending, err := s.batcherFor(ctx, c.name).Do(ctx, cmd, c.linger)
+	switch {
+	case err == nil:
+		s.readReply(c, cmd)
+	case pending == nil:
+		c.err = neterr.NotSent(err)
+	default:
+		c.err = err
+		if c.script == claimScript {
+			s.abandonClaim(claimID{c.name, c.owner}, pending)
+		}
+	}
+}
+
+// readReply stores the reply of an executed command in its call. A call uses the fast path only once:
+// a retry may find the value that the first try wrote, and only the script handles that case.
+func (s *Store) readReply(c *call, cmd redis.Cmder) {
+	c.needsScript = false
+	if c.fast == nil {
+		c.reply, c.err = cmd.(noRetry).Cmder.(*redis.IntSliceCmd).Result()
+		return
+	}
+	if d, ok := cmd.(*getWithTTL); ok {
+		c.ttl = d.ttl.Val()
+	}
+	previous, err := c.fast.Result()
+	c.fast = nil
+	switch {
+	case err == nil, err == redis.Nil:
+		c.reply, c.err = c.interpret(c, previous, err == nil), nil
+		c.needsScript = c.reply == nil
+	case isServerError(err) && errorCode(err) != "WRONGTYPE":
+		// A server that is out of memory or cannot save refuses every SET, but the script
+		// can still report that a key is done.
+		c.reply, c.err, c.needsScript = nil, nil, true
+		if strings.HasPrefix(err.Error(), "ERR syntax error") {
+			s.fastPath.Store(fastPathUnsupported)
+		}
+	default:
+		c.err = err
+	}
+}

@@ -1,0 +1,144 @@
+package redisstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// clusterClient is the method of a go-redis cluster client that finds the master for a key.
+type clusterClient interface {
+	MasterForKey(context.Context, string) (*redis.Client, error)
+}
+
+// maxKeysInSlot is the most keys that a scan accepts in one cluster slot. Listing that many blocks the server
+// for about a tenth of a second.
+const maxKeysInSlot = 100_000
+
+// scanSlots reads the key names in the next slots of a cluster. Each slot is read atomically from its current
+// master, so failovers and slot migrations do not make the scan miss a key.
+func (s *Store) scanSlots(ctx context.Context, p *cursor, prefix string) ([]string, error) {
+	cluster, ok := s.client.(clusterClient)
+	if !ok {
+		return nil, scanUnsupported(fmt.Errorf("%w: the client has no method MasterForKey; use a *redis.ClusterClient",
+			errors.ErrUnsupported))
+	}
+	first, end := int(p.position), min(int(p.position)+p.step, slotCount)
+	reads := make([]*slotRead, 0, end-first)
+	for at := first; at < end; at++ {
+		tag := s.options.Prefix + "{" + slotNumbers()[at] + "}"
+		reads = append(reads, &slotRead{slot: strconv.Itoa(at), routingKey: tag, prefix: prefix})
+	}
+	if err := s.readSlots(ctx, cluster, slices.Clone(reads)); err != nil {
+		return nil, err
+	}
+	p.position, p.end = uint64(end), end == slotCount
+	var names []string
+	for _, r := range reads {
+		names = append(names, r.names...)
+	}
+	return names, nil
+}
+
+// slotRead is the request to list the key names in one cluster slot, together with its result.
+type slotRead struct {
+	slot       string
+	routingKey string // an unused key name in the slot, which routes the script to the slot's master
+	prefix     string
+	names      []string
+	err        error
+}
+
+// backoffOffset is added to the try number to lengthen the pauses between tries, because the cluster client
+// needs up to 200 ms to learn where a slot has moved.
+const backoffOffset = 5
+
+// readSlots reads the slots, and retries failed reads as often as the client's options allow.
+func (s *Store) readSlots(ctx context.Context, cluster clusterClient, left []*slotRead) error {
+	for try := 0; ; try++ {
+		s.trySlots(ctx, cluster, left)
+		left = slices.DeleteFunc(left, func(r *slotRead) bool { return r.err == nil })
+		if len(left) == 0 {
+			return nil
+		}
+		for _, r := range left {
+			if _, retry := classify(r.err); !retry && errorCode(r.err) != "MOVED" {
+				return storeError("scan", r.err)
+			}
+		}
+		s.reloadSlots(ctx)
+		if try == s.settings.retries || !s.backoff(ctx, try+backoffOffset) {
+			return storeError("scan", left[0].err)
+		}
+	}
+}
+
+// trySlots tries once to read the slots, with one pipeline to each master.
+func (s *Store) trySlots(ctx context.Context, cluster clusterClient, reads []*slotRead) {
+	byMaster := map[*redis.Client][]*slotRead{}
+	for _, r := range reads {
+		node, err := cluster.MasterForKey(ctx, r.routingKey)
+		r.err = err
+		if err == nil {
+			byMaster[node] = append(byMaster[node], r)
+		}
+	}
+	for node, reads := range byMaster {
+		readFrom(ctx, node, reads, "evalsha")
+		missing := func(r *slotRead) bool { return errorCode(r.err) == "NOSCRIPT" }
+		if i := slices.IndexFunc(reads, missing); i >= 0 { // The master does not have the script.
+			readFrom(ctx, node, reads[i:], "eval")
+		}
+		for _, r := range reads {
+			if errorCode(r.err) == "ASK" {
+				r.names, r.err = s.readMoving(ctx, node, r)
+			}
+		}
+	}
+}
+
+// readFrom reads slots from one master without following MOVED or ASK redirections.
+func readFrom(ctx context.Context, master *redis.Client, reads []*slotRead, verb string) {
+	pipe := master.Pipeline()
+	cmds := make([]*redis.StringSliceCmd, len(reads))
+	for i, r := range reads {
+		cmds[i] = r.command(ctx, verb, r.routingKey)
+		_ = pipe.Process(ctx, noRetry{cmds[i]}) // Queuing cannot fail.
+	}
+	_, _ = pipe.Exec(ctx) // Each command holds its own error.
+	for i, r := range reads {
+		r.names, r.err = cmds[i].Result()
+	}
+}
+
+// readMoving reads a migrating slot at its source, then at its target. In this order a key that moves
+// meanwhile is seen at least once.
+func (s *Store) readMoving(ctx context.Context, from *redis.Client, r *slotRead) ([]string, error) {
+	here, seen := r.command(ctx, "eval"), r.command(ctx, "eval", r.routingKey)
+	if err := from.Process(ctx, noRetry{here}); err != nil {
+		return nil, err
+	}
+	if err := s.client.Process(ctx, noRetry{seen}); err != nil { // The cluster client follows ASK.
+		return nil, err
+	}
+	return append(here.Val(), seen.Val()...), nil
+}
+
+// command returns the command that runs lua/slot.lua. With a key, the server redirects the command unless it
+// owns the whole slot; without a key, the server lists whichever keys of the slot it has.
+func (r *slotRead) command(ctx context.Context, verb string, keys ...any) *redis.StringSliceCmd {
+	text := slotScript.sha
+	if verb == "eval" {
+		text = slotScript.source
+	}
+	args := append([]any{verb, text, len(keys)}, keys...)
+	cmd := redis.NewStringSliceCmd(ctx, append(args, r.slot, r.prefix, maxKeysInSlot)...)
+	if len(keys) > 0 {
+		cmd.SetFirstKeyPos(3)
+	}
+	return cmd
+}
