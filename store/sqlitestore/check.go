@@ -14,7 +14,7 @@ import (
 // which it rolls back. It returns nil, or all problems joined.
 func (s *Store) Check(ctx context.Context) error {
 	findings := new(error)
-	err := s.line.do(ctx, &call{op: "check", alone: func(w *writer, now int64) (changed bool, err error) {
+	err := s.queue.do(ctx, &call{op: "check", alone: func(w *writer, now int64) (changed bool, err error) {
 		*findings = w.check(s.options, now)
 		return false, nil
 	}})
@@ -27,21 +27,21 @@ func (s *Store) Check(ctx context.Context) error {
 func (w *writer) check(o Options, now int64) error {
 	ctx := context.Background()
 	if err := errors.Join(checkColumns(ctx, w.conn, o.Table), checkVersion(ctx, w.conn, o.Table)); err != nil {
-		return failed("check", store.NotRetryable, err)
+		return storeError("check", store.NotRetryable, err)
 	}
 	var errs []error
 	want := map[string]string{"FULL": "2", "NORMAL": "1"}
 	for pragma, want := range map[string]string{"journal_mode": "wal", "synchronous": want[o.Synchronous]} {
 		var got string
 		if err := w.conn.QueryRowContext(ctx, `PRAGMA `+pragma).Scan(&got); err != nil {
-			errs = append(errs, failed("check", classify(err), err))
+			errs = append(errs, storeError("check", classify(err), err))
 		} else if got != want {
-			errs = append(errs, failed("check", store.NotRetryable, fmt.Errorf(
+			errs = append(errs, storeError("check", store.NotRetryable, fmt.Errorf(
 				"PRAGMA %s is %s, want %s; open the store again, and find what changes it", pragma, got, want)))
 		}
 	}
 	if err := w.scratch(now); err != nil {
-		errs = append(errs, failed("check", classify(err), err))
+		errs = append(errs, storeError("check", classify(err), err))
 	}
 	return errors.Join(errs...)
 }

@@ -68,7 +68,7 @@ func classifyCommit(err error) store.ErrorClass {
 	}
 }
 
-func failed(op string, class store.ErrorClass, err error) error {
+func storeError(op string, class store.ErrorClass, err error) error {
 	return &store.Error{Driver: "sqlitestore", Op: op, Class: class, Err: err}
 }
 
@@ -90,5 +90,5 @@ func startFailed(op string, err error) error {
 	if remedy := remedies[code]; remedy != "" {
 		err = fmt.Errorf("%w; %s", err, remedy)
 	}
-	return failed(op, class, err)
+	return storeError(op, class, err)
 }

@@ -29,7 +29,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 	page, err := s.digests(ctx, &at, rule.Consumed, at.expires, at.hash, now.Add(store.MaxDuration).UnixMilli(), q.Limit)
 	switch {
 	case err != nil:
-		return nil, "", failed("digests", classify(err), err)
+		return nil, "", storeError("digests", classify(err), err)
 	case len(page) == 0:
 		return nil, q.After, nil
 	}

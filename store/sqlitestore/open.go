@@ -102,7 +102,7 @@ func (s *Store) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.line = &line{writer: w, busy: s.options.BusyTimeout}
+	s.queue = newWriteQueue(w, s.options.BusyTimeout)
 	return nil
 }
 
@@ -160,15 +160,16 @@ func (s *Store) patiently(ctx context.Context, do func() error) error {
 // Close waits for calls that have begun; later calls fail. It gives the connections
 // back and, after [Open], closes the database. A second Close does nothing.
 func (s *Store) Close() error {
-	if first := s.line.close(); !first {
+	wasOpen := s.queue.close()
+	if !wasOpen {
 		return nil
 	}
-	errs := []error{s.line.writer.close()}
+	errs := []error{s.queue.writer.close()}
 	if s.owned {
 		errs = append(errs, s.db.Close())
 	}
 	if err := errors.Join(errs...); err != nil {
-		return failed("close", store.NotApplied, err)
+		return storeError("close", store.NotApplied, err)
 	}
 	return nil
 }

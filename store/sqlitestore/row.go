@@ -1,6 +1,8 @@
 package sqlitestore
 
 import (
+	"database/sql"
+	"errors"
 	"math"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -55,7 +57,25 @@ func (v *values) row() rule.Record {
 
 var maxDuration = store.MaxDuration.Milliseconds()
 
-// arguments are the columns of a row to be written.
-func arguments(r *rule.Record) []any {
-	return []any{r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires}
+// readRow returns the record that findQuery has selected. If there is no row, exists is false and the record zero.
+func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
+	var v values
+	err = row.Scan(v.targets()...)
+	if errors.Is(err, sql.ErrNoRows) {
+		return r, false, nil
+	}
+	if err != nil {
+		return r, false, err
+	}
+	return v.row(), true, nil
+}
+
+// arguments returns the arguments of updateQuery if the row exists, and otherwise those of insertQuery.
+func arguments(s *step, r *rule.Record, exists bool) []any {
+	args := append(make([]any, 0, len(columns)), r.Status, r.Owner[:], r.Attempts, r.Runs,
+		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, s.hash[:])
+	if exists {
+		return args
+	}
+	return append(args, []byte(s.key.Application), []byte(s.key.Topic), []byte(s.key.Tag), []byte(s.key.ID))
 }

@@ -64,7 +64,7 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	x := &scan{store: s, query: q, at: at, now: time.Now().UnixMilli(), left: q.Limit}
 	x.query.Application = store.Key{Application: q.Application}.Bounded().Application
 	if err := x.run(ctx); err != nil {
-		return store.Page{}, failed("scan", classify(err), err)
+		return store.Page{}, storeError("scan", classify(err), err)
 	}
 	return x.page, nil
 }

@@ -18,7 +18,7 @@ type Store struct {
 	options Options
 	db      *sql.DB
 	owned   bool // db was opened here
-	line    *line
+	queue   *writeQueue
 }
 
 var (
@@ -33,7 +33,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		claims[i].Result = store.ClaimResult{}
 	}
-	each(ctx, s.line, claims, func(c *store.Claim) (string, store.Key, *error) { return "claim", c.Key, &c.Err },
+	each(ctx, s.queue, claims, func(c *store.Claim) (string, store.Key, *error) { return "claim", c.Key, &c.Err },
 		(*store.Claim).Validate, (*rule.Record).Claim)
 }
 
@@ -42,14 +42,14 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		settlements[i].Result = 0
 	}
-	each(ctx, s.line, settlements,
+	each(ctx, s.queue, settlements,
 		func(t *store.Settlement) (string, store.Key, *error) { return t.End.String(), t.Key, &t.Err },
 		(*store.Settlement).Validate, (*rule.Record).Settle)
 }
 
 // Renew restarts the stored lease of each claim, in one transaction.
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
-	each(ctx, s.line, renewals, func(n *store.Renewal) (string, store.Key, *error) { return "renew", n.Key, &n.Err },
+	each(ctx, s.queue, renewals, func(n *store.Renewal) (string, store.Key, *error) { return "renew", n.Key, &n.Err },
 		(*store.Renewal).Validate, func(row *rule.Record, n *store.Renewal, now int64) (changed bool) {
 			changed, n.Err = row.Renew(n.Owner, now)
 			return changed
@@ -59,7 +59,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 // each has decide answer every valid element, in one call. about returns the name of an
 // element's step, its key, and where its error belongs. The steps work on copies, because
 // they may still be taken when the caller has gone.
-func each[E any](ctx context.Context, l *line, elements []E, about func(*E) (op string, k store.Key, err *error),
+func each[E any](ctx context.Context, q *writeQueue, elements []E, about func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
 	c, copies := &call{steps: make([]step, 0, len(elements))}, slices.Clone(elements)
 	for i := range elements {
@@ -74,12 +74,12 @@ func each[E any](ctx context.Context, l *line, elements []E, about func(*E) (op 
 	if len(c.steps) == 0 {
 		return
 	}
-	failure := l.do(ctx, c)
+	failure := q.do(ctx, c)
 	for i := range elements {
 		switch op, _, err := about(&elements[i]); {
 		case *err != nil: // invalid
 		case failure != nil:
-			*err = failed(op, store.ErrorClassOf(failure), errors.Unwrap(failure))
+			*err = storeError(op, store.ErrorClassOf(failure), errors.Unwrap(failure))
 		default:
 			elements[i] = copies[i]
 		}
@@ -89,11 +89,11 @@ func each[E any](ctx context.Context, l *line, elements []E, about func(*E) (op 
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if err := invalid("fence", k.ValidateOwned(t)); err != nil {
+	if err := invalid("fencing token", k.ValidateOwned(t)); err != nil {
 		return 0, err
 	}
 	drawn := new(int64) // which is still written when the caller has gone
-	err := s.one(ctx, "fence", k, func(row *rule.Record, now int64) (bool, error) {
+	err := s.one(ctx, "fencing token", k, func(row *rule.Record, now int64) (bool, error) {
 		n, err := row.Draw(t, now)
 		*drawn = n
 		return err == nil, err
@@ -108,7 +108,7 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (i
 func (s *Store) one(ctx context.Context, op string, k store.Key,
 	decide func(*rule.Record, int64) (bool, error)) error {
 	found := new(error) // which is still written when the caller has gone
-	err := s.line.do(ctx, &call{op: op, steps: []step{stepOf(k, func(row *rule.Record, now int64) bool {
+	err := s.queue.do(ctx, &call{op: op, steps: []step{stepOf(k, func(row *rule.Record, now int64) bool {
 		changed, err := decide(row, now)
 		*found = err
 		return changed

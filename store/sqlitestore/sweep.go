@@ -22,7 +22,7 @@ func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	removed := 0
 	for removed < limit {
 		n, most := new(int), min(sweepStep, limit-removed)
-		err := s.line.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
+		err := s.queue.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
 			*n, err = w.sweep(s.options.Table, now, most)
 			return *n > 0, err
 		}})

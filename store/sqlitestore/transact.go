@@ -22,7 +22,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	}
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
-		return store.ClaimResult{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	defer tx.Rollback() // does nothing after the commit
 	x := &transaction{s, tx, stepOf(r.Key, nil), r.Owner}
@@ -54,25 +54,26 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 		return err
 	})
 	if err != nil {
-		return store.ClaimResult{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	row, found, err := x.read(ctx)
 	if err != nil {
-		return store.ClaimResult{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	const unseen = time.Minute // nobody ever sees the claim
 	c := store.Claim{Owner: x.token, Lease: unseen, AttemptRetention: unseen}
-	if changed := row.Claim(&c, time.Now().UnixMilli()); !changed || c.Result.State != store.Claimed {
+	changed := row.Claim(&c, time.Now().UnixMilli())
+	if !changed || c.Result.State != store.Claimed {
 		return c.Result, c.Err
 	}
 	if err := x.write(ctx, &row, found); err != nil {
-		return store.ClaimResult{}, failed("transact", classify(err), err)
+		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	return c.Result, nil
 }
 
 // errUndone is a transaction whose record has gone.
-var errUndone = errors.New("SQLite has rolled the transaction back after an error that the callback did not return:" +
+var errUndone = errors.New("SQLite has rolled the transaction back after an error that the handler did not return:" +
 	" return the errors of your statements")
 
 // complete has the record say done. If the claim is not there any more, what the
@@ -80,14 +81,14 @@ var errUndone = errors.New("SQLite has rolled the transaction back after an erro
 func (x *transaction) complete(ctx context.Context, keep time.Duration) error {
 	row, found, err := x.read(ctx)
 	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.token) {
-		return failed("transact", store.NotApplied, errUndone)
+		return storeError("transact", store.NotApplied, errUndone)
 	}
 	if err == nil {
 		row.Settle(&store.Settlement{Owner: x.token, End: store.Complete, Retention: keep}, time.Now().UnixMilli())
 		err = x.write(ctx, &row, found)
 	}
 	if err != nil {
-		return failed("transact", classify(err), err)
+		return storeError("transact", classify(err), err)
 	}
 	return nil
 }
@@ -102,41 +103,27 @@ func (x *transaction) commit(ctx context.Context) error {
 	if class == store.MaybeApplied {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 		defer cancel()
-		var v values
-		errRead := x.store.db.QueryRowContext(ctx, x.store.named(findQuery), x.step.hash[:]).Scan(v.targets()...)
-		row := v.row()
+		row, _, errRead := x.store.look(ctx, x.step.key)
 		switch {
 		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.token:
 			return nil
-		case errRead == nil, errors.Is(errRead, sql.ErrNoRows):
+		case errRead == nil:
 			class = store.NotApplied
 		}
 	}
-	return failed("transact", class, err)
+	return storeError("transact", class, err)
 }
 
 // read returns the row of the key, a zero one if there is none.
 func (x *transaction) read(ctx context.Context) (row rule.Record, found bool, err error) {
-	var v values
-	err = x.tx.QueryRowContext(ctx, x.store.named(findQuery), x.step.hash[:]).Scan(v.targets()...)
-	if errors.Is(err, sql.ErrNoRows) {
-		return row, false, nil
-	}
-	if err != nil {
-		return row, false, err
-	}
-	return v.row(), true, nil
+	return readRow(x.tx.QueryRowContext(ctx, x.store.named(findQuery), x.step.hash[:]))
 }
 
 func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) error {
-	text, args := insertQuery, arguments(row)
-	args = append(args, x.step.hash[:])
+	query := insertQuery
 	if found {
-		text = updateQuery
-	} else {
-		k := &x.step.key
-		args = append(args, []byte(k.Application), []byte(k.Topic), []byte(k.Tag), []byte(k.ID))
+		query = updateQuery
 	}
-	_, err := x.tx.ExecContext(ctx, x.store.named(text), args...)
+	_, err := x.tx.ExecContext(ctx, x.store.named(query), arguments(&x.step, row, found)...)
 	return err
 }

@@ -109,7 +109,7 @@ func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
 // is taken once the lock is held: of two transactions the later has the later.
 func (w *writer) work(calls []*call) (changed bool, err error) {
 	now := time.Now().UnixMilli()
-	met := make(map[hash]*found, len(calls))
+	met := make(map[store.Digest]*found, len(calls))
 	var order []*found // in which they are written
 	for _, c := range calls {
 		if c.alone != nil {
@@ -148,29 +148,19 @@ type found struct {
 }
 
 func (w *writer) find(s *step) (*found, error) {
-	f := &found{step: s}
-	var v values
-	switch err := w.selectRow.QueryRow(s.hash[:]).Scan(v.targets()...); {
-	case errors.Is(err, sql.ErrNoRows):
-		return f, nil
-	case err != nil:
-		return nil, err
-	}
-	f.row, f.exists = v.row(), true
-	return f, nil
+	row, exists, err := readRow(w.selectRow.QueryRow(s.hash[:]))
+	return &found{step: s, row: row, exists: exists}, err
 }
 
 // write makes the table say what f says. The zero row is one that is not there.
 func (w *writer) write(f *found) (err error) {
-	key := f.step.hash[:]
-	switch k := f.step.key; {
+	switch {
 	case f.row == rule.Record{}:
-		_, err = w.deleteRow.Exec(key)
+		_, err = w.deleteRow.Exec(f.step.hash[:])
 	case f.exists:
-		_, err = w.update.Exec(append(arguments(&f.row), key)...)
+		_, err = w.update.Exec(arguments(f.step, &f.row, true)...)
 	default:
-		_, err = w.insert.Exec(append(arguments(&f.row), key,
-			[]byte(k.Application), []byte(k.Topic), []byte(k.Tag), []byte(k.ID))...)
+		_, err = w.insert.Exec(arguments(f.step, &f.row, false)...)
 	}
 	if err != nil {
 		return fmt.Errorf("write: %w", err)

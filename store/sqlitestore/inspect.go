@@ -2,8 +2,6 @@ package sqlitestore
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -19,7 +17,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	bounded := k.Bounded()
 	row, now, err := s.look(ctx, bounded)
 	if err != nil {
-		return store.Record{}, failed("get", classify(err), err)
+		return store.Record{}, storeError("get", classify(err), err)
 	}
 	if row.Absent(now) {
 		return store.Record{}, store.ErrNoRecord
@@ -31,12 +29,12 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 	for i := range questions {
 		q := &questions[i]
-		if q.ExpiresIn, q.Err = 0, invalid("know", q.Validate()); q.Err != nil {
+		if q.ExpiresIn, q.Err = 0, invalid("look up", q.Validate()); q.Err != nil {
 			continue
 		}
 		row, now, err := s.look(ctx, q.Key.Bounded())
 		if err != nil {
-			q.Err = failed("know", classify(err), err)
+			q.Err = storeError("look up", classify(err), err)
 			continue
 		}
 		q.ExpiresIn = row.Known(now)
@@ -46,16 +44,8 @@ func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
 // look reads the row of a key, a zero one if there is none, and the time.
 func (s *Store) look(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
 	h := rule.Hash(bounded)
-	var v values
-	err = s.db.QueryRowContext(ctx, s.named(findQuery), h[:]).Scan(v.targets()...)
-	now = time.Now().UnixMilli()
-	if errors.Is(err, sql.ErrNoRows) {
-		return rule.Record{}, now, nil
-	}
-	if err != nil {
-		return rule.Record{}, now, err
-	}
-	return v.row(), now, nil
+	row, _, err = readRow(s.db.QueryRowContext(ctx, s.named(findQuery), h[:]))
+	return row, time.Now().UnixMilli(), err
 }
 
 func recordOf(bounded store.Key, row *rule.Record, now int64) store.Record {

@@ -21,11 +21,11 @@ func (s *Store) Heartbeat(_ context.Context, h store.Heartbeat) ([]store.Heartbe
 
 // PutMetadata saves the notes in one transaction, and removes those that have expired.
 func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := invalid("post", rule.ValidateMetadata(notes)); err != nil {
+	if err := invalid("put metadata", rule.ValidateMetadata(notes)); err != nil {
 		return err
 	}
 	notes = slices.Clone(notes) // they may still be saved when the caller has gone
-	return s.line.do(ctx, &call{op: "post", alone: func(w *writer, now int64) (changed bool, err error) {
+	return s.queue.do(ctx, &call{op: "put metadata", alone: func(w *writer, now int64) (changed bool, err error) {
 		ctx := context.WithoutCancel(ctx)
 		_, err = w.conn.ExecContext(ctx, `DELETE FROM `+s.notesTable()+` WHERE expire_time <= ?`, now)
 		for i := 0; i < len(notes) && err == nil; i++ {
@@ -41,7 +41,7 @@ func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
 func (s *Store) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	notes, err := s.notes(ctx, boards)
 	if err != nil {
-		return nil, failed("notes", classify(err), err)
+		return nil, storeError("get metadata", classify(err), err)
 	}
 	return notes, nil
 }

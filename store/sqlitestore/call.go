@@ -1,0 +1,57 @@
+package sqlitestore
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+// call is one request to write to the database. It has either steps or a function that runs alone.
+type call struct {
+	op       string
+	steps    []step
+	alone    func(w *writer, now int64) (changed bool, err error) // runs in a transaction without other calls
+	queuedAt time.Time
+	state    atomic.Int32
+	result   chan error // receives the error of the whole call, or nil
+}
+
+// The states of a call. A waiting call is either started by the writer or cancelled by its caller, never both.
+const (
+	waiting = iota
+	started
+	cancelled
+)
+
+// step is a change of one record. The function decide changes the row in memory and stores the caller's answer.
+type step struct {
+	key    store.Key // bounded
+	hash   store.Digest
+	decide func(row *rule.Record, now int64) (changed bool)
+}
+
+// start marks the call as started. It returns false if the caller has cancelled the call before.
+func (c *call) start() bool {
+	return c.state.CompareAndSwap(waiting, started) || c.state.Load() == started
+}
+
+// cancel keeps a waiting call from ever starting, and returns the error class that its caller must report.
+func (c *call) cancel() store.ErrorClass {
+	if c.state.CompareAndSwap(waiting, cancelled) || c.state.Load() == cancelled {
+		return store.NotApplied
+	}
+	return store.MaybeApplied
+}
+
+// finish passes the outcome of the call to its caller. Only the first outcome counts.
+func (c *call) finish(class store.ErrorClass, err error) {
+	if err != nil {
+		err = storeError(c.op, class, err)
+	}
+	select {
+	case c.result <- err:
+	default:
+	}
+}

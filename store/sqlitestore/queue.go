@@ -1,0 +1,126 @@
+package sqlitestore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+)
+
+// maxSteps is the most record changes that calls may share in one transaction. A larger call runs alone.
+const maxSteps = 1024
+
+var errClosed = errors.New("the store is closed")
+
+// writeQueue lets concurrent calls share one write transaction, because the commit takes most of the time.
+type writeQueue struct {
+	writer      *writer
+	busyTimeout time.Duration // how long a call may wait for the database's write lock
+	batcher     *batcher.Batcher[struct{}, *call]
+	background  batcher.Tasks
+
+	mu     sync.Mutex // guards closed
+	closed bool
+}
+
+func newWriteQueue(w *writer, busyTimeout time.Duration) *writeQueue {
+	q := &writeQueue{writer: w, busyTimeout: busyTimeout}
+	// There is only one write connection, so these limits never allow a second batch, even beside a slow one.
+	limits := batcher.Limits{MaxInFlight: 1, MaxSlow: 1, FullSize: 1, SlowAfter: time.Second, MinTimeout: time.Second}
+	q.batcher = batcher.New[struct{}](limits, &q.background, nil, q.send)
+	return q
+}
+
+// do executes a call and waits for its result, but no longer than until ctx ends.
+func (q *writeQueue) do(ctx context.Context, c *call) error {
+	if err := ctx.Err(); err != nil {
+		return storeError(c.op, store.NotApplied, err)
+	}
+	c.result, c.queuedAt = make(chan error, 1), time.Now()
+	q.mu.Lock()
+	if q.closed {
+		q.mu.Unlock()
+		return storeError(c.op, store.NotRetryable, errClosed)
+	}
+	// The batcher may run a batch in the goroutine that calls Do, and a write cannot be interrupted.
+	// Calling Do in a new goroutine lets the caller return at its deadline.
+	q.background.Go(func() {
+		if _, err := q.batcher.Do(ctx, c, 0); err != nil {
+			c.finish(c.cancel(), err)
+		}
+	})
+	q.mu.Unlock()
+	select {
+	case err := <-c.result:
+		return err
+	case <-ctx.Done():
+		return storeError(c.op, c.cancel(), ctx.Err())
+	}
+}
+
+// close refuses new calls and waits for the earlier ones. It returns false if the queue was closed already.
+func (q *writeQueue) close() bool {
+	q.mu.Lock()
+	wasOpen := !q.closed
+	q.closed = true
+	q.mu.Unlock()
+	_ = q.background.Wait(context.Background()) // fails only when its context ends
+	return wasOpen
+}
+
+// send executes a batch of calls in as few transactions as possible.
+func (q *writeQueue) send(_ context.Context, calls []*call) {
+	for len(calls) > 0 {
+		n, steps := 1, len(calls[0].steps)
+		for n < len(calls) && calls[0].alone == nil && calls[n].alone == nil && steps+len(calls[n].steps) <= maxSteps {
+			steps += len(calls[n].steps)
+			n++
+		}
+		q.transact(calls[:n])
+		calls = calls[n:]
+	}
+}
+
+// transact executes calls in one transaction. If the transaction is rolled back, each call is repeated alone,
+// so that one bad call does not fail the others.
+func (q *writeQueue) transact(calls []*call) {
+	calls = q.begin(calls)
+	if len(calls) == 0 {
+		return
+	}
+	calls = slices.DeleteFunc(calls, func(c *call) bool { return !c.start() })
+	class, err := q.writer.apply(calls)
+	for i, c := range calls {
+		if err == nil || len(calls) == 1 || class == store.MaybeApplied {
+			c.finish(class, err)
+		} else {
+			q.transact(calls[i : i+1])
+		}
+	}
+}
+
+// begin starts a write transaction and returns the calls that still wait for it, or none if no transaction has
+// begun. It polls for the write lock, because SQLite's own busy timeout cannot fail each call at its own time.
+func (q *writeQueue) begin(calls []*call) []*call {
+	for pause := time.Millisecond / 4; ; pause = min(2*pause, 5*time.Millisecond) {
+		err := q.writer.begin()
+		if err == nil {
+			return calls
+		}
+		calls = slices.DeleteFunc(calls, func(c *call) bool {
+			giveUp := !isBusy(err) || time.Since(c.queuedAt) > q.busyTimeout
+			if giveUp {
+				c.finish(classify(err), err)
+			}
+			return giveUp || c.state.Load() == cancelled
+		})
+		if len(calls) == 0 {
+			return nil
+		}
+		time.Sleep(pause)
+	}
+}
