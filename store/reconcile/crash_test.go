@@ -118,10 +118,10 @@ func TestAReconcilerThatDiesAnywhereLeavesNothingThatTheNextDoesNotEnd(t *testin
 						abandon(t, b.store, id)
 					}
 					b.do(ids(2)[0])
-					time.Sleep(lease + reconcile.DefaultOverdue)
+					time.Sleep(lease + defaultOverdue)
 					more = b.passAndDie(t, calls, after)
 					b.redeliver(t)
-					time.Sleep(reconcile.DefaultLease + reconcile.DefaultOverdue)
+					time.Sleep(defaultLease + defaultOverdue)
 					b.passAndDie(t, -1, false) // it lives
 					b.redeliver(t)
 					b.judge(t, 2)
@@ -144,7 +144,7 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 				dice := rand.New(rand.NewPCG(seed, 0))
 				slowly := func(ctx context.Context, k store.Key) (store.Finding, error) {
 					b.mu.Lock()
-					late := time.Duration(dice.Int64N(int64(2 * reconcile.DefaultLease)))
+					late := time.Duration(dice.Int64N(int64(2 * defaultLease)))
 					b.mu.Unlock()
 					found, err := b.Verify(ctx, k)
 					time.Sleep(late) // whatever ctx says, and what it has found grows old

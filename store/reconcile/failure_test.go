@@ -118,7 +118,7 @@ func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
 					t.Errorf("got a retry of a key that may not be free")
 				}
 				f.err = nil
-				time.Sleep(reconcile.DefaultLease + reconcile.DefaultOverdue)
+				time.Sleep(defaultLease + defaultOverdue)
 				if got := passed(t, r); got.Found != 1 || got.Retried+got.Completed+got.Unknown != 1 {
 					t.Errorf("got %+v after the failure, want the key's end", got)
 				}

@@ -51,7 +51,7 @@ func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
 				w.verify = c.verify
 				r := reconciler(t, s, w, reconcile.Options{})
 				abandon(t, s, "A1")
-				time.Sleep(lease + reconcile.DefaultOverdue)
+				time.Sleep(lease + defaultOverdue)
 				c.want.Passes, c.want.Found = 1, 1
 				if got := passed(t, r); got != c.want {
 					t.Errorf("got %+v, want %+v", got, c.want)
@@ -228,10 +228,10 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 		"after a consumer has completed it": func(t *testing.T, s *memstore.Store, _ *world, _ *reconcile.Reconciler) {
 			token := store.NewOwner()
 			take(t, s, "A1", token)
-			if _, err := single.Of(s).Complete(t.Context(), keyOf("A1"), token, reconcile.DefaultRetention); err != nil {
+			if _, err := single.Of(s).Complete(t.Context(), keyOf("A1"), token, defaultRetention); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(reconcile.DefaultRetention)
+			time.Sleep(defaultRetention)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 					if got := passed(t, r); got.Found != 0 {
 						t.Errorf("got %+v at once, want a pause", got)
 					}
-					time.Sleep(reconcile.DefaultOverdue)
+					time.Sleep(defaultOverdue)
 				}
 				w.retry = nil
 				if got := passed(t, r); got.Retried != 1 {

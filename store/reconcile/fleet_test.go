@@ -29,7 +29,7 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 				for _, id := range all {
 					abandon(t, s, id)
 				}
-				time.Sleep(lease + reconcile.DefaultOverdue)
+				time.Sleep(lease + defaultOverdue)
 				var fleet sync.WaitGroup
 				for range 6 {
 					r := reconciler(t, s, w, reconcile.Options{Batch: 500})
@@ -138,7 +138,7 @@ func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) 
 			synctest.Test(t, func(t *testing.T) {
 				s, w := memory(t), newWorld()
 				w.verify = func(context.Context, store.Key) (store.Finding, error) {
-					time.Sleep(reconcile.DefaultLease)
+					time.Sleep(defaultLease)
 					take(t, s, "A1", store.NewOwner())
 					return c.finding, nil
 				}

@@ -20,15 +20,15 @@ func TestOnlyTheLatestKeysAreRemembered(t *testing.T) {
 		r.Remember(10)
 		for range 2 {
 			time.Sleep(time.Hour)
-			if got := passed(t, r); got.Retried != 100 || r.GetMetadata() > 20 {
-				t.Errorf("got %+v and %d notes, want 100 retries and at most 20 notes", got, r.GetMetadata())
+			if got := passed(t, r); got.Retried != 100 || r.Remembered() > 20 {
+				t.Errorf("got %+v and %d notes, want 100 retries and at most 20 notes", got, r.Remembered())
 			}
 		}
 		r.Remember(100)
 		for _, want := range []int64{100, 0, 0} {
 			time.Sleep(time.Hour)
-			if got := passed(t, r); got.Retried != want || got.GivenUp != 100-want || r.GetMetadata() != 100 {
-				t.Errorf("got %+v and %d notes, want %d retries and 100 notes", got, r.GetMetadata(), want)
+			if got := passed(t, r); got.Retried != want || got.GivenUp != 100-want || r.Remembered() != 100 {
+				t.Errorf("got %+v and %d notes, want %d retries and 100 notes", got, r.Remembered(), want)
 			}
 		}
 	})

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,29 +12,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The defaults of [Options].
-const (
-	DefaultOverdue    = 10 * time.Minute
-	DefaultEvery      = time.Minute
-	DefaultBatch      = 100
-	DefaultPerPass    = 1000
-	DefaultLease      = time.Minute
-	DefaultTimeout    = 10 * time.Second
-	DefaultRetention  = 24 * time.Hour
-	DefaultRetryAgain = 3
-)
-
 // The bounds of [Options].
 const (
-	MaxEvery      = 24 * time.Hour
-	MaxPerPass    = 1_000_000
-	MinLease      = 10 * time.Millisecond
-	MaxLease      = time.Hour
-	MaxRetryAgain = 1_000_000
+	maxEvery      = 24 * time.Hour
+	maxPerPass    = 1_000_000
+	minLease      = 10 * time.Millisecond
+	maxLease      = time.Hour
+	maxRetryAgain = 1_000_000
 )
 
-// Options tell a [Reconciler] what to look for and how much at a time. Verifier
-// and Retry are required; zero fields of the rest take the Default constants.
+// Options tell a [Reconciler] what to look for and how much at a time. Verifier and Retry are required; other fields
+// that are zero take their defaults.
 type Options struct {
 	// Verifier looks up whether the work for a key is done. Use the same one as in the
 	// consumers' dedup.Policy.
@@ -48,37 +37,33 @@ type Options struct {
 	// consumer group, or namespace%group. "" means every application in the store.
 	Application string
 
-	// Overdue is how long ago a claim's lease must have ended, 1 ms to
-	// store.MaxDuration. Set it to more than a callback can go on after its lease and
-	// more than the delay of most retries, but well below the horizon.
+	// Overdue is how long ago a claim's lease must have ended, 1 ms to store.MaxDuration; default 10 minutes. Set it
+	// to more than a handler can go on after its lease and more than the delay of most retries, but well below the
+	// consumers' AttemptRetention.
 	Overdue time.Duration
 
-	// Every is the average pause between passes, 1 ms to MaxEvery. Each pause is random,
-	// from half to one and a half of it. Raise it if records share a Redis database with
-	// many other keys, because every pass reads all their names.
+	// Every is the average pause between passes, 1 ms to 24 h; default 1 minute. Each pause is random, from half to
+	// one and a half of Every. Raise it if records share a Redis database with many other keys, because every pass
+	// reads all their names.
 	Every time.Duration
 
-	// Batch is how many records one page of a scan reads, 1 to store.MaxScan. PerPass
-	// is how many overdue records one pass handles, Batch to MaxPerPass. The next pass
-	// continues with the others.
+	// Batch is how many records one page of a scan reads, 1 to store.MaxScan; default 100. PerPass is how many
+	// overdue records one pass handles, Batch to 1,000,000; default 1,000. The next pass continues with the others.
 	Batch, PerPass int
 
-	// Lease is how long the reconciler may hold a claim, MinLease to MaxLease. It
-	// is not renewed.
+	// Lease is how long the reconciler may hold a claim, 10 ms to 1 h; default 1 minute. It is not renewed.
 	Lease time.Duration
 
-	// Timeout limits each call of the store, of Verifier and of Retry, 1 ms to a third
-	// of Lease.
+	// Timeout limits each call of the store, of Verifier and of Retry, 1 ms to a third of Lease; default 10 s.
 	Timeout time.Duration
 
-	// Retention is how long a key that Verifier found done stays done, 1 ms to
-	// store.MaxDuration. Use the Retention of the consumers.
+	// Retention is how long a key that Verifier found done stays done, 1 ms to store.MaxDuration; default 24 h. Use
+	// the Retention of the consumers.
 	Retention time.Duration
 
-	// RetryAgain limits how often Retry succeeds for one key whose work still does not
-	// get done, 1 to MaxRetryAgain. After that, the key is only logged, and still
-	// completed if Verifier finds the work done. The count is in the memory of each
-	// process, for at least the latest 50,000 keys.
+	// RetryAgain limits how often Retry succeeds for one key whose work still does not get done, 1 to 1,000,000;
+	// default 3. After that, the key is only logged, and still completed if Verifier finds the work done. Each
+	// process keeps the count in memory, for at least the latest 50,000 keys.
 	RetryAgain int
 
 	// Logger gets a line for each key that stays unfinished, first as a warning and then
@@ -88,24 +73,18 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	orDefault(&o.Overdue, DefaultOverdue)
-	orDefault(&o.Every, DefaultEvery)
-	orDefault(&o.PerPass, DefaultPerPass)
-	orDefault(&o.Batch, min(DefaultBatch, o.PerPass))
-	orDefault(&o.Lease, DefaultLease)
-	orDefault(&o.Timeout, min(DefaultTimeout, o.Lease/3))
-	orDefault(&o.Retention, DefaultRetention)
-	orDefault(&o.RetryAgain, DefaultRetryAgain)
+	o.Overdue = cmp.Or(o.Overdue, 10*time.Minute)
+	o.Every = cmp.Or(o.Every, time.Minute)
+	o.PerPass = cmp.Or(o.PerPass, 1000)
+	o.Batch = cmp.Or(o.Batch, min(100, o.PerPass))
+	o.Lease = cmp.Or(o.Lease, time.Minute)
+	o.Timeout = cmp.Or(o.Timeout, min(10*time.Second, o.Lease/3))
+	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
+	o.RetryAgain = cmp.Or(o.RetryAgain, 3)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
 	return o
-}
-
-func orDefault[T int | time.Duration](field *T, value T) {
-	if *field == 0 {
-		*field = value
-	}
 }
 
 func (o Options) validate() error {
@@ -123,8 +102,8 @@ func (o Options) validate() error {
 		name           string
 		got, low, high time.Duration
 	}{
-		{"Overdue", o.Overdue, limits.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, MaxEvery},
-		{"Lease", o.Lease, MinLease, MaxLease}, {"Timeout", o.Timeout, time.Millisecond, max(o.Lease, MinLease) / 3},
+		{"Overdue", o.Overdue, limits.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, maxEvery},
+		{"Lease", o.Lease, minLease, maxLease}, {"Timeout", o.Timeout, time.Millisecond, max(o.Lease, minLease) / 3},
 		{"Retention", o.Retention, limits.MinDuration, store.MaxDuration},
 	} {
 		if f.got < f.low || f.got > f.high {
@@ -135,8 +114,8 @@ func (o Options) validate() error {
 		name           string
 		got, low, high int
 	}{
-		{"Batch", o.Batch, 1, store.MaxScan}, {"PerPass", o.PerPass, max(o.Batch, 1), MaxPerPass},
-		{"RetryAgain", o.RetryAgain, 1, MaxRetryAgain},
+		{"Batch", o.Batch, 1, store.MaxScan}, {"PerPass", o.PerPass, max(o.Batch, 1), maxPerPass},
+		{"RetryAgain", o.RetryAgain, 1, maxRetryAgain},
 	} {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %d, want %d to %d (0 takes the default)", f.name, f.got, f.low, f.high)

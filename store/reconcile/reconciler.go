@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // Reconciler handles the overdue claims of one store. Its methods are safe for
@@ -79,7 +79,7 @@ func (r *Reconciler) Run(ctx context.Context) error {
 	defer r.running.Store(false)
 	for ctx.Err() == nil {
 		r.pass(ctx)
-		rest(ctx, jittered(r.options.Every))
+		sleep.For(ctx, sleep.Jitter(r.options.Every))
 	}
 	return nil
 }
@@ -123,15 +123,3 @@ func (r *Reconciler) count(s Stats) (before Stats) {
 	r.stats = s
 	return before
 }
-
-func rest(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
-// jittered is half to one and a half of d.
-func jittered(d time.Duration) time.Duration { return d/2 + rand.N(d) }

@@ -151,7 +151,7 @@ func TestADeathBetweenReleaseAndRetryIsMadeUpForByAnother(t *testing.T) {
 		if got := passed(t, second); got.Found != 0 {
 			t.Errorf("got %+v at once, want nothing overdue", got)
 		}
-		time.Sleep(reconcile.DefaultOverdue)
+		time.Sleep(defaultOverdue)
 		if got := passed(t, second); got.Retried != 1 {
 			t.Errorf("got %+v, want the retry", got)
 		}
@@ -165,7 +165,7 @@ func TestADeathWithAClaimInHandIsMadeUpForByAnother(t *testing.T) {
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
 		abandon(t, s, "A1") // as a reconciler that dies then
-		time.Sleep(lease + reconcile.DefaultOverdue)
+		time.Sleep(lease + defaultOverdue)
 		if got := passed(t, reconciler(t, s, w, reconcile.Options{})); got.Completed != 1 {
 			t.Errorf("got %+v, want the key's end", got)
 		}

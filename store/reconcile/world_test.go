@@ -139,3 +139,10 @@ func record(t *testing.T, s store.Inspector, id string) store.Record {
 	}
 	return r
 }
+
+// The documented defaults of reconcile.Options.
+const (
+	defaultOverdue   = 10 * time.Minute
+	defaultLease     = time.Minute
+	defaultRetention = 24 * time.Hour
+)

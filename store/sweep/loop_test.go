@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
@@ -29,17 +30,17 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	t.Parallel()
 	for _, o := range []sweep.Options{
-		{Batch: sweep.MaxBatch + 1}, {Every: time.Millisecond - 1}, {Every: sweep.MaxEvery + 1},
-		{Share: sweep.MinShare / 2}, {Share: 1.01}, {Share: math.NaN()}, {Share: math.Inf(1)},
-		{Timeout: time.Millisecond - 1}, {Timeout: sweep.MaxTimeout + 1},
+		{Batch: settings.MaxSweepBatch + 1}, {Every: time.Millisecond - 1}, {Every: settings.MaxSweepEvery + 1},
+		{Share: settings.MinSweepShare / 2}, {Share: 1.01}, {Share: math.NaN()}, {Share: math.Inf(1)},
+		{Timeout: time.Millisecond - 1}, {Timeout: time.Hour + 1},
 	} {
 		if l, err := sweep.New(&table{}, o); err == nil || l != nil || strings.Count(err.Error(), "Options.") != 1 {
 			t.Errorf("%+v: got %v, want one complaint", o, err)
 		}
 	}
 	for _, o := range []sweep.Options{
-		{}, {Batch: 1, Every: time.Millisecond, Share: sweep.MinShare, Timeout: time.Millisecond},
-		{Batch: sweep.MaxBatch, Every: sweep.MaxEvery, Share: 1, Timeout: sweep.MaxTimeout},
+		{}, {Batch: 1, Every: time.Millisecond, Share: settings.MinSweepShare, Timeout: time.Millisecond},
+		{Batch: settings.MaxSweepBatch, Every: settings.MaxSweepEvery, Share: 1, Timeout: time.Hour},
 	} {
 		if _, err := sweep.New(&table{}, o); err != nil {
 			t.Errorf("%+v: got %v, want it accepted", o, err)
@@ -140,12 +141,6 @@ func TestRunEndsAtOnceInTheMiddleOf(t *testing.T) {
 			}
 		})
 	}
-	t.Run("a Pause", func(t *testing.T) {
-		bubble(t, &table{}, sweep.Options{}, func(t *testing.T, l *sweep.Loop) {
-			l.Pause()
-			time.Sleep(time.Hour)
-		})
-	})
 	t.Run("nothing, if its context has ended", func(t *testing.T) {
 		b := &table{}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -21,7 +21,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
 const (
@@ -41,8 +41,8 @@ type Index interface {
 
 // Options tune a [Filter]. The zero value works.
 type Options struct {
-	Rate     float64      // share of new keys that may be taken for known ones; 0 means filter.DefaultRate
-	MaxBytes uint64       // largest filter; 0 means filter.DefaultMaxBytes. While one is replaced there are two
+	Rate     float64      // share of new keys that may be taken for known ones; 0 means bloom.DefaultRate
+	MaxBytes uint64       // largest filter; 0 means bloom.DefaultMaxBytes. While one is replaced there are two
 	Logger   *slog.Logger // nil means slog.Default()
 }
 
@@ -73,10 +73,10 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 // are more, it grows. It does no I/O. The error lists all mistakes in the arguments.
 func New(client redis.UniversalClient, name string, index Index, keys uint64, o Options) (*Filter, error) {
 	if o.Rate == 0 {
-		o.Rate = filter.DefaultRate
+		o.Rate = bloom.DefaultRate
 	}
 	if o.MaxBytes == 0 {
-		o.MaxBytes = filter.DefaultMaxBytes
+		o.MaxBytes = bloom.DefaultMaxBytes
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -123,7 +123,7 @@ func (f *Filter) Gauges() []store.Gauge {
 
 // seen adds k to the filters of s.
 func (f *Filter) seen(ctx context.Context, s state, k store.Key) (bool, error) {
-	number := filter.NumberOf(rule.Hash(k.Bounded()))
+	number := bloom.HashKey(k)
 	var old *redis.IntSliceCmd
 	_, err := f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
 		if s.Next != nil {

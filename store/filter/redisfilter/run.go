@@ -14,7 +14,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 const (
@@ -46,13 +48,13 @@ func (f *Filter) Run(ctx context.Context) error {
 	defer func() { <-done }()
 	go func() {
 		defer close(done)
-		for ; ctx.Err() == nil; pages.Rest(ctx, f.every) {
+		for ; ctx.Err() == nil; sleep.For(ctx, f.every) {
 			if err := f.turn(ctx); err != nil && ctx.Err() == nil {
 				f.options.Logger.Warn("redisfilter: the filter could not be looked after; trying again in a minute", "error", err)
 			}
 		}
 	}()
-	for ; ctx.Err() == nil; pages.Rest(ctx, lookTime) {
+	for ; ctx.Err() == nil; sleep.For(ctx, lookTime) {
 		began := time.Now()
 		call, cancel := context.WithTimeout(ctx, viewTime)
 		if s, err := f.look(call); err == nil {
@@ -127,7 +129,7 @@ func (f *Filter) care(ctx context.Context, renew func() error) error {
 			return err
 		}
 		f.options.Logger.Info("redisfilter: filling a new filter", "planned", s.Next.Keys, "bytes", s.Next.Bytes*parts)
-		if !pages.Rest(ctx, startWait) {
+		if !sleep.For(ctx, startWait) {
 			return ctx.Err()
 		}
 	}
@@ -196,7 +198,7 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 	after := ""
 	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error {
 		for _, digest := range page {
-			part, at := g.find(filter.NumberOf(digest))
+			part, at := g.find(bloom.HashDigest(digest))
 			for _, bit := range at {
 				memory[part][bit/8] |= 128 >> (bit % 8)
 			}

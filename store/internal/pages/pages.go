@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // limit is how long the index may take for a page.
@@ -27,7 +28,7 @@ func Read(
 		if err := take(page); err != nil || len(page) < store.MaxScan {
 			return err
 		}
-		if !Rest(ctx, time.Since(began)) {
+		if !sleep.For(ctx, time.Since(began)) {
 			return ctx.Err()
 		}
 	}
@@ -37,16 +38,4 @@ func one(ctx context.Context, index store.Digester, q store.DigestQuery) ([]stor
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return index.Digests(ctx, q)
-}
-
-// Rest waits, and reports whether ctx has not ended meanwhile.
-func Rest(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

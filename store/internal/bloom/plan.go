@@ -1,4 +1,4 @@
-package filter
+package bloom
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ const (
 	leastRate = 1e-6
 )
 
-// Plan returns how many bytes [NewBloom] allocates for so many keys, 1 to 1e12, if a share of rate,
+// Plan returns how many bytes [New] allocates for so many keys, 1 to 1e12, if a share of rate,
 // 0.000001 to below 1, of the keys that were never added may be taken for added ones. At 0.01 that is
 // 1.3 bytes a key, at 0.001 2 and at 0.0001 3. It allocates nothing. Its errors wrap
 // [store.ErrInvalid].

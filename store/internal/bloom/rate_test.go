@@ -1,13 +1,13 @@
 //go:build !race
 
-package filter_test
+package bloom_test
 
 import (
 	"math"
 	"math/rand/v2"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
 // It has one goroutine, so the race detector would only make it slow.
@@ -18,7 +18,7 @@ func TestAFullBloomKeepsItsRate(t *testing.T) {
 		keys uint64
 		rate float64
 	}{{1_000_000, 0.001}, {100_000, 0.01}, {100_000, 0.1}} {
-		f, err := filter.NewBloom(c.keys, c.rate, filter.Options{})
+		f, err := bloom.New(c.keys, c.rate, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // Manager is a [Bloom] that looks after itself: it reads from the store which keys are done, and makes a
@@ -42,9 +43,14 @@ type filters struct{ now, next *planned }
 
 // planned is a filter for so many keys.
 type planned struct {
-	*Bloom
+	*bloom.Filter
 	keys uint64
 }
+
+// Plan returns how many bytes a filter takes for a number of keys, 1 to 1e12, and a false positive rate, 0.000001
+// to below 1. At a rate of 0.01 that is 1.3 bytes a key, at 0.001 2 bytes and at 0.0001 3 bytes. Its errors wrap
+// [store.ErrInvalid].
+func Plan(keys uint64, rate float64) (bytes uint64, err error) { return bloom.Plan(keys, rate) }
 
 // NewManager returns an empty filter for so many keys: as many as the index has at a time. See [Plan] for its
 // memory. If there are more, it grows. The error lists all mistakes in the arguments.
@@ -64,7 +70,7 @@ func NewManager(index store.Digester, keys uint64, o ManagerOptions) (*Manager, 
 }
 
 func (k *Manager) make(keys uint64) (*planned, error) {
-	f, err := NewBloom(keys, k.options.Rate, Options{MaxBytes: k.options.MaxBytes})
+	f, err := bloom.New(keys, k.options.Rate, k.options.MaxBytes)
 	return &planned{f, keys}, err
 }
 
@@ -79,7 +85,7 @@ func (k *Manager) use(f *planned) {
 // Seen adds a key, and reports whether it may have been added before. It never waits.
 func (k *Manager) Seen(key store.Key) bool {
 	f := k.filters.Load()
-	number := f.now.Number(key)
+	number := bloom.HashKey(key)
 	if f.next != nil {
 		f.next.Add(number)
 	}
@@ -94,7 +100,7 @@ func (k *Manager) Seen(key store.Key) bool {
 // cannot be read, Run tries again after ManagerOptions.Every. Run returns an error if it is running already.
 func (k *Manager) Run(ctx context.Context) error {
 	if !k.running.CompareAndSwap(false, true) {
-		return errors.New("filter: the keeper is running already: call Run only once")
+		return errors.New("filter: the manager is running already: call Run only once")
 	}
 	defer k.running.Store(false)
 	for {
@@ -103,7 +109,7 @@ func (k *Manager) Run(ctx context.Context) error {
 			return nil
 		}
 		k.note(ctx, err)
-		if !pages.Rest(ctx, k.options.Every) {
+		if !sleep.For(ctx, k.options.Every) {
 			return nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -126,7 +127,7 @@ func TestAKeeperLearnsFromTheIndex(t *testing.T) {
 			t.Errorf("%d of 100 keys are new the second time, want none", n)
 		}
 		x.complete(1000, 25_000) // by another process
-		time.Sleep(filter.DefaultEvery)
+		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n := unseen(k, 1000, 25_000); n != 0 {
 			t.Errorf("%d keys of another process are unknown a minute later, want none", n)
@@ -181,7 +182,7 @@ func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := k.Stats(); got.Planned != 15_000 || got.Fill > 0.8 || got.Rebuild != 0 || got.Rate > filter.DefaultRate {
+		if got := k.Stats(); got.Planned != 15_000 || got.Fill > 0.8 || got.Rebuild != 0 || got.Rate > bloom.DefaultRate {
 			t.Errorf("got %+v, want a filter for 1.5 times the 10000 records", got)
 		}
 		if n := unseen(k, 0, 10_000) + unseen(k, 20_000, 1); n != 0 {
@@ -314,4 +315,8 @@ func wantLines(t *testing.T, log string, want ...string) {
 			return
 		}
 	}
+}
+
+func key(i int) store.Key {
+	return store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: strconv.Itoa(i)}
 }

@@ -1,4 +1,4 @@
-package filter_test
+package bloom_test
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -20,17 +20,17 @@ func TestPlanIsWhatABloomTakes(t *testing.T) {
 		rate     float64
 		overhead float64 // at most, beside theory
 	}{{1_000_000, 0.01, 1.12}, {1_000_000, 0.001, 1.12}, {10_000_000, 0.0001, 1.3}, {1, 0.5, math.Inf(1)}} {
-		bytes, err := filter.Plan(c.keys, c.rate)
+		bytes, err := bloom.Plan(c.keys, c.rate)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := float64(bytes) / theory(float64(c.keys), c.rate); got > c.overhead {
 			t.Errorf("%d keys at %v: got %.3f times the memory of theory, want %v", c.keys, c.rate, got, c.overhead)
 		}
-		if f, err := filter.NewBloom(c.keys, c.rate, filter.Options{MaxBytes: bytes}); err != nil || f.Size() != bytes {
+		if f, err := bloom.New(c.keys, c.rate, bytes); err != nil || f.Size() != bytes {
 			t.Errorf("%d keys at %v: got %v, want a filter of %d bytes", c.keys, c.rate, err, bytes)
 		}
-		_, err = filter.NewBloom(c.keys, c.rate, filter.Options{MaxBytes: bytes - 1})
+		_, err = bloom.New(c.keys, c.rate, bytes-1)
 		if !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("%d keys at %v with a byte less allowed: got %v, want ErrInvalid", c.keys, c.rate, err)
 		}
@@ -54,26 +54,25 @@ func TestAbsurdSizesAreRefused(t *testing.T) {
 		"above the default limit":     {200_000_000, 0.001, 0},
 		"a limit beyond all machines": {1, 0.001, math.MaxUint64},
 	} {
-		f, err := filter.NewBloom(c.keys, c.rate, filter.Options{MaxBytes: c.most})
+		f, err := bloom.New(c.keys, c.rate, c.most)
 		if f != nil || !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("%s: got %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-func TestTheColumnKeyHashHasTheNumberOfTheKey(t *testing.T) {
+func TestTheColumnKeyHashHasTheHashOfTheKey(t *testing.T) {
 	t.Parallel()
-	var f *filter.Bloom
 	long := key(1)
 	long.ID = string(make([]byte, 1000))
 	for _, k := range []store.Key{key(1), long} {
-		if got := filter.NumberOf(rule.Hash(k.Bounded())); got != f.Number(k) {
-			t.Errorf("got %x, want %x", got, f.Number(k))
+		if got := bloom.HashDigest(rule.Hash(k.Bounded())); got != bloom.HashKey(k) {
+			t.Errorf("got %x, want %x", got, bloom.HashKey(k))
 		}
 	}
 	known := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
-	if got := f.Number(known); got != 0x0448282d586d0fbf {
-		t.Errorf("got %x, want the first bytes of key_hash: saved filters would be worthless", got)
+	if got := bloom.HashKey(known); got != 0x0448282d586d0fbf {
+		t.Errorf("got %x, want the first bytes of key_hash", got)
 	}
 }
 
@@ -81,7 +80,7 @@ func TestTheColumnKeyHashHasTheNumberOfTheKey(t *testing.T) {
 func TestABlockIsACacheLine(t *testing.T) {
 	t.Parallel()
 	for keys := uint64(1); keys < 1_000_000; keys += 1 + keys/8 {
-		f, err := filter.NewBloom(keys, 0.001, filter.Options{})
+		f, err := bloom.New(keys, 0.001, 0)
 		if err != nil || f.Offset() != 0 {
 			t.Fatalf("%d keys: got %v, blocks begin %d bytes into a cache line, want 0", keys, err, f.Offset())
 		}

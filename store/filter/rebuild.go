@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
@@ -14,7 +15,8 @@ func (k *Manager) turn(ctx context.Context) error {
 	f := k.filters.Load()
 	if f.next == nil {
 		err := k.fill(ctx, f.now)
-		if k.measure(); err != nil || k.Stats().Keys < k.alarm {
+		k.measure()
+		if err != nil || k.Stats().Keys < k.alarm {
 			return err
 		}
 		return k.renew(ctx, f.now)
@@ -34,7 +36,7 @@ func (k *Manager) fill(ctx context.Context, newest *planned) error {
 	return k.read(ctx, &k.after, func(page []store.Digest) {
 		numbers = numbers[:0]
 		for _, digest := range page {
-			numbers = append(numbers, NumberOf(digest))
+			numbers = append(numbers, bloom.HashDigest(digest))
 		}
 		newest.Add(numbers...)
 		k.filled += uint64(len(page))

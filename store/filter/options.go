@@ -7,28 +7,26 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
-// The defaults of [ManagerOptions].
+// The bounds of ManagerOptions.Every. The lower one is also the default.
 const (
-	DefaultRate  = 0.001
-	DefaultEvery = time.Minute
+	minEvery = time.Minute
+	maxEvery = 5 * time.Minute
 )
-
-// MaxEvery is the highest Every of [ManagerOptions].
-const MaxEvery = 5 * time.Minute
 
 // ManagerOptions tune a [Manager]. The zero value works.
 type ManagerOptions struct {
-	// Rate is the share of new keys that may be taken for known ones; see [Plan]. 0 means DefaultRate.
+	// Rate is the false positive rate: the share of new keys that are taken for known ones; see [Plan]. 0 means
+	// 0.001.
 	Rate float64
 
-	// MaxBytes is the largest filter that is made, as in [Options]. While a new filter is filled there are
-	// two. If the filter would have to be larger, it keeps its size: more new keys cost a read then.
+	// MaxBytes limits the size of a filter, up to 1 TiB; 0 means 256 MiB. While a new filter is filled there are two.
+	// If the filter would have to be larger, it keeps its size: more new keys cost a read then.
 	MaxBytes uint64
 
-	// Every is how often Run looks for new records and measures the filter, DefaultEvery to MaxEvery; 0 means
-	// DefaultEvery.
+	// Every is how often Run looks for new records and measures the filter, 1 to 5 minutes; 0 means 1 minute.
 	Every time.Duration
 
 	// MinExpiresIn leaves out records that expire sooner than this. If records are kept for 7 days, 5 days leave
@@ -42,10 +40,10 @@ type ManagerOptions struct {
 
 func (o ManagerOptions) withDefaults() ManagerOptions {
 	if o.Rate == 0 {
-		o.Rate = DefaultRate
+		o.Rate = bloom.DefaultRate
 	}
 	if o.Every == 0 {
-		o.Every = DefaultEvery
+		o.Every = minEvery
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -53,15 +51,15 @@ func (o ManagerOptions) withDefaults() ManagerOptions {
 	return o
 }
 
-// validate leaves Rate and MaxBytes to NewBloom.
+// validate does not check Rate and MaxBytes, because bloom.New does.
 func (o ManagerOptions) validate() error {
 	var errs []error
-	if o.Every < DefaultEvery || o.Every > MaxEvery {
+	if o.Every < minEvery || o.Every > maxEvery {
 		errs = append(errs, fmt.Errorf("filter: %w: ManagerOptions.Every is %v, want %v to %v, or 0 for %v",
-			store.ErrInvalid, o.Every, DefaultEvery, MaxEvery, DefaultEvery))
+			store.ErrInvalid, o.Every, minEvery, maxEvery, minEvery))
 	}
 	if o.MinExpiresIn < 0 || o.MinExpiresIn > store.MaxDuration {
-		errs = append(errs, fmt.Errorf("filter: %w: ManagerOptions.Left is %v, want 0 to %v",
+		errs = append(errs, fmt.Errorf("filter: %w: ManagerOptions.MinExpiresIn is %v, want 0 to %v",
 			store.ErrInvalid, o.MinExpiresIn, store.MaxDuration))
 	}
 	return errors.Join(errs...)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // firstRepeat is how long the first repeat of a step that failed waits.
@@ -33,7 +34,7 @@ func (l *Loop) count(ctx context.Context, n int, err error) time.Duration {
 	case err != nil:
 		s.Err = err
 		s.Failures++
-		return jittered(min(l.options.Every, firstRepeat<<min(s.Failures-1, 20)))
+		return sleep.Jitter(min(l.options.Every, firstRepeat<<min(s.Failures-1, 20)))
 	}
 	s.Err, s.Failures = nil, 0
 	if n >= l.options.Batch {
@@ -41,7 +42,7 @@ func (l *Loop) count(ctx context.Context, n int, err error) time.Duration {
 	}
 	s.Passes++
 	s.LastPass = time.Now()
-	return jittered(l.options.Every)
+	return sleep.Jitter(l.options.Every)
 }
 
 // tell logs an error that the step before did not have, and the end of errors.

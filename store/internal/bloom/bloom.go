@@ -1,0 +1,129 @@
+// Package bloom is a blocked Bloom filter for the digests of keys. All bits of a key are in one cache line, so a
+// lookup waits for memory only once. The filter needs no locks and cannot forget a key.
+package bloom
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/bits"
+	"slices"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+// The defaults of packages filter and redisfilter.
+const (
+	DefaultRate     = 0.001
+	DefaultMaxBytes = 256 << 20 // enough for 130 million keys at DefaultRate
+)
+
+const (
+	blockWords   = 8 // a key sets one bit in each word of its block
+	blockBytes   = blockWords * 8
+	prefetchSize = 32      // how many blocks Add loads into the CPU's cache at once
+	sizeLimit    = 1 << 40 // the highest MaxBytes, so that an allocation cannot exceed the address space
+)
+
+// block fills one cache line. The runtime aligns slices of blocks to 64 bytes.
+type block [blockWords]atomic.Uint64
+
+// Filter is a set of key hashes that can have false positives. It is safe for concurrent use.
+type Filter struct{ blocks []block }
+
+// New returns an empty filter for a number of keys and a false positive rate; see [Plan]. It refuses a filter that
+// is larger than maxBytes, where 0 means DefaultMaxBytes. Its errors wrap [store.ErrInvalid].
+func New(keys uint64, rate float64, maxBytes uint64) (*Filter, error) {
+	bytes, err := Plan(keys, rate)
+	if err != nil {
+		return nil, err
+	}
+	if maxBytes == 0 {
+		maxBytes = DefaultMaxBytes
+	}
+	if maxBytes > sizeLimit {
+		return nil, fmt.Errorf("filter: %w: MaxBytes is %d, want 1 to %d, or 0 for %d",
+			store.ErrInvalid, maxBytes, uint64(sizeLimit), DefaultMaxBytes)
+	}
+	if bytes > min(maxBytes, math.MaxInt) {
+		return nil, fmt.Errorf("filter: %w: the filter takes %d bytes, MaxBytes allows %d: raise it, or plan fewer keys",
+			store.ErrInvalid, bytes, maxBytes)
+	}
+	return &Filter{make([]block, bytes/blockBytes)}, nil
+}
+
+// HashDigest returns the hash that filters use for the key with this digest: the digest's first eight bytes.
+func HashDigest(digest store.Digest) uint64 { return binary.BigEndian.Uint64(digest[:]) }
+
+// HashKey returns the hash that filters use for a key.
+func HashKey(k store.Key) uint64 { return HashDigest(rule.Hash(k.Bounded())) }
+
+// Add remembers the keys with these hashes. It is fastest with 32 or more at once.
+func (f *Filter) Add(hashes ...uint64) {
+	for group := range slices.Chunk(hashes, prefetchSize) {
+		for _, hash := range group { // These loads are independent, so the CPU overlaps their cache misses.
+			b, _ := f.locate(hash)
+			b[0].Load()
+		}
+		for _, hash := range group {
+			b, positions := f.locate(hash)
+			for i := range b {
+				// Reading first avoids an expensive atomic write if the bit is set already.
+				if mask := uint64(1) << (positions % 64); b[i].Load()&mask == 0 {
+					b[i].Or(mask)
+				}
+				positions >>= 6
+			}
+		}
+	}
+}
+
+// Absent reports whether the key with this hash was never added. False means "perhaps added".
+func (f *Filter) Absent(hash uint64) bool {
+	b, positions := f.locate(hash)
+	for i := range b {
+		if b[i].Load()>>(positions%64)&1 == 0 {
+			return true
+		}
+		positions >>= 6
+	}
+	return false
+}
+
+// locate returns the block of a key, and the position of the key's bit in each word, packed as six bits per word.
+// The high bits of the hash choose the block. The multiplication mixes all its bits into the positions.
+func (f *Filter) locate(hash uint64) (b *block, positions uint64) {
+	index, _ := bits.Mul64(hash, uint64(len(f.blocks)))
+	return &f.blocks[index], hash * 0x9E3779B97F4A7C15 >> (64 - 6*blockWords)
+}
+
+// Size returns the filter's memory in bytes.
+func (f *Filter) Size() uint64 { return uint64(len(f.blocks)) * blockBytes }
+
+// Count estimates how many different keys were added, to about 1 %, from the share of bits that are set.
+// It reads the whole filter, which takes about 0.1 ms a megabyte.
+func (f *Filter) Count() uint64 {
+	all, set := f.Size()*8, uint64(0)
+	for i := range f.blocks {
+		for j := range f.blocks[i] {
+			set += uint64(bits.OnesCount64(f.blocks[i][j].Load()))
+		}
+	}
+	set = min(set, all-1) // with all bits set, the estimate would be infinite
+	return uint64(math.Round(-float64(all) / blockWords * math.Log1p(-float64(set)/float64(all))))
+}
+
+// Rate returns the current false positive rate, 0 to 1. It reads the whole filter.
+func (f *Filter) Rate() float64 {
+	sum := 0.0
+	for i := range f.blocks {
+		blockRate := 1.0
+		for j := range f.blocks[i] {
+			blockRate *= float64(bits.OnesCount64(f.blocks[i][j].Load())) / 64
+		}
+		sum += blockRate
+	}
+	return sum / float64(len(f.blocks))
+}
