@@ -299,7 +299,7 @@ func TestAKeeperRunsOnce(t *testing.T) {
 func TestNewKeeperReportsAllMistakes(t *testing.T) {
 	t.Parallel()
 	_, err := filter.NewManager(nil, 0, filter.ManagerOptions{Every: time.Second, MinExpiresIn: -1})
-	for _, want := range []string{"index is nil", "keys is 0", "Every is 1s", "Left is -1ns"} {
+	for _, want := range []string{"index is nil", "keys is 0", "Every is 1s", "MinExpiresIn is -1ns"} {
 		if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to mention %q", err, want)
 		}

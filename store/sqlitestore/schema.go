@@ -18,7 +18,7 @@ const schemaVersion = 1
 var columns = []struct{ name, kind string }{
 	{"key_hash", "BLOB"}, {"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
 	{"status", "TEXT"}, {"owner", "BLOB"}, {"attempts", "INTEGER"}, {"runs", "INTEGER"},
-	{"lease_ms", "INTEGER"}, {"horizon_ms", "INTEGER"}, {"keep_ms", "INTEGER"}, {"fencing token", "INTEGER"},
+	{"lease_ms", "INTEGER"}, {"horizon_ms", "INTEGER"}, {"keep_ms", "INTEGER"}, {"fence", "INTEGER"},
 	{"expire_time", "INTEGER"},
 }
 
