@@ -7,7 +7,8 @@ package store
 // Use a type assertion for [Transactor]: a transaction claims a key, so it must not bypass a wrapper.
 func As[T any](s Store) (ability T, ok bool) {
 	for s != nil {
-		if ability, ok = s.(T); ok {
+		ability, ok = s.(T)
+		if ok {
 			return ability, true
 		}
 		wrapper, wraps := s.(interface{ Unwrap() Store })

@@ -18,8 +18,8 @@ type Digester interface {
 	Digests(ctx context.Context, q DigestQuery) (digests []Digest, next string, err error)
 }
 
-// Digest is the SHA-256 of the four parts of [Key.Bounded], each after its length in four bytes
-// with the highest first. Stores in SQL have it in the column key_hash.
+// Digest is the SHA-256 of the four parts of [Key.Bounded], each preceded by its length as a big-endian uint32. SQL
+// stores keep it in the column key_hash.
 type Digest = [sha256.Size]byte
 
 // DigestQuery selects a page of digests. Limit is required.
@@ -33,7 +33,8 @@ type DigestQuery struct {
 func (q DigestQuery) Validate() error {
 	var errs []error
 	if q.MinExpiresIn < 0 || q.MinExpiresIn > MaxDuration {
-		errs = append(errs, fmt.Errorf("%w: DigestQuery.MinExpiresIn is %v, want 0 to %v", ErrInvalid, q.MinExpiresIn, MaxDuration))
+		errs = append(errs, fmt.Errorf("%w: DigestQuery.MinExpiresIn is %v, want 0 to %v",
+			ErrInvalid, q.MinExpiresIn, MaxDuration))
 	}
 	if q.Limit < 1 || q.Limit > MaxScan {
 		errs = append(errs, fmt.Errorf("%w: DigestQuery.Limit is %d, want 1 to %d", ErrInvalid, q.Limit, MaxScan))

@@ -5,28 +5,28 @@ import (
 	"fmt"
 )
 
-// ErrNotOwner says that the token does not own the key now. Nothing changed.
-var ErrNotOwner = errors.New("store: the token does not own the key")
+// ErrNotOwner says that the caller's owner ID does not own the key now. Nothing changed.
+var ErrNotOwner = errors.New("store: the caller does not own the key")
 
 // ErrInvalid says that an argument is missing or out of bounds. Nothing was
 // sent to the store.
 var ErrInvalid = errors.New("store: invalid argument")
 
-// ErrorClass tells whether a failed call may have changed the record, and whether to
-// repeat it. The zero Class is invalid; [ClassOf] never returns it.
+// ErrorClass tells whether a failed call may have changed the record, and whether to repeat the call. The zero
+// ErrorClass is invalid; [ErrorClassOf] never returns it.
 type ErrorClass uint8
 
 // The classes of failures.
 const (
 	NotApplied   ErrorClass = iota + 1 // nothing changed; repeat when the store is back
-	MaybeApplied                       // the record may have changed; repeat with the same token
+	MaybeApplied                       // the record may have changed; repeat with the same owner ID
 	NotRetryable                       // repeating does not help; alert somebody who can fix the cause
 )
 
 var classNames = [...]string{"invalid", "not applied", "outcome unknown", "not retryable"}
 
-// String is the class in words, "invalid" for the zero Class.
-func (c ErrorClass) String() string { return name(classNames[:], uint8(c), "ErrorClass") }
+// String is the class in words, "invalid" for the zero ErrorClass.
+func (c ErrorClass) String() string { return enumName(classNames[:], uint8(c), "ErrorClass") }
 
 // Error is a failed call of a store.
 type Error struct {
@@ -44,9 +44,8 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// ErrorClassOf returns the class of err: the Class of the [Error] that it wraps,
-// Permanent for [ErrInvalid], NotApplied for [ErrNotOwner], and Unknown for
-// anything else, such as a context that has ended.
+// ErrorClassOf returns the class of err: the Class of the [Error] that it wraps, NotRetryable for [ErrInvalid],
+// NotApplied for [ErrNotOwner], and MaybeApplied for anything else, such as a context that has ended.
 func ErrorClassOf(err error) ErrorClass {
 	var e *Error
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestClassOf(t *testing.T) {
+func TestErrorClassOf(t *testing.T) {
 	failed := func(c store.ErrorClass, cause error) error {
 		return &store.Error{Driver: "redisstore", Op: "claim", Class: c, Err: cause}
 	}

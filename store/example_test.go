@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -59,9 +58,9 @@ func ExampleVerifier() {
 	}
 	order := func(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
 	for _, id := range []string{"A1001", "A1002"} {
-		_, _ = single.Of(records).Claim(ctx, store.Claim{ // and no more is heard of them
+		records.Claim(ctx, []store.Claim{{ // a consumer that then crashes
 			Key: order(id), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
-		})
+		}})
 	}
 	time.Sleep(2 * time.Millisecond)
 
@@ -112,12 +111,12 @@ func ExampleAs() {
 		outcome, err := guard.Do(ctx, order, dedup.Policy{}, func(context.Context) error { return nil })
 		fmt.Println(outcome, err)
 	}
-	getter, ok := store.As[store.Inspector](c)
+	inspector, ok := store.As[store.Inspector](c)
 	if !ok {
 		fmt.Println("the store cannot show records")
 		return
 	}
-	r, err := getter.Get(ctx, order)
+	r, err := inspector.Get(ctx, order)
 	fmt.Println(c.claims.Load(), "claims,", r.Status, err)
 	// Output:
 	// ran <nil>

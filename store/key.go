@@ -40,19 +40,19 @@ func (k Key) Validate() error {
 	return errors.Join(errs...)
 }
 
-// runs ends the Application of keys that count runs.
-const runs = "#runs"
+// runsSuffix is appended to the Application of the keys that count the runs of one message.
+const runsSuffix = "#runs"
 
 // OfMessage returns the key under which a guard counts the runs of one message, because
 // another message with the key k may fail as well. Topic and ID are those of k.
 func (k Key) OfMessage(message uint64) Key {
-	k.Application += runs
+	k.Application += runsSuffix
 	k.Tag = fmt.Sprintf("%s#%016x", k.Tag, message)
 	return k
 }
 
 // CountsRuns reports whether k was made by OfMessage. No work belongs to such a key.
-func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runs) }
+func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runsSuffix) }
 
 // Bounded returns the key as stores keep it: each part has at most 256
 // bytes, and different keys stay different. A part over 255 bytes becomes "~" and
@@ -60,14 +60,14 @@ func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runs) }
 // cannot be mistaken for a digest. Call it only once.
 func (k Key) Bounded() Key {
 	return Key{
-		Application: bounded(k.Application, k.digests[0]),
-		Topic:       bounded(k.Topic, k.digests[1]),
-		Tag:         bounded(k.Tag, k.digests[2]),
-		ID:          bounded(k.ID, k.digests[3]),
+		Application: boundPart(k.Application, k.digests[0]),
+		Topic:       boundPart(k.Topic, k.digests[1]),
+		Tag:         boundPart(k.Tag, k.digests[2]),
+		ID:          boundPart(k.ID, k.digests[3]),
 	}
 }
 
-func bounded(part string, digest bool) string {
+func boundPart(part string, digest bool) string {
 	switch {
 	case digest:
 		return part
@@ -115,20 +115,21 @@ func (k Key) AppendName(dst []byte) []byte {
 
 func appendPart(dst []byte, part string, digest bool) []byte {
 	const digits = "0123456789ABCDEF"
-	part = bounded(part, digest)
+	part = boundPart(part, digest)
 	i, copied := 0, 0
-	for i < len(part) && plain[part[i]] { // usually to the end, and quicker than the loop below
+	for i < len(part) && unescaped[part[i]] { // fast path: most parts need no escaping
 		i++
 	}
 	for i < len(part) {
 		size := 1
 		if part[i] >= utf8.RuneSelf {
 			var r rune
-			if r, size = utf8.DecodeRuneInString(part[i:]); size > 1 && unicode.IsPrint(r) {
+			r, size = utf8.DecodeRuneInString(part[i:])
+			if size > 1 && unicode.IsPrint(r) {
 				i += size
 				continue
 			}
-		} else if plain[part[i]] {
+		} else if unescaped[part[i]] {
 			i++
 			continue
 		}
@@ -142,8 +143,8 @@ func appendPart(dst []byte, part string, digest bool) []byte {
 	return append(dst, part[copied:]...)
 }
 
-// plain are the ASCII characters that a name has as they are.
-var plain = func() (set [256]bool) {
+// unescaped is the set of ASCII characters that [Key.String] does not escape.
+var unescaped = func() (set [256]bool) {
 	for _, c := range "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,/@+~" {
 		set[c] = true
 	}

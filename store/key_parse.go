@@ -37,7 +37,7 @@ func ParseKey(name string) (Key, error) {
 	return k, nil
 }
 
-// isDigest reports whether a bounded part stands for a longer one.
+// isDigest reports whether a part of a bounded key is the SHA-256 that replaces a part that was too long.
 func isDigest(part string) bool {
 	return len(part) == 65 && part[0] == '~' && strings.Trim(part[1:], "0123456789abcdef") == ""
 }

@@ -35,7 +35,7 @@ type Monitor interface {
 type Heartbeat struct {
 	Application   string
 	Node          Owner // names the node; no other node may use it
-	Number        int64 // 1 or more, higher with each pulse of the node
+	Number        int64 // 1 or more, higher with each heartbeat of the node
 	LossSuspected bool  // records may have been lost just now
 }
 
@@ -64,7 +64,7 @@ type HeartbeatReply struct {
 	Evicted int64     // keys that this process has removed because memory was full
 	Time    time.Time // by the store's clock
 
-	// SinceLossSuspected is the time since the application's latest pulse with LossSuspected: 0 for
-	// this one, and -1 if there was none.
+	// SinceLossSuspected is the time since the application's latest heartbeat with LossSuspected: 0 for this one, and
+	// -1 if there was none.
 	SinceLossSuspected time.Duration
 }

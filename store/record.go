@@ -18,15 +18,15 @@ type Status uint8
 const (
 	StatusRunning  Status = iota + 1 // a consumer is processing the key
 	StatusRetrying                   // the lease is over, or the claim was released; the attempts are remembered
-	StatusDone                       // done
-	StatusDead                       // does not run again until it expires
+	StatusDone                       // the work is done, and duplicates are skipped
+	StatusDead                       // the message is a dead letter and does not run again until the record expires
 	StatusCorrupt                    // the store cannot understand the record
 )
 
 var statusNames = [...]string{"invalid", "running", "retrying", "done", "dead", "corrupt"}
 
 // String is the status in lower case, "invalid" for the zero Status.
-func (s Status) String() string { return name(statusNames[:], uint8(s), "Status") }
+func (s Status) String() string { return enumName(statusNames[:], uint8(s), "Status") }
 
 // Record is the state of one key, for people and tools to read. It may have changed
 // since the store answered: only a claim tells who may run. All times are by the
@@ -36,12 +36,12 @@ type Record struct {
 	Hashed bool   // a part of Key is "~" and a digest: calls find this record by Locator only
 	Status Status // decides which of the fields below are set; unknown ones are zero
 
-	Owner            Owner         // of the latest claim, release, complete or park
+	Owner            Owner         // of the latest claim, release, complete or dead letter
 	Attempt          int           // claims, the current one included, without those released before a run
 	Runs             int           // how many of the attempts were released after a run
 	Lease            time.Duration // of a claim: how long it holds without renewal
 	AttemptRetention time.Duration // of a claim: how long it is remembered after its lease
-	Retention        time.Duration // of a done or parked key: how long it is remembered in all
+	Retention        time.Duration // of a done or dead key: how long it is remembered in all
 	FencingToken     int64         // the latest number from FencingToken, 0 if none
 
 	LeaseLeft time.Duration // of a claim: until its lease ends; negative after its end or release
@@ -60,8 +60,8 @@ func (r Record) Age() time.Duration {
 	return max(r.Retention-r.ExpiresIn, 0)
 }
 
-// Locator returns the key as [ParseKey] would read it from the log. Unlike Key, it finds the record even if
-// that is Hashed.
+// Locator returns the key as [ParseKey] would read it from the log. Unlike Key, the result also finds a record whose
+// key is Hashed.
 func (r Record) Locator() Key {
 	k := r.Key
 	for i, part := range [...]string{k.Application, k.Topic, k.Tag, k.ID} {

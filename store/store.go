@@ -12,19 +12,18 @@ import (
 // Store keeps one record per [Key]. Its methods take many keys at once and write each answer
 // into the element that asked. They are safe for concurrent use, act atomically on each
 // record, return within the deadline of ctx and keep no slice afterwards. Failures are
-// reported as [*Error], whose [Class] tells whether to repeat the call.
+// reported as [*Error], whose [ErrorClass] tells whether to repeat the call.
 type Store interface {
-	// Claim asks for the right to run each key. Run it only if ClaimResult.State is Claimed.
-	// After an error, claim again with the same token: if the first call had succeeded,
-	// this one is Claimed, too, with the same attempt and a fresh lease. If two claims have
-	// the same key, the second is Busy.
+	// Claim asks for the right to run each key. Run a key only if ClaimResult.State is Claimed. After an error, claim
+	// again with the same owner ID: if the first call had succeeded, the second is Claimed too, with the same attempt
+	// and a fresh lease. If two claims have the same key, the second is Busy.
 	Claim(ctx context.Context, claims []Claim)
 
-	// Settle ends claims: it completes, releases or parks each key, as its End says.
+	// Settle ends claims: it completes, releases or dead-letters each key, as the settlement's End says.
 	Settle(ctx context.Context, settlements []Settlement)
 
-	// Renew restarts the stored lease of each claim. Err is ErrNotOwner if the claim is lost.
-	// A claim that lapsed is renewed, too, unless another owner has taken it over.
+	// Renew restarts the stored lease of each claim. Err is ErrNotOwner if the claim is lost. An expired claim is
+	// renewed too, unless another owner has taken it over.
 	Renew(ctx context.Context, renewals []Renewal)
 
 	// FencingToken returns a number for the owner of k that is higher than every earlier one, so
@@ -45,8 +44,8 @@ type Claim struct {
 	Lease            time.Duration // how long the claim holds without renewal
 	AttemptRetention time.Duration // how long the claim is remembered after its lease
 
-	// NoTakeOver leaves a lapsed claim of another owner as it is, so that the owner can still renew
-	// it. The answer is then Busy with Left 0. A released key is granted as usual.
+	// NoTakeOver leaves an expired claim of another owner as it is, so that the owner can still renew it. The answer
+	// is then Busy with LeaseLeft 0. A released key is granted as usual.
 	NoTakeOver bool
 
 	// Linger is how long the store may wait for other calls, to send this one with them.
@@ -61,34 +60,33 @@ type End uint8
 
 // The ends of a claim.
 const (
-	// Complete records that the key is done, for Retention. It works even if the token has lost
-	// the key: the work has happened, and without the record it would run again.
+	// Complete records that the key is done, for Retention. It works even if the caller has lost the claim: the work
+	// has happened, and without the record it would run again.
 	Complete End = iota + 1
 
-	// Release gives the claim back, so that the next claim is granted at once. When the
-	// token does not own the key now, nothing changes and Err is ErrNotOwner. Repeating the
-	// same release is no error.
+	// Release gives the claim back, so that the next claim is granted at once. When the caller does not own the key
+	// now, nothing changes and Err is ErrNotOwner. Repeating the same release is no error.
 	Release
 
-	// DeadLetter refuses further claims for Retention: for the message that the token names, see
-	// [Owner.For], or for all messages if it names none. Another message with the same key
-	// can still claim it, and its runs count from zero. Only the owner can park a key;
-	// anyone else gets ErrNotOwner. Parking again with the same token is no error.
+	// DeadLetter refuses further claims for Retention: for the message that the owner ID names, see [Owner.For], or
+	// for all messages if it names none. Another message with the same key can still claim the key, and its runs
+	// count from zero. Only the owner can dead-letter a key; anyone else gets ErrNotOwner. Repeating the call with
+	// the same owner ID is no error.
 	DeadLetter
 )
 
 var endNames = [...]string{"invalid", "complete", "release", "dead letter"}
 
 // String is the end in lower case, "invalid" for the zero End.
-func (e End) String() string { return name(endNames[:], uint8(e), "End") }
+func (e End) String() string { return enumName(endNames[:], uint8(e), "End") }
 
 // Settlement ends one claim. Key, Owner and End are required.
 type Settlement struct {
 	Key       Key
 	Owner     Owner
 	End       End
-	Retention time.Duration // Complete, DeadLetter: how long the record says so; required there
-	Ran       bool          // Release: the callback was started; if not, the attempt does not count
+	Retention time.Duration // Complete, DeadLetter: how long the record is kept; required for both
+	Ran       bool          // Release: the handler was started; if not, the attempt does not count
 
 	Result CompleteResult // the answer to a Complete, if Err is nil
 	Err    error
@@ -99,7 +97,7 @@ type Renewal struct {
 	Key   Key
 	Owner Owner
 
-	Err error // the answer: nil if the lease has begun anew
+	Err error // the answer: nil if the lease was restarted
 }
 
 // Validate reports every field that is missing or out of bounds. Its errors

@@ -15,12 +15,12 @@ type Transactor interface {
 	// calls do, which writes the user's data through tx. Then it commits the data
 	// together with the record, which says done for r.Retention. State Claimed without an
 	// error means that both are committed. With any other State, do was not called
-	// and nothing has changed: Done and Parked mean the same as for a claim, Busy
+	// and nothing has changed: Done and DeadLettered mean the same as for a claim, Busy
 	// means that another transaction or claim has the key.
 	//
 	// When do fails, everything is rolled back and its error is returned unchanged.
 	// Other errors are *Error. NotApplied: nothing has changed, although do may have
-	// been called. Unknown: the commit may have happened; call again to find out, the
+	// been called. MaybeApplied: the commit may have happened; call again to find out, the
 	// key is Done then.
 	//
 	// do must not commit, roll back, or use tx after it has returned. Another
@@ -40,9 +40,9 @@ type TxRequest struct {
 // Validate reports every field that is missing or out of bounds. Its errors
 // wrap [ErrInvalid].
 func (r TxRequest) Validate() error {
-	var token error
+	var ownerErr error
 	if r.Owner.IsZero() {
-		token = fmt.Errorf("%w: Owner is zero", ErrInvalid)
+		ownerErr = fmt.Errorf("%w: Owner is zero", ErrInvalid)
 	}
-	return errors.Join(r.Key.Validate(), token, checkDuration("Retention", r.Retention))
+	return errors.Join(r.Key.Validate(), ownerErr, checkDuration("Retention", r.Retention))
 }

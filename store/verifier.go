@@ -9,7 +9,7 @@ import "context"
 // Use one function for both callers: Policy.Verifier of package dedup, which is
 // called before a key runs again, and Options.Verifier of package reconcile, which is
 // called for claims that nobody ended. Both hold a claim on k meanwhile, so no other
-// consumer processes it, unless a callback goes on after its lease.
+// consumer processes it, unless a handler goes on after its lease.
 //
 // A Verifier must be safe for concurrent use, change nothing, and return soon after
 // ctx has ended. An error, a panic or an unknown value counts as [FindingUnknown]:

@@ -11,7 +11,7 @@ import (
 
 // One key in ten is new. The SHA-256 is most of it.
 func BenchmarkSeen(b *testing.B) {
-	k, err := filter.NewManager(nothing{}, 10_000_000, filter.ManagerOptions{})
+	m, err := filter.NewManager(nothing{}, 10_000_000, filter.ManagerOptions{})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func BenchmarkSeen(b *testing.B) {
 			all[i] = key(first + i)
 		}
 		for i := 0; pb.Next(); i++ {
-			k.Seen(all[i/10%len(all)])
+			m.Seen(all[i/10%len(all)])
 		}
 	})
 }

@@ -5,4 +5,4 @@ import (
 )
 
 // Hurry has Run look more often than options allow.
-func (k *Manager) Hurry(every time.Duration) { k.options.Every = every }
+func (m *Manager) Hurry(every time.Duration) { m.options.Every = every }

@@ -113,18 +113,18 @@ func runOnce(t *testing.T, keys int, p place) {
 // consume is the life of a consumer with 16 callers.
 func consume(t *testing.T, p place, keys int, messages []int) {
 	planned := uint64(keys / 10)
-	k, err := filter.NewManager(p.index, planned, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
+	m, err := filter.NewManager(p.index, planned, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Error(err)
 		return
 	}
-	k.Hurry(100 * time.Millisecond)
+	m.Hurry(100 * time.Millisecond)
 	recent, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Error(err)
 		return
 	}
-	s, err := layeredstore.New(p.index, recent, layeredstore.Options{Filter: k, Retention: time.Second})
+	s, err := layeredstore.New(p.index, recent, layeredstore.Options{Filter: m, Retention: time.Second})
 	if err != nil {
 		t.Error(err)
 		return
@@ -132,7 +132,7 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var keeping, calling sync.WaitGroup
 	keeping.Go(func() {
-		if err := k.Run(ctx); err != nil {
+		if err := m.Run(ctx); err != nil {
 			t.Error(err)
 		}
 	})
@@ -145,7 +145,7 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 		})
 	}
 	calling.Wait()
-	for end := time.Now().Add(time.Minute); k.Stats().Planned == planned; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); m.Stats().Planned == planned; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) { // a fast machine may need some turns more
 			t.Errorf("the filter is still for %d keys, want it to have grown", planned)
 			break
@@ -153,7 +153,7 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 	}
 	cancel()
 	keeping.Wait()
-	t.Logf("%+v, %+v", s.Stats(), k.Stats())
+	t.Logf("%+v, %+v", s.Stats(), m.Stats())
 }
 
 // transact takes a message again until it is done, as the broker would send it.

@@ -13,36 +13,36 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
-// Manager is a [Bloom] that looks after itself: it reads from the store which keys are done, and makes a
-// new filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to
-// layeredstore as Options.Filter. Its methods are safe for concurrent use.
+// Manager is a Bloom filter that maintains itself: it reads from the store which keys are done, and makes a new
+// filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to layeredstore as
+// Options.Filter. Its methods are safe for concurrent use.
 //
 // It learns which keys other processes have done within ManagerOptions.Every, if all records are kept for
 // the same time. Otherwise it may learn some only with the next filter, and until then a duplicate of these
 // costs a transaction instead of a read.
 type Manager struct {
 	index   store.Digester
-	least   uint64 // keys that a filter is made for
+	minKeys uint64 // the smallest capacity of a filter, in keys
 	options ManagerOptions
 	running atomic.Bool
 	filters atomic.Pointer[filters]
 
-	// Only Run uses these.
-	after   string    // the newest filter has the records of the index up to here
-	filled  uint64    // how many these are
-	records uint64    // how many the index had when the next filter was made; 0 while there is none
-	alarm   uint64    // a filter with so many keys is replaced
-	told    time.Time // when the log had the progress last
+	// Only the goroutine in Run uses these fields.
+	cursor     string    // the digest cursor up to which the newest filter is filled
+	filled     uint64    // how many records were read into the newest filter
+	records    uint64    // how many records the index had when the rebuild began; 0 if there is no rebuild
+	rebuildAt  uint64    // the number of keys at which the filter is rebuilt
+	lastLogged time.Time // when the progress of the rebuild was last logged
 
 	mu    sync.Mutex // guards stats
 	stats ManagerStats
 }
 
-// filters are the one that answers and, while a new one is filled, that one. New keys are added to both.
-type filters struct{ now, next *planned }
+// filters holds the filter that answers and, during a rebuild, its replacement. New keys are added to both.
+type filters struct{ current, next *sizedFilter }
 
-// planned is a filter for so many keys.
-type planned struct {
+// sizedFilter is a Bloom filter with the number of keys that it was sized for.
+type sizedFilter struct {
 	*bloom.Filter
 	keys uint64
 }
@@ -52,64 +52,65 @@ type planned struct {
 // [store.ErrInvalid].
 func Plan(keys uint64, rate float64) (bytes uint64, err error) { return bloom.Plan(keys, rate) }
 
-// NewManager returns an empty filter for so many keys: as many as the index has at a time. See [Plan] for its
-// memory. If there are more, it grows. The error lists all mistakes in the arguments.
+// NewManager returns an empty filter for a number of keys: as many as the index has at a time. See [Plan] for its
+// memory. If there are more keys, the filter grows. The error lists all mistakes in the arguments.
 func NewManager(index store.Digester, keys uint64, o ManagerOptions) (*Manager, error) {
 	o = o.withDefaults()
-	k := &Manager{index: index, least: keys, options: o}
-	first, err := k.make(keys)
+	m := &Manager{index: index, minKeys: keys, options: o}
+	first, err := m.newFilter(keys)
 	if index == nil {
 		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Digester", store.ErrInvalid), err)
 	}
 	if err = errors.Join(err, o.validate()); err != nil {
 		return nil, err
 	}
-	k.use(first)
-	k.stats = ManagerStats{Planned: keys, Bytes: first.Size()}
-	return k, nil
+	m.activate(first)
+	m.stats = ManagerStats{Planned: keys, Bytes: first.Size()}
+	return m, nil
 }
 
-func (k *Manager) make(keys uint64) (*planned, error) {
-	f, err := bloom.New(keys, k.options.Rate, k.options.MaxBytes)
-	return &planned{f, keys}, err
+func (m *Manager) newFilter(keys uint64) (*sizedFilter, error) {
+	f, err := bloom.New(keys, m.options.Rate, m.options.MaxBytes)
+	return &sizedFilter{f, keys}, err
 }
 
-// use has f answer from now on.
-func (k *Manager) use(f *planned) {
-	k.filters.Store(&filters{now: f})
-	// A filter that could not become larger is replaced when a fifth of it may be out of date.
-	k.alarm = max(f.keys*4/5, k.filled*6/5) + 1
-	k.records = 0
+// activate makes a filter the one that answers, and ends the rebuild.
+func (m *Manager) activate(f *sizedFilter) {
+	m.filters.Store(&filters{current: f})
+	// A filter is rebuilt at 80 % of its capacity. One that starts fuller, because MaxBytes kept it small, is rebuilt
+	// after it has gained another 20 %.
+	m.rebuildAt = max(f.keys*4/5, m.filled*6/5) + 1
+	m.records = 0
 }
 
 // Seen adds a key, and reports whether it may have been added before. It never waits.
-func (k *Manager) Seen(key store.Key) bool {
-	f := k.filters.Load()
-	number := bloom.HashKey(key)
+func (m *Manager) Seen(key store.Key) bool {
+	f := m.filters.Load()
+	hash := bloom.HashKey(key)
 	if f.next != nil {
-		f.next.Add(number)
+		f.next.Add(hash)
 	}
-	if !f.now.Absent(number) {
+	if !f.current.Absent(hash) {
 		return true
 	}
-	f.now.Add(number)
+	f.current.Add(hash)
 	return false
 }
 
-// Run fills the filter from the index and looks after it until ctx ends; then it returns nil. If the index
-// cannot be read, Run tries again after ManagerOptions.Every. Run returns an error if it is running already.
-func (k *Manager) Run(ctx context.Context) error {
-	if !k.running.CompareAndSwap(false, true) {
+// Run fills the filter from the index and maintains it until ctx ends; then it returns nil. If the index cannot be
+// read, Run tries again after ManagerOptions.Every. Run returns an error if it is running already.
+func (m *Manager) Run(ctx context.Context) error {
+	if !m.running.CompareAndSwap(false, true) {
 		return errors.New("filter: the manager is running already: call Run only once")
 	}
-	defer k.running.Store(false)
+	defer m.running.Store(false)
 	for {
-		err := k.turn(ctx)
+		err := m.refresh(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
-		k.note(ctx, err)
-		if !sleep.For(ctx, k.options.Every) {
+		m.recordOutcome(ctx, err)
+		if !sleep.For(ctx, m.options.Every) {
 			return nil
 		}
 	}

@@ -82,24 +82,24 @@ func (x *table) Digests(ctx context.Context, q store.DigestQuery) (page []store.
 
 // kept runs a test beside a keeper, in a bubble.
 func kept(t *testing.T, x *table, keys uint64, o filter.ManagerOptions,
-	test func(t *testing.T, k *filter.Manager)) (log string) {
+	test func(t *testing.T, m *filter.Manager)) (log string) {
 	t.Helper()
 	var lines bytes.Buffer
 	o.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 	synctest.Test(t, func(t *testing.T) {
-		k, err := filter.NewManager(x, keys, o)
+		m, err := filter.NewManager(x, keys, o)
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() {
-			if err := k.Run(ctx); err != nil {
+			if err := m.Run(ctx); err != nil {
 				t.Error(err)
 			}
 		})
 		synctest.Wait()
-		test(t, k)
+		test(t, m)
 		cancel()
 		running.Wait()
 	})
@@ -107,39 +107,39 @@ func kept(t *testing.T, x *table, keys uint64, o filter.ManagerOptions,
 }
 
 // unseen counts keys that the keeper does not know.
-func unseen(k *filter.Manager, first, n int) (count int) {
+func unseen(m *filter.Manager, first, n int) (count int) {
 	for i := range n {
-		if !k.Seen(key(first + i)) {
+		if !m.Seen(key(first + i)) {
 			count++
 		}
 	}
 	return count
 }
 
-func TestAKeeperLearnsFromTheIndex(t *testing.T) {
+func TestAManagerLearnsFromTheIndex(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
-		if n := unseen(k, 0, 100); n != 100 {
+	kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
+		if n := unseen(m, 0, 100); n != 100 {
 			t.Errorf("%d of 100 keys are new, want all", n)
 		}
-		if n := unseen(k, 0, 100); n != 0 {
+		if n := unseen(m, 0, 100); n != 0 {
 			t.Errorf("%d of 100 keys are new the second time, want none", n)
 		}
 		x.complete(1000, 25_000) // by another process
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := unseen(k, 1000, 25_000); n != 0 {
+		if n := unseen(m, 1000, 25_000); n != 0 {
 			t.Errorf("%d keys of another process are unknown a minute later, want none", n)
 		}
-		if got := k.Stats(); got.Planned != 50_000 || got.Keys < 24_900 || got.Keys > 25_400 || got.Rebuild != 0 ||
+		if got := m.Stats(); got.Planned != 50_000 || got.Keys < 24_900 || got.Keys > 25_400 || got.Rebuild != 0 ||
 			got.Fill < 0.49 || got.Fill > 0.51 || got.Rate > 0.0005 || got.Bytes < 90_000 || got.Bytes > 110_000 {
 			t.Errorf("got %+v, want half a filter for 50000 keys", got)
 		}
 	})
 }
 
-func TestAKeeperBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
+func TestAManagerBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]int{0: 0, day - time.Hour: 1000, store.MaxDuration: 2000} {
 		x := &table{}
@@ -147,16 +147,16 @@ func TestAKeeperBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 			x.complete(0, 1000)
 			time.Sleep(2 * time.Hour)
 			x.complete(1000, 1000)
-			k, err := filter.NewManager(x, 50_000, filter.ManagerOptions{MinExpiresIn: left})
+			m, err := filter.NewManager(x, 50_000, filter.ManagerOptions{MinExpiresIn: left})
 			if err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if err := k.Run(ctx); err != nil {
+			if err := m.Run(ctx); err != nil {
 				t.Error(err)
 			}
-			if n := unseen(k, 0, 2000); n != want {
+			if n := unseen(m, 0, 2000); n != want {
 				t.Errorf("Left is %v: %d of 2000 keys are unknown, want %d", left, n, want)
 			}
 		})
@@ -166,26 +166,26 @@ func TestAKeeperBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
+	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
 		x.complete(0, 790)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := k.Stats(); got.Planned != 1000 || got.Bytes > 2200 {
+		if got := m.Stats(); got.Planned != 1000 || got.Bytes > 2200 {
 			t.Errorf("got %+v, want no new filter at 79 %%", got)
 		}
 		x.complete(790, 9210)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		k.Seen(key(20_000)) // is added to both
-		if got := k.Stats(); got.Planned != 1000 || got.Fill < 8 || got.Bytes < 20_000 {
+		m.Seen(key(20_000)) // is added to both
+		if got := m.Stats(); got.Planned != 1000 || got.Fill < 8 || got.Bytes < 20_000 {
 			t.Errorf("got %+v, want a new filter beside the old one", got)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := k.Stats(); got.Planned != 15_000 || got.Fill > 0.8 || got.Rebuild != 0 || got.Rate > bloom.DefaultRate {
+		if got := m.Stats(); got.Planned != 15_000 || got.Fill > 0.8 || got.Rebuild != 0 || got.Rate > bloom.DefaultRate {
 			t.Errorf("got %+v, want a filter for 1.5 times the 10000 records", got)
 		}
-		if n := unseen(k, 0, 10_000) + unseen(k, 20_000, 1); n != 0 {
+		if n := unseen(m, 0, 10_000) + unseen(m, 20_000, 1); n != 0 {
 			t.Errorf("%d keys are unknown to the new filter, want none", n)
 		}
 	})
@@ -196,16 +196,16 @@ func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	kept(t, x, 500, filter.ManagerOptions{Every: 5 * time.Minute}, func(t *testing.T, k *filter.Manager) {
+	kept(t, x, 500, filter.ManagerOptions{Every: 5 * time.Minute}, func(t *testing.T, m *filter.Manager) {
 		for hour := range 8 * 24 {
 			x.complete(hour*50, 50)
 			time.Sleep(time.Hour)
 		}
 		synctest.Wait()
-		if got := k.Stats(); got.Planned < 1700 || got.Planned > 1900 || got.Fill > 0.85 {
+		if got := m.Stats(); got.Planned < 1700 || got.Planned > 1900 || got.Fill > 0.85 {
 			t.Errorf("got %+v after a week with 1200 keys a day, want a filter for 1800", got)
 		}
-		if n := unseen(k, 0, 1000); n < 990 {
+		if n := unseen(m, 0, 1000); n < 990 {
 			t.Errorf("got %d of 1000 keys that expired days ago as new, want nearly all", n)
 		}
 	})
@@ -214,13 +214,13 @@ func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 func TestAFilterThatMayNotGrowIsReplacedByOneOfItsSize(t *testing.T) {
 	t.Parallel()
 	x := &table{}
-	log := kept(t, x, 1000, filter.ManagerOptions{MaxBytes: 2200, Every: 5 * time.Minute}, func(t *testing.T, k *filter.Manager) {
+	log := kept(t, x, 1000, filter.ManagerOptions{MaxBytes: 2200, Every: 5 * time.Minute}, func(t *testing.T, m *filter.Manager) {
 		for hour := range 4 * 24 {
 			x.complete(hour*40, 40)
 			time.Sleep(time.Hour)
 		}
 		synctest.Wait()
-		if got := k.Stats(); got.Planned != 1000 || got.Fill > 1.25 {
+		if got := m.Stats(); got.Planned != 1000 || got.Fill > 1.25 {
 			t.Errorf("got %+v with 960 keys a day, want a filter for 1000 that forgets", got)
 		}
 	})
@@ -234,15 +234,15 @@ func TestAPageThatFailsIsReadAgainLater(t *testing.T) {
 	x := &table{}
 	x.complete(0, 25_000)
 	x.set(errors.New("connection refused"), false)
-	log := kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
+	log := kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
 		time.Sleep(10*time.Minute + time.Second)
-		if got := k.Stats(); got.Err == nil || got.Keys != 0 || len(x.asked()) != 11 {
+		if got := m.Stats(); got.Err == nil || got.Keys != 0 || len(x.asked()) != 11 {
 			t.Errorf("got %+v and %d queries in 10 minutes, want an error and 11", got, len(x.asked()))
 		}
 		x.set(nil, false)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := k.Stats(); got.Err != nil || unseen(k, 0, 25_000) != 0 {
+		if got := m.Stats(); got.Err != nil || unseen(m, 0, 25_000) != 0 {
 			t.Errorf("got %+v, want all records of the index", got)
 		}
 	})
@@ -253,19 +253,19 @@ func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 	t.Parallel()
 	x := &table{broken: "10000"}
 	x.complete(0, 25_000)
-	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
+	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
 		x.set(errors.New("connection refused"), false)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := k.Stats(); got.Rebuild != 0.4 || got.Err == nil || got.Planned != 1000 {
+		if got := m.Stats(); got.Rebuild != 0.4 || got.Err == nil || got.Planned != 1000 {
 			t.Errorf("got %+v, want the first of three pages in the new filter", got)
 		}
 		x.set(nil, false)
 		before := len(x.asked())
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := len(x.asked()) - before; n != 2 || k.Stats().Planned != 37_500 || unseen(k, 0, 25_000) != 0 {
-			t.Errorf("got %+v after %d more pages, want the new filter after 2", k.Stats(), n)
+		if n := len(x.asked()) - before; n != 2 || m.Stats().Planned != 37_500 || unseen(m, 0, 25_000) != 0 {
+			t.Errorf("got %+v after %d more pages, want the new filter after 2", m.Stats(), n)
 		}
 	})
 	wantLines(t, log, "nearly full", "rebuild=0.4", "cannot be read", "rebuild=0.8", "in use", "read again")
@@ -274,29 +274,29 @@ func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 func TestTheEndOfTheContextEndsAQueryAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, err := filter.NewManager(&table{silent: true}, 1000, filter.ManagerOptions{})
+		m, err := filter.NewManager(&table{silent: true}, 1000, filter.ManagerOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()
-		if err := k.Run(ctx); err != nil || time.Since(began) != time.Second {
+		if err := m.Run(ctx); err != nil || time.Since(began) != time.Second {
 			t.Errorf("got %v after %v, want nil after 1s", err, time.Since(began))
 		}
 	})
 }
 
-func TestAKeeperRunsOnce(t *testing.T) {
+func TestAManagerRunsOnce(t *testing.T) {
 	t.Parallel()
-	kept(t, &table{}, 1000, filter.ManagerOptions{}, func(t *testing.T, k *filter.Manager) {
-		if err := k.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "running already") {
+	kept(t, &table{}, 1000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
+		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "running already") {
 			t.Errorf("the second Run: got %v, want an error", err)
 		}
 	})
 }
 
-func TestNewKeeperReportsAllMistakes(t *testing.T) {
+func TestNewManagerReportsAllMistakes(t *testing.T) {
 	t.Parallel()
 	_, err := filter.NewManager(nil, 0, filter.ManagerOptions{Every: time.Second, MinExpiresIn: -1})
 	for _, want := range []string{"index is nil", "keys is 0", "Every is 1s", "MinExpiresIn is -1ns"} {

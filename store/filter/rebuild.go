@@ -9,62 +9,66 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// turn adds to the newest filter what is new in the index, and makes another one if it is time. That one
-// is filled in the next turn: until then, transactions end that have added their keys to the old one only.
-func (k *Manager) turn(ctx context.Context) error {
-	f := k.filters.Load()
+// refresh adds the index's new records to the newest filter, and starts a rebuild if the filter is nearly full. The
+// replacement is filled only in the next refresh, so that transactions that added their keys to the old filter alone
+// have committed by then.
+func (m *Manager) refresh(ctx context.Context) error {
+	f := m.filters.Load()
 	if f.next == nil {
-		err := k.fill(ctx, f.now)
-		k.measure()
-		if err != nil || k.Stats().Keys < k.alarm {
+		err := m.fill(ctx, f.current)
+		m.measure()
+		if err != nil || m.Stats().Keys < m.rebuildAt {
 			return err
 		}
-		return k.renew(ctx, f.now)
+		return m.startRebuild(ctx, f.current)
 	}
-	if err := k.fill(ctx, f.next); err != nil {
+	if err := m.fill(ctx, f.next); err != nil {
 		return err
 	}
-	k.use(f.next)
-	k.measure()
-	k.tell(ctx, "filter: the new filter is in use")
+	m.activate(f.next)
+	m.measure()
+	m.logEvent(ctx, "filter: the new filter is in use")
 	return nil
 }
 
 // fill adds the records of the index that the newest filter does not have yet.
-func (k *Manager) fill(ctx context.Context, newest *planned) error {
-	var numbers []uint64
-	return k.read(ctx, &k.after, func(page []store.Digest) {
-		numbers = numbers[:0]
+func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
+	var hashes []uint64
+	return m.read(ctx, &m.cursor, func(page []store.Digest) {
+		hashes = hashes[:0]
 		for _, digest := range page {
-			numbers = append(numbers, bloom.HashDigest(digest))
+			hashes = append(hashes, bloom.HashDigest(digest))
 		}
-		newest.Add(numbers...)
-		k.filled += uint64(len(page))
-		k.progress(ctx)
+		newest.Add(hashes...)
+		m.filled += uint64(len(page))
+		m.reportProgress(ctx)
 	})
 }
 
-// renew makes a filter for half as many keys again as the index has.
-func (k *Manager) renew(ctx context.Context, old *planned) error {
-	k.tell(ctx, "filter: nearly full, making a new one")
+// startRebuild counts the records of the index and creates an empty filter for 1.5 times as many keys.
+func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
+	m.logEvent(ctx, "filter: nearly full, making a new one")
 	after, records := "", uint64(0)
-	err := k.read(ctx, &after, func(page []store.Digest) { records += uint64(len(page)) })
+	err := m.read(ctx, &after, func(page []store.Digest) { records += uint64(len(page)) })
 	if err != nil {
 		return err
 	}
-	next, err := k.make(max(k.least, records*3/2))
+	next, err := m.newFilter(max(m.minKeys, records*3/2))
 	if err != nil {
-		k.refused(ctx, err)
-		if next, err = k.make(old.keys); err != nil { // it forgets what has expired
+		m.logCannotGrow(ctx, err)
+		if next, err = m.newFilter(old.keys); err != nil { // a new filter of the same size at least drops expired keys
 			return err
 		}
 	}
-	k.after, k.filled, k.records, k.told = "", 0, records, time.Now()
-	k.filters.Store(&filters{old, next})
-	k.measure()
+	m.cursor, m.filled, m.records, m.lastLogged = "", 0, records, time.Now()
+	m.filters.Store(&filters{old, next})
+	m.measure()
 	return nil
 }
 
-func (k *Manager) read(ctx context.Context, after *string, take func([]store.Digest)) error {
-	return pages.Read(ctx, k.index, k.options.MinExpiresIn, after, func(page []store.Digest) error { take(page); return nil })
+func (m *Manager) read(ctx context.Context, after *string, take func([]store.Digest)) error {
+	return pages.Read(ctx, m.index, m.options.MinExpiresIn, after, func(page []store.Digest) error {
+		take(page)
+		return nil
+	})
 }

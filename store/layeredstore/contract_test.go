@@ -77,9 +77,12 @@ func TestContractWithAFilterAlone(t *testing.T) {
 }
 
 func TestContractOnSQLite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	all := badly(func(t testing.TB) cacheStore { return memory(t) })
-	for _, name := range []string{"that works", "that fails at random"} { // time is real here
+	for _, name := range []string{"that fails at random"} { // TestContractInMemory has all kinds of cache
 		t.Run("recent "+name, func(t *testing.T) {
 			t.Parallel()
 			path := filepath.Join(t.TempDir(), "dedup.db")
@@ -107,7 +110,8 @@ func TestContractOnSQLite(t *testing.T) {
 func TestContractOnMariaDBAndRedis(t *testing.T) {
 	t.Parallel()
 	x, db, table := onMariaDB(t)
-	for name, recent := range badly(onRedis) {
+	for _, name := range []string{"that works", "that is told late"} { // TestContractInMemory has all kinds of cache
+		recent := badly(onRedis)[name]
 		t.Run("recent "+name, func(t *testing.T) {
 			t.Parallel()
 			r := recent(t)

@@ -3,4 +3,4 @@ package layeredstore
 import "time"
 
 // Hurry has Forget wait for d only, and recent be told within d or never.
-func (s *Store) Hurry(d time.Duration) { s.recent.within = d }
+func (s *Store) Hurry(d time.Duration) { s.cache.writeDelay = d }

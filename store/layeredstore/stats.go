@@ -4,9 +4,9 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
 // Stats count keys since the Store was made.
 type Stats struct {
-	Asked       uint64 // recent was asked whether they are done
-	Known       uint64 // of Asked: recent knew that they are done, so the index was spared
-	Failures    uint64 // of Asked: recent gave no answer within 0.1 seconds, or an error
+	Asked       uint64 // keys that were looked up in the cache
+	Known       uint64 // of Asked: the cache knew that they are done, so the index was not asked
+	Failures    uint64 // of Asked: the cache gave no answer within 0.1 seconds, or an error
 	Read        uint64 // Transact read the index first, because they may have been done
 	FalseAlarms uint64 // of Read: they were not done, although Options.Filter had seen them
 }
@@ -14,7 +14,7 @@ type Stats struct {
 // Stats returns the numbers of this moment. It is cheap.
 func (s *Store) Stats() Stats {
 	return Stats{
-		Asked: s.recent.asked.Load(), Known: s.recent.known.Load(), Failures: s.recent.failures.Load(),
+		Asked: s.cache.asked.Load(), Known: s.cache.known.Load(), Failures: s.cache.failures.Load(),
 		Read: s.readFirst.Load(), FalseAlarms: s.falseAlarms.Load(),
 	}
 }

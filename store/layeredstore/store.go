@@ -33,17 +33,17 @@ type Options struct {
 	Filter interface{ Seen(k store.Key) bool }
 }
 
-// Store is an index with recent keys in front. Make one with [New]. It is safe for concurrent
-// use and needs no closing. Before you close its layers, call [Store.Wait].
+// Store is a durable index with a cache of done keys in front. Make one with [New]. It is safe for concurrent use and
+// needs no closing. Before you close its layers, call [Store.Wait].
 //
-// Getter, Scanner, Sweeper, Pulser, Knower and Checker of the index can be found with
-// [store.As]. Check recent yourself.
+// [store.As] finds the index's other interfaces, such as [store.Sweeper], and its method Check. Check the cache
+// yourself.
 type Store struct {
-	index  Index
-	recent *recent
-	filter interface{ Seen(store.Key) bool }
-	reads  worth // of reading the index before a transaction
-	cache  report.Cache
+	index       Index
+	cache       *cache
+	filter      interface{ Seen(store.Key) bool }
+	reads       sampler // decides whether Transact reads the index before it begins a transaction
+	description report.Cache
 
 	readFirst, falseAlarms atomic.Uint64 // for Stats
 }
@@ -55,44 +55,44 @@ var (
 	_ store.Transactor = (*Store)(nil)
 )
 
-// New returns a Store over the two layers. It does no I/O and reports all mistakes in its
-// arguments at once.
+// New returns a Store over the two layers. It does no I/O and reports all mistakes in its arguments at once.
 //
-// Recent may be shared with other consumers, and with the records of a store without layers:
-// its keys have an application of their own, which ends with "#recent". With Options.Filter
-// it may be nil. Then only transactions gain.
+// The cache front must be a [store.Inspector]: a Store of redisstore, or one of memstore if duplicates come to the
+// same process. It may be shared with other consumers, and with the records of a store without layers: its keys have
+// an application of their own, which ends with "#recent". With Options.Filter it may be nil. Then only transactions
+// gain.
 func New(index Index, front store.Store, o Options) (*Store, error) {
 	var errs []error
 	if index == nil {
 		errs = append(errs, errors.New("index is nil"))
 	}
 	if front == nil && o.Filter != nil {
-		front = forgetful{}
+		front = noCache{}
 	}
 	inspector, inspects := store.As[store.Inspector](front)
 	if front == nil {
-		errs = append(errs, errors.New("recent is nil: only with Options.Filter can it be left out"))
+		errs = append(errs, errors.New("the cache is nil: only with Options.Filter can it be left out"))
 	} else if !inspects {
 		errs = append(errs, errors.New("the cache is not a store.Inspector: use redisstore or memstore"))
 	} else if java, ok := store.As[interface{ SharesWithJava() bool }](front); ok && java.SharesWithJava() {
-		errs = append(errs, errors.New("recent shares its records with the Java original, whose names of two keys can be"+
-			" the same; make it with redisstore.New"))
+		errs = append(errs, errors.New("the cache shares its records with the Java original, which can give two keys"+
+			" the same name; make it with redisstore.New"))
 	}
 	if o.Retention == 0 {
 		o.Retention = settings.CacheRetention
 	}
-	if o.Retention < tellTime || o.Retention > store.MaxDuration {
+	if o.Retention < maxWriteDelay || o.Retention > store.MaxDuration {
 		errs = append(errs, fmt.Errorf("Options.Retention is %v, want %v to %v, or 0 for %v",
-			o.Retention, tellTime, store.MaxDuration, settings.CacheRetention))
+			o.Retention, maxWriteDelay, store.MaxDuration, settings.CacheRetention))
 	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
-	s := &Store{index: index, recent: newRecent(front, inspector, index, o.Retention), filter: o.Filter}
-	if _, none := front.(forgetful); !none {
-		s.cache.Retention = o.Retention
-		if s.recent.instant {
-			s.cache.Memory = store.NewOwner().String()[:16]
+	s := &Store{index: index, cache: newCache(front, inspector, index, o.Retention), filter: o.Filter}
+	if _, none := front.(noCache); !none {
+		s.description.Retention = o.Retention
+		if s.cache.instant {
+			s.description.Memory = store.NewOwner().String()[:16]
 		}
 	}
 	return s, nil
@@ -101,32 +101,32 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 // Unwrap returns the index, for [store.As].
 func (s *Store) Unwrap() store.Store { return s.index }
 
-// CachedMetadata returns the notes of the layer in front, or nil if it has none, and how long that layer remembers
-// a key. Listeners use it to notice a changed key setting after the index was emptied or replaced.
+// CachedMetadata returns the cache as a Monitor, or nil if it is none, and how long the cache remembers a key.
+// Listeners use it to notice a changed key setting after the index was emptied or replaced.
 func (s *Store) CachedMetadata() (store.Monitor, time.Duration) {
-	notes, _ := store.As[store.Monitor](s.recent.layer)
-	return notes, s.recent.keep
+	notes, _ := store.As[store.Monitor](s.cache.layer)
+	return notes, s.cache.retention
 }
 
-// Wait returns when recent has been told of all keys that are done. It takes less than a
-// second. If ctx ends first, Wait returns its error.
-func (s *Store) Wait(ctx context.Context) error { return s.recent.background.Wait(ctx) }
+// Wait returns when all queued done keys have been written to the cache. It takes less than a second. If ctx ends
+// first, Wait returns its error.
+func (s *Store) Wait(ctx context.Context) error { return s.cache.background.Wait(ctx) }
 
-// Claim answers Done for the keys that recent knows, and asks the index for all others.
+// Claim answers Done for the keys that the cache knows, and asks the index for all others.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
-	questions, places := make([]store.DoneQuery, 0, len(claims)), make([]int, 0, len(claims))
+	queries, indexes := make([]store.DoneQuery, 0, len(claims)), make([]int, 0, len(claims))
 	for i := range claims {
-		if c := &claims[i]; s.recent.worth.covers(&c.Key) && c.Validate() == nil {
-			questions, places = append(questions, store.DoneQuery{Key: c.Key}), append(places, i)
+		if c := &claims[i]; s.cache.sampler.shouldLookUp(&c.Key) && c.Validate() == nil {
+			queries, indexes = append(queries, store.DoneQuery{Key: c.Key}), append(indexes, i)
 		}
 	}
-	if s.recent.ask(ctx, questions) == 0 {
+	if s.cache.lookUp(ctx, queries) == 0 {
 		s.claimAtIndex(ctx, claims)
 		return
 	}
 	done := make([]bool, len(claims))
-	for n, i := range places {
-		done[i] = questions[n].ExpiresIn > 0
+	for n, i := range indexes {
+		done[i] = queries[n].ExpiresIn > 0
 	}
 	rest := make([]store.Claim, 0, len(claims))
 	for i := range claims {
@@ -146,23 +146,24 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-// claimAtIndex has recent learn which keys are done, so that their next duplicates do not come here.
+// claimAtIndex passes claims to the index. Keys that turn out to be done are added to the cache, so that their next
+// duplicates do not reach the index.
 func (s *Store) claimAtIndex(ctx context.Context, claims []store.Claim) {
 	s.index.Claim(ctx, claims)
 	for i := range claims {
 		if c := &claims[i]; c.Err == nil && c.Result.State == store.Done {
-			s.recent.tell(hearsay(c.Key, c.Owner))
+			s.cache.add(doneWithUnknownExpiry(c.Key, c.Owner))
 		}
 	}
 }
 
-// Settle ends the claims at the index. Recent is told in the background which keys are done.
+// Settle ends the claims at the index. Completed keys are written to the cache in the background.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	began := time.Now()
 	s.index.Settle(ctx, settlements)
 	for i := range settlements {
 		if t := &settlements[i]; t.End == store.Complete && t.Err == nil {
-			s.recent.tell(news{t.Key, t.Owner, began, began.Add(t.Retention)})
+			s.cache.add(doneKey{t.Key, t.Owner, began, began.Add(t.Retention)})
 		}
 	}
 }
@@ -170,7 +171,7 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 // Renew restarts the lease of each claim at the index.
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) { s.index.Renew(ctx, renewals) }
 
-// FencingToken draws the number at the index.
+// FencingToken gets the token from the index.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	return s.index.FencingToken(ctx, k, t)
 }
@@ -188,42 +189,41 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	return s.index.Scan(ctx, q)
 }
 
-// Forget removes the record of k from both layers, so that the key can run again. It takes a
-// second longer than the index needs, because other processes may still be telling recent that
-// the key is done. If it fails after the index has forgotten the key, repeat it: until then
-// recent may call the key done, for Options.Retention at most.
+// Forget removes the record of k from both layers, so that the key can run again. It takes a second longer than the
+// index needs, because other processes may still be writing the key to the cache. If it fails after the index has
+// forgotten the key, repeat it: until then the cache may call the key done, for Options.Retention at most.
 //
-// If a consumer that has just finished the key loses its connection to recent meanwhile, its
-// network can deliver the news after the Forget. Then call Forget again.
+// If a consumer that has just finished the key loses its connection to the cache meanwhile, the network can deliver
+// its write after the Forget. Then call Forget again.
 func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	err := s.index.Forget(ctx, k)
 	if err != nil && !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
-	if errRecent := s.Evict(ctx, k); !errors.Is(errRecent, store.ErrNoRecord) {
-		return errRecent
+	if errCache := s.Evict(ctx, k); !errors.Is(errCache, store.ErrNoRecord) {
+		return errCache
 	}
 	return err
 }
 
-// Cache describes recent for tools, which must clear it when they let a done key run again.
-func (s *Store) Cache() report.Cache { return s.cache }
+// Cache describes the cache for tools, which must clear it when they let a done key run again.
+func (s *Store) Cache() report.Cache { return s.description }
 
-// Cached reports whether recent calls k done.
+// Cached reports whether the cache calls k done.
 func (s *Store) Cached(ctx context.Context, k store.Key) (bool, error) {
-	questions := []store.DoneQuery{{Key: own(k)}}
-	s.recent.inspector.LookUp(ctx, questions)
-	return questions[0].ExpiresIn > 0, questions[0].Err
+	queries := []store.DoneQuery{{Key: cacheKey(k)}}
+	s.cache.inspector.LookUp(ctx, queries)
+	return queries[0].ExpiresIn > 0, queries[0].Err
 }
 
-// Evict is the second half of Forget: it removes k from recent only. Call it after you have changed the
-// index yourself. It takes a second, and returns store.ErrNoRecord if recent did not know k.
+// Evict is the second half of Forget: it removes k from the cache only. Call it after you have changed the index
+// yourself. It takes a second, and returns store.ErrNoRecord if the cache did not know k.
 func (s *Store) Evict(ctx context.Context, k store.Key) error {
-	err := s.recent.forget(ctx, k)
+	err := s.cache.forget(ctx, k)
 	if err == nil || errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
 	return &store.Error{Driver: "layeredstore", Op: "forget", Class: store.MaybeApplied, Err: fmt.Errorf(
-		"the index has forgotten the key, but recent may call it done for up to %v; repeat the call: %w",
-		s.recent.keep, err)}
+		"the index has forgotten the key, but the cache may call it done for up to %v; repeat the call: %w",
+		s.cache.retention, err)}
 }

@@ -57,7 +57,7 @@ func TestADuplicateBeginsNoTransaction(t *testing.T) {
 	})
 }
 
-func TestRecentLearnsOnlyWhatIsCommitted(t *testing.T) {
+func TestTheCacheLearnsOnlyWhatIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		s := layered(t, x, memory(t), layeredstore.Options{})
@@ -120,7 +120,7 @@ func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 }
 
 // The news of one process are on their way when another forgets the key.
-func TestAForgottenKeyRunsAgainAlthoughRecentIsToldLate(t *testing.T) {
+func TestAForgottenKeyRunsAgainAlthoughTheCacheIsWrittenLate(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Millisecond, 200 * time.Millisecond, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			x, r := &index{Store: memory(t)}, memory(t)
@@ -177,22 +177,22 @@ func TestAFailedForgetSaysWhatToDo(t *testing.T) {
 	})
 }
 
-func TestRecentDoesNotOutliveTheRecord(t *testing.T) {
-	for _, keep := range []time.Duration{time.Millisecond, time.Second, 3 * time.Second, time.Minute, time.Hour} {
+func TestACacheEntryDoesNotOutliveTheRecord(t *testing.T) {
+	for _, retention := range []time.Duration{time.Millisecond, time.Second, 3 * time.Second, time.Minute, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := layered(t, &index{Store: memory(t)}, &front{cacheStore: memory(t), late: 100 * time.Millisecond},
 				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
-			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), keep); err != nil {
+			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(keep)
+			time.Sleep(retention)
 			answers(t, s, k, store.Claimed)
 		})
 	}
 }
 
-func TestASilentRecentHoldsUpOneClaimOnly(t *testing.T) {
+func TestASilentCacheHoldsUpOneClaimOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &front{cacheStore: memory(t), silent: true}
 		s, began := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{}), time.Now()
@@ -242,7 +242,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 	})
 }
 
-func TestRecentIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
+func TestTheCacheIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x, f := &index{Store: memory(t)}, &front{cacheStore: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
@@ -276,7 +276,7 @@ func TestRecentIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
 	})
 }
 
-func TestTransactionsDoNotAskRecentWhileRecordsAreInDoubt(t *testing.T) {
+func TestTransactionsBypassTheCacheAfterASuspectedLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		s := layered(t, x, memory(t), layeredstore.Options{})

@@ -9,8 +9,7 @@ import (
 
 var errFull = errors.New("the store is full: raise MaxRecords, or wait until records expire")
 
-// Claim answers one claim after the other. It allocates nothing when the answer
-// is Busy, Done or Parked.
+// Claim answers one claim after the other. It allocates nothing when the answer is Busy, Done or DeadLettered.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &claims[i]
@@ -18,9 +17,9 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 		if c.Err != nil {
 			continue
 		}
-		s.on(c.Key, func(r *record, now int64) (changed bool) {
-			if r.queue == nil && len(s.records.byKey) >= s.max {
-				c.Err = failed("claim", errFull)
+		s.update(c.Key, func(r *record, now int64) (changed bool) {
+			if r.heap == nil && len(s.records.byKey) >= s.max {
+				c.Err = storeError("claim", errFull)
 				return false
 			}
 			return r.Claim(c, now)
@@ -34,7 +33,7 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 		t := &settlements[i]
 		t.Result, t.Err = 0, check(ctx, t.End.String(), t.Validate())
 		if t.Err == nil {
-			s.on(t.Key, func(r *record, now int64) (changed bool) { return r.Settle(t, now) })
+			s.update(t.Key, func(r *record, now int64) (changed bool) { return r.Settle(t, now) })
 		}
 	}
 }
@@ -43,10 +42,11 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	for i := range renewals {
 		n := &renewals[i]
-		if n.Err = check(ctx, "renew", n.Validate()); n.Err != nil {
+		n.Err = check(ctx, "renew", n.Validate())
+		if n.Err != nil {
 			continue
 		}
-		s.on(n.Key, func(r *record, now int64) (changed bool) {
+		s.update(n.Key, func(r *record, now int64) (changed bool) {
 			changed, n.Err = r.Renew(n.Owner, now)
 			return changed
 		})
@@ -55,44 +55,45 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds, by the wall clock at New plus the time since then.
-func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (fence int64, err error) {
-	if err := check(ctx, "fence", k.ValidateOwned(t)); err != nil {
+func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (token int64, err error) {
+	if err := check(ctx, "fencing token", k.ValidateOwned(t)); err != nil {
 		return 0, err
 	}
-	s.on(k, func(r *record, now int64) (changed bool) {
-		fence, err = r.Draw(t, now)
+	s.update(k, func(r *record, now int64) (changed bool) {
+		token, err = r.NextFencingToken(t, now)
 		return err == nil
 	})
-	return fence, err
+	return token, err
 }
 
-// sweepPerCall is how many expired records of each kind a call removes: more than one,
-// so that the number of expired records falls while calls add new ones.
+// sweepPerCall is how many expired records each write removes from each expiry heap. It is more than one, so that
+// expired records are removed faster than new ones are added.
 const sweepPerCall = 2
 
-// on lets act change the record of k. If there is none, act gets an empty one, which is
-// added if act changes it.
-func (s *Store) on(k store.Key, act func(r *record, now int64) (changed bool)) {
+// update calls act with the record of a key, under the lock. If the key has no record, act gets an empty one, which
+// is stored only if act changes it.
+func (s *Store) update(k store.Key, act func(r *record, now int64) (changed bool)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
 	s.records.sweep(now, sweepPerCall)
-	if r := s.records.find(k.Bounded()); act(r, now) {
+	r := s.records.find(k.Bounded())
+	if act(r, now) {
 		s.records.put(r)
 	}
 }
 
-// check returns why a call must not begin: an argument is invalid, or ctx has ended.
+// check returns the validation error of a call if there is one, or else an error if ctx has ended.
 func check(ctx context.Context, op string, invalid error) error {
 	if invalid != nil {
 		return invalid
 	}
 	if err := ctx.Err(); err != nil {
-		return failed(op, err)
+		return storeError(op, err)
 	}
 	return nil
 }
 
-func failed(op string, err error) error {
+func storeError(op string, err error) error {
 	return &store.Error{Driver: "memstore", Op: op, Class: store.NotApplied, Err: err}
 }

@@ -18,6 +18,9 @@ func TestContract(t *testing.T) {
 }
 
 func TestContractInRealTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	s := newStore(t, memstore.Options{})
 	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks})

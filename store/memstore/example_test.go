@@ -3,9 +3,9 @@ package memstore_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -18,21 +18,23 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	one, ctx := single.Of(s), context.Background()
+	ctx := context.Background()
 	key := store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: "A1001"}
-	deliver := func(t store.Owner) {
-		v, err := one.Claim(ctx, store.Claim{Key: key, Owner: t, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour})
-		if err != nil {
-			fmt.Println("deliver again:", err)
-			return
+	deliver := func(owner store.Owner) {
+		claims := []store.Claim{{Key: key, Owner: owner, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}}
+		s.Claim(ctx, claims)
+		if err := claims[0].Err; err != nil {
+			log.Fatal(err)
 		}
-		fmt.Println(v.State)
+		fmt.Println(claims[0].Result.State)
 	}
 
 	first := store.NewOwner()
 	deliver(first)
 	deliver(store.NewOwner())
-	fmt.Println(one.Complete(ctx, key, first, 24*time.Hour))
+	settlements := []store.Settlement{{Key: key, Owner: first, End: store.Complete, Retention: 24 * time.Hour}}
+	s.Settle(ctx, settlements)
+	fmt.Println(settlements[0].Result, settlements[0].Err)
 	deliver(store.NewOwner())
 	// Output:
 	// claimed

@@ -7,11 +7,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// Pulses is how many nodes have a pulse that is remembered.
-func (s *Store) Pulses() int {
+// HeartbeatCount is how many nodes have a pulse that is remembered.
+func (s *Store) HeartbeatCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.pulses)
+	return len(s.heartbeats)
 }
 
 // CheckQueues reports a record that is not where it belongs: in the queue of
@@ -20,13 +20,13 @@ func (s *Store) CheckQueues() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	queued := 0
-	for _, q := range []*queue{&s.records.open, &s.records.ended} {
+	for _, q := range []*expiryHeap{&s.records.open, &s.records.ended} {
 		for i, r := range *q {
 			queued++
 			switch ended := r.Status == rule.Consumed || r.Status == rule.Parked; {
 			case s.records.byKey[r.key] != r:
 				return fmt.Errorf("queued record %v is not the one of its key", r.key)
-			case r.queue != q || r.place != i || ended != (q == &s.records.ended):
+			case r.heap != q || r.heapIndex != i || ended != (q == &s.records.ended):
 				return fmt.Errorf("record %v, %s, is at the wrong place", r.key, r.Status)
 			case i > 0 && q.Less(i, (i-1)/2):
 				return fmt.Errorf("record %v expires before the one above it", r.key)

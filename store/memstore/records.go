@@ -9,19 +9,18 @@ import (
 
 type record struct {
 	rule.Record
-	key    store.Key // bounded
-	number uint64    // in the order in which records were added, from 1
-	queue  *queue    // that holds it; nil: it is not in the store yet
-	place  int       // in the queue
+	key       store.Key   // bounded
+	number    uint64      // sequence number in the order of insertion, from 1; scans use it as their cursor
+	heap      *expiryHeap // the expiry heap that holds the record; nil if the record is not stored yet
+	heapIndex int         // the record's index in that heap
 }
 
-// records finds a record by its key and by its expiry. What has ended is queued
-// apart: there are many such records, and the expiry of a new one is nearly
-// always the last, so that it stays where it is put.
+// records indexes all records by key and by expiry. Done and dead records have their own expiry heap: they are many,
+// and a new one nearly always expires last, so adding it moves no other record.
 type records struct {
 	byKey       map[store.Key]*record
-	open, ended queue
-	added       uint64 // records since the store's start
+	open, ended expiryHeap
+	added       uint64 // how many records were ever added
 }
 
 // find returns the record of a bounded key, or an empty one that put can add.
@@ -32,28 +31,28 @@ func (rs *records) find(k store.Key) *record {
 	return &record{key: k}
 }
 
-// put finds the place for a record that is new or has changed.
+// put stores a new record, or moves a changed one to its new position in the expiry heaps.
 func (rs *records) put(r *record) {
 	to := &rs.open
 	if r.Status == rule.Consumed || r.Status == rule.Parked {
 		to = &rs.ended
 	}
-	switch r.queue {
+	switch r.heap {
 	case to:
-		heap.Fix(to, r.place)
+		heap.Fix(to, r.heapIndex)
 		return
 	case nil:
 		rs.added++
 		r.key, r.number = clone(r.key), rs.added
 		rs.byKey[r.key] = r
 	default:
-		heap.Remove(r.queue, r.place)
+		heap.Remove(r.heap, r.heapIndex)
 	}
-	r.queue = to
+	r.heap = to
 	heap.Push(to, r)
 }
 
-// sweep removes at most n expired records of each kind.
+// sweep removes at most n expired records from each expiry heap.
 func (rs *records) sweep(now int64, n int) {
 	for range n {
 		rs.removeExpired(&rs.open, now)
@@ -61,7 +60,7 @@ func (rs *records) sweep(now int64, n int) {
 	}
 }
 
-func (rs *records) removeExpired(q *queue, now int64) {
+func (rs *records) removeExpired(q *expiryHeap, now int64) {
 	if len(*q) > 0 && (*q)[0].Expires <= now {
 		rs.remove((*q)[0])
 	}
@@ -79,12 +78,12 @@ func (rs *records) next() *record {
 }
 
 func (rs *records) remove(r *record) {
-	heap.Remove(r.queue, r.place)
+	heap.Remove(r.heap, r.heapIndex)
 	delete(rs.byKey, r.key)
 }
 
-// clone copies the parts into one string of their own. A part of a caller's key
-// is often a piece of a message, which the record would keep alive as a whole.
+// clone copies the parts of a key into one new string. The caller's key often points into a message, and storing it
+// would keep the whole message in memory.
 func clone(k store.Key) store.Key {
 	all := k.Application + k.Topic + k.Tag + k.ID
 	cut := func(part string) (own string) {
@@ -94,23 +93,23 @@ func clone(k store.Key) store.Key {
 	return store.Key{Application: cut(k.Application), Topic: cut(k.Topic), Tag: cut(k.Tag), ID: cut(k.ID)}
 }
 
-// queue is a heap of records, the next to expire first.
-type queue []*record
+// expiryHeap is a min-heap of records, ordered by their expiry.
+type expiryHeap []*record
 
-func (q queue) Len() int           { return len(q) }
-func (q queue) Less(i, j int) bool { return q[i].Expires < q[j].Expires }
+func (q expiryHeap) Len() int           { return len(q) }
+func (q expiryHeap) Less(i, j int) bool { return q[i].Expires < q[j].Expires }
 
-func (q queue) Swap(i, j int) {
+func (q expiryHeap) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].place, q[j].place = i, j
+	q[i].heapIndex, q[j].heapIndex = i, j
 }
 
-func (q *queue) Push(r any) {
-	r.(*record).place = len(*q)
+func (q *expiryHeap) Push(r any) {
+	r.(*record).heapIndex = len(*q)
 	*q = append(*q, r.(*record))
 }
 
-func (q *queue) Pop() any {
+func (q *expiryHeap) Pop() any {
 	last := len(*q) - 1
 	r := (*q)[last]
 	(*q)[last] = nil

@@ -18,23 +18,24 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 		return store.Page{}, err
 	}
 	p := page{query: q, application: store.Key{Application: q.Application}.Bounded().Application}
-	if err := p.start(); err != nil {
+	if err := p.parseCursor(); err != nil {
 		return store.Page{}, err
 	}
-	if err := s.visit(ctx, p.add); err != nil {
-		return store.Page{}, failed("scan", err)
+	if err := s.forEach(ctx, p.add); err != nil {
+		return store.Page{}, storeError("scan", err)
 	}
 	return p.result(), nil
 }
 
-// visit calls look, under the lock, with every record that stays meanwhile. It
-// lets other calls in now and then: a map may change while it is ranged over.
-func (s *Store) visit(ctx context.Context, look func(*record, int64)) error {
+// forEach calls visit for every record, under the lock. It unlocks now and then, so that other calls can go on;
+// records that they add or remove may be missed.
+func (s *Store) forEach(ctx context.Context, visit func(*record, int64)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, visited := s.now(), 0
 	for _, r := range s.records.byKey {
-		if visited++; visited%perLock == 0 {
+		visited++
+		if visited%recordsPerLock == 0 {
 			s.mu.Unlock()
 			err := ctx.Err()
 			s.mu.Lock()
@@ -43,17 +44,17 @@ func (s *Store) visit(ctx context.Context, look func(*record, int64)) error {
 			}
 			now = s.now()
 		}
-		look(r, now)
+		visit(r, now)
 	}
 	return ctx.Err()
 }
 
-// page gathers the records with the smallest numbers after a position.
+// page collects the result of one Scan: the matching records with the lowest sequence numbers after the cursor.
 type page struct {
 	query       store.Query
-	application string // as in bounded keys
-	after       uint64 // the number of the last record before the page
-	until       uint64 // the highest number that still belongs to it, 0 if there is room
+	application string // the query's application in its bounded form
+	after       uint64 // the cursor: the sequence number of the previous page's last record
+	until       uint64 // the highest sequence number that fits into the page; 0 while the page is not full
 	rows        []row
 }
 
@@ -62,8 +63,8 @@ type row struct {
 	record store.Record
 }
 
-// start reads the position, the number of a record.
-func (p *page) start() error {
+// parseCursor reads Query.After, which is the sequence number of a record.
+func (p *page) parseCursor() error {
 	if p.query.After == "" {
 		return nil
 	}
@@ -81,18 +82,18 @@ func (p *page) add(r *record, now int64) {
 		p.application != "" && r.key.Application != p.application {
 		return
 	}
-	v := r.shown(now)
+	v := r.view(now)
 	if p.query.Status != 0 && v.Status != p.query.Status || p.query.Overdue != 0 && -v.LeaseLeft < p.query.Overdue {
 		return
 	}
 	p.rows = append(p.rows, row{r.number, v})
 	if len(p.rows) >= 2*p.query.Limit {
-		p.cut()
+		p.truncate()
 	}
 }
 
-// cut drops what does not fit.
-func (p *page) cut() {
+// truncate sorts the collected records and drops those beyond the query's limit.
+func (p *page) truncate() {
 	slices.SortFunc(p.rows, func(a, b row) int { return cmp.Compare(a.number, b.number) })
 	if len(p.rows) > p.query.Limit {
 		p.rows = p.rows[:p.query.Limit]
@@ -101,7 +102,7 @@ func (p *page) cut() {
 }
 
 func (p *page) result() store.Page {
-	p.cut()
+	p.truncate()
 	var result store.Page
 	for _, r := range p.rows {
 		result.Records = append(result.Records, r.record)

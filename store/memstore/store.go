@@ -15,29 +15,28 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// DefaultMaxRecords is the bound that zero [Options] mean.
-const DefaultMaxRecords = 1_000_000
+// defaultMaxRecords is the default of Options.MaxRecords.
+const defaultMaxRecords = 1_000_000
 
 // Options bound a [Store]. The zero value works.
 type Options struct {
-	// MaxRecords limits the number of records; 0 means DefaultMaxRecords. A record
-	// takes about 400 bytes until it expires. When the store is full, claims on new
-	// keys fail with a *store.Error of class NotApplied until a record expires. No
-	// record is removed early, and Complete always works.
+	// MaxRecords limits the number of records; 0 means 1,000,000. A record takes about 400 bytes until it expires.
+	// When the store is full, claims on new keys fail with a *store.Error of class NotApplied until a record expires.
+	// No record is removed early, and Complete always works.
 	MaxRecords int
 }
 
 // Store is a store in memory. It is safe for concurrent use.
 type Store struct {
 	max   int
-	start time.Time // with the monotonic clock
-	run   string    // names this store among others
+	start time.Time // when New was called; has a monotonic clock reading
+	run   string    // a random ID of this store, for HeartbeatReply.Run
 
-	mu      sync.Mutex // guards records; sixteen shards were no faster on two processors
-	records records
-	pulses  map[node]pulse             // guarded by mu
-	boards  map[string]map[string]note // guarded by mu
-	doubts  map[string]int64           // by application, guarded by mu
+	mu              sync.Mutex // guards the fields below; sixteen shards were no faster on two processors
+	records         records
+	heartbeats      map[node]heartbeat
+	metadata        map[string]map[string]metadataEntry // by group and name
+	suspectedLosses map[string]int64                    // by application: when a loss of records was last suspected
 }
 
 var (
@@ -55,16 +54,16 @@ func New(o Options) (*Store, error) {
 			store.ErrInvalid, o.MaxRecords)
 	}
 	if o.MaxRecords == 0 {
-		o.MaxRecords = DefaultMaxRecords
+		o.MaxRecords = defaultMaxRecords
 	}
 	return &Store{
 		max: o.MaxRecords, start: time.Now(), run: store.NewOwner().String(),
-		records: records{byKey: make(map[store.Key]*record)}, pulses: make(map[node]pulse), doubts: make(map[string]int64),
-		boards: make(map[string]map[string]note),
+		records: records{byKey: make(map[store.Key]*record)}, heartbeats: make(map[node]heartbeat),
+		suspectedLosses: make(map[string]int64), metadata: make(map[string]map[string]metadataEntry),
 	}, nil
 }
 
-// Instant says that no method ever waits.
+// Instant does nothing. It marks a store that never waits, so that callers can skip deadlines and retries.
 func (s *Store) Instant() {}
 
 // Len returns the number of records in memory, with expired ones that have not been
@@ -75,5 +74,5 @@ func (s *Store) Len() int {
 	return len(s.records.byKey)
 }
 
-// now is the time in milliseconds: that of start, plus what has passed by the monotonic clock.
+// now returns the time in Unix milliseconds. It uses the monotonic clock, so setting the system clock has no effect.
 func (s *Store) now() int64 { return s.start.UnixMilli() + time.Since(s.start).Milliseconds() }

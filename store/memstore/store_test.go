@@ -112,11 +112,11 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	_, sweepErr := s.Sweep(ctx, 1)
 	for op, err := range map[string]error{
 		"get": getErr, "scan": scanErr, "sweep": sweepErr, "forget": s.Forget(ctx, r.Key),
-		"claim": claimErr, "complete": completeErr, "fence": fenceErr,
+		"claim": claimErr, "complete": completeErr, "fencing token": fenceErr,
 		"release":     one.Release(ctx, r.Key, r.Owner, true),
 		"dead letter": one.DeadLetter(ctx, r.Key, r.Owner, keepTime),
 		"renew":       one.Renew(ctx, r.Key, r.Owner),
-		"pulse":       pulseErr,
+		"heartbeat":   pulseErr,
 	} {
 		want := "memstore: " + op + ": context canceled (not applied)"
 		if err == nil || err.Error() != want || !errors.Is(err, context.Canceled) {
@@ -128,7 +128,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	}
 }
 
-func TestPulsesOfNodesThatHaveGoneAreForgotten(t *testing.T) {
+func TestHeartbeatsOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, memstore.Options{})
 		for range 10 {
@@ -140,7 +140,7 @@ func TestPulsesOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 			}
 			time.Sleep(limits.HeartbeatRetention / 2)
 		}
-		if got := s.Pulses(); got != 20 {
+		if got := s.HeartbeatCount(); got != 20 {
 			t.Errorf("got the pulses of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)
 		}
 	})

@@ -7,12 +7,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// perLock is how many records a long call looks at, or removes, before it lets
-// others in.
-const perLock = 1024
+// recordsPerLock is how many records Scan and Sweep handle before they release the lock for other calls.
+const recordsPerLock = 1024
 
-// Sweep removes up to limit expired records, the oldest first. You need it only to free
-// memory while the store is
+// Sweep removes up to limit expired records, the oldest first. You need it only to free memory while the store is
 // idle: Claim, Settle, Renew and FencingToken also remove expired records.
 func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
@@ -23,7 +21,7 @@ func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 		if err := check(ctx, "sweep", nil); err != nil {
 			return removed, err
 		}
-		step := min(limit-removed, perLock)
+		step := min(limit-removed, recordsPerLock)
 		n := s.sweepSome(step)
 		removed += n
 		if n < step {

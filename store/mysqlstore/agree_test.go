@@ -135,7 +135,7 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 	}
 	n, err := single.Of(a.s).FencingToken(ctx, a.key, token)
 	return fmt.Sprintf("fence %d", i), drawn(n, err),
-		func(r *rule.Record, now int64) answer { return drawn(r.Draw(token, now)) }
+		func(r *rule.Record, now int64) answer { return drawn(r.NextFencingToken(token, now)) }
 }
 
 // judged is a verdict, with what is left of another's lease.

@@ -9,20 +9,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// claim is one record under a token of its own.
+// claim is the reconciler's own claim on one overdue key.
 type claim struct {
 	*pass
-	seen  *store.Record // as the scan has shown it
-	token store.Owner
+	seen  *store.Record // the record as the scan returned it
+	owner store.Owner
 }
 
-// take claims the record if nobody has been at it since the scan.
-func (c *claim) take(ctx context.Context) (bool, error) {
-	v, err := c.ask(ctx)
+// acquire claims the key. It returns false if a consumer or another reconciler has handled the key since the scan.
+func (c *claim) acquire(ctx context.Context) (bool, error) {
+	v, err := c.sendClaim(ctx)
 	switch {
 	case err != nil:
 		if store.ErrorClassOf(err) == store.MaybeApplied {
-			_ = c.release(ctx) // what cannot be given back either lapses
+			_ = c.release(ctx) // if this fails too, the claim expires by itself
 		}
 		return false, fmt.Errorf("claim: %w", err)
 	case v.State == store.Done, v.State == store.DeadLettered:
@@ -31,11 +31,11 @@ func (c *claim) take(ctx context.Context) (bool, error) {
 	case v.State != store.Claimed:
 		return false, nil
 	}
-	// A run since then was counted. Another reconciler gave its attempt back, but
-	// drew a fence before.
+	// A consumer's run since the scan shows in the attempt count. Another reconciler leaves that count unchanged, but
+	// has taken a fencing token.
 	unchanged, err := false, error(nil)
 	if v.Attempt == c.seen.Attempt+1 {
-		unchanged, err = c.mark(ctx)
+		unchanged, err = c.takeFencingToken(ctx)
 	}
 	if err != nil || !unchanged {
 		return false, errors.Join(err, c.release(ctx))
@@ -43,16 +43,18 @@ func (c *claim) take(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-func (c *claim) ask(ctx context.Context) (store.ClaimResult, error) {
+func (c *claim) sendClaim(ctx context.Context) (store.ClaimResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	return c.store.Claim(ctx, store.Claim{
-		Key: c.seen.Key, Owner: c.token, Lease: c.options.Lease, AttemptRetention: max(c.seen.AttemptRetention, limits.MinDuration),
+		Key: c.seen.Key, Owner: c.owner, Lease: c.options.Lease,
+		AttemptRetention: max(c.seen.AttemptRetention, limits.MinDuration),
 	})
 }
 
-// mark draws a fence if nobody has drawn one since the scan.
-func (c *claim) mark(ctx context.Context) (bool, error) {
+// takeFencingToken takes a fencing token, which tells other reconcilers that the key has been handled. It returns
+// false if another reconciler has taken one since the scan.
+func (c *claim) takeFencingToken(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	now, err := c.inspector.Get(ctx, c.seen.Key)
@@ -62,21 +64,21 @@ func (c *claim) mark(ctx context.Context) (bool, error) {
 	if now.FencingToken != c.seen.FencingToken {
 		return false, nil
 	}
-	_, err = c.store.FencingToken(ctx, c.seen.Key, c.token)
+	_, err = c.store.FencingToken(ctx, c.seen.Key, c.owner)
 	switch {
-	case errors.Is(err, store.ErrNotOwner): // the lease is over already
+	case errors.Is(err, store.ErrNotOwner): // the reconciler's claim was taken over
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("fence: %w", err)
+		return false, fmt.Errorf("fencing token: %w", err)
 	}
 	return true, nil
 }
 
-// complete records that the effect is there, although ctx has ended.
+// complete records that the key is done, even if ctx has ended.
 func (c *claim) complete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.options.Timeout)
 	defer cancel()
-	if _, err := c.store.Complete(ctx, c.seen.Key, c.token, c.options.Retention); err != nil {
+	if _, err := c.store.Complete(ctx, c.seen.Key, c.owner, c.options.Retention); err != nil {
 		return fmt.Errorf("complete: %w", err)
 	}
 	c.known.forget(c.seen.Key)
@@ -84,25 +86,25 @@ func (c *claim) complete(ctx context.Context) error {
 	return nil
 }
 
-// release gives the claim and its attempt back, although ctx has ended. That
-// somebody else has the key by now is no error.
+// release gives the claim back without counting an attempt, even if ctx has ended. It is no error if somebody else
+// owns the key by now.
 func (c *claim) release(ctx context.Context) error {
-	if err := c.giveBack(ctx); err != nil && !errors.Is(err, store.ErrNotOwner) {
+	if err := c.sendRelease(ctx); err != nil && !errors.Is(err, store.ErrNotOwner) {
 		return fmt.Errorf("release: %w", err)
 	}
 	return nil
 }
 
-func (c *claim) giveBack(ctx context.Context) error {
+func (c *claim) sendRelease(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.options.Timeout)
 	defer cancel()
-	return c.store.Release(ctx, c.seen.Key, c.token, false)
+	return c.store.Release(ctx, c.seen.Key, c.owner, false)
 }
 
-// again releases the claim and then calls Retry; in the other order, the next run would
-// find the key busy. After a crash between the two, the claim becomes overdue again.
-func (c *claim) again(ctx context.Context) error {
-	err := c.giveBack(ctx)
+// releaseAndRetry releases the claim and then calls Options.Retry. In the other order, the resent message would find
+// the key busy. After a crash between the two steps, the key becomes overdue again.
+func (c *claim) releaseAndRetry(ctx context.Context) error {
+	err := c.sendRelease(ctx)
 	switch {
 	case errors.Is(err, store.ErrNotOwner): // the lease was over, and another run has begun
 		c.stats.Skipped++
@@ -112,9 +114,9 @@ func (c *claim) again(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return nil
 	}
-	n := c.known.of(c.seen, c.options.Lease)
+	n := c.known.historyOf(c.seen, c.options.Lease)
 	if n.retries >= c.options.RetryAgain {
-		c.leave(ctx, c.seen, &c.stats.GivenUp, fmt.Errorf("the work is not done after %d retries", n.retries))
+		c.reportUnresolved(ctx, c.seen, &c.stats.GivenUp, fmt.Errorf("the work is not done after %d retries", n.retries))
 		return nil
 	}
 	if err := c.retry(ctx, c.seen.Key); err != nil {

@@ -136,6 +136,9 @@ func TestAReconcilerThatDiesAnywhereLeavesNothingThatTheNextDoesNotEnd(t *testin
 
 // Verifiers that take longer than a lease, and consumers that take over meanwhile.
 func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

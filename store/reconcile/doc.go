@@ -22,14 +22,13 @@
 // than once, up to Options.RetryAgain times per reconciler. Consume these messages with
 // deduplication.
 //
-// Set the horizon of the consumers' claims well above Options.Overdue plus
-// Options.Every, because a claim can be found only until its horizon ends. A release
-// starts the horizon again.
+// Set the consumers' AttemptRetention well above Options.Overdue plus Options.Every, because an expired claim can be
+// found only until its AttemptRetention ends. A release starts that time again.
 //
 // # What it does not promise
 //
-// Set Options.Overdue to more than any callback can take. A callback that goes on after
-// its lease could do the work after the Verifier has looked, and then it is done twice.
+// Set Options.Overdue to more than any handler can take. A handler that goes on after its lease could do the work
+// after the Verifier has looked, and then the work is done twice.
 //
 // A key with a part over 255 bytes is stored as a digest. It cannot be passed to
 // the Verifier, so it counts as unknown. In a MySQL table that is shared with the Java

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -22,10 +21,10 @@ func Example() {
 	ctx := context.Background()
 	charged := map[string]bool{"A1001": true}
 	for _, id := range []string{"A1001", "A1002"} {
-		_, _ = single.Of(records).Claim(ctx, store.Claim{ // and no more is heard of them
+		records.Claim(ctx, []store.Claim{{ // a consumer that then crashes
 			Key:   store.Key{Application: "billing", Topic: "orders", ID: id},
 			Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: time.Hour,
-		})
+		}})
 	}
 
 	r, err := reconcile.New(records, reconcile.Options{

@@ -79,7 +79,7 @@ func (f *faulty) FencingToken(ctx context.Context, k store.Key, t store.Owner) (
 	return f.Store.FencingToken(ctx, k, t)
 }
 
-func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
+func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 	lost := &store.Error{Driver: "faulty", Op: "call", Class: store.MaybeApplied, Err: errors.New("reply lost")}
 	down := &store.Error{Driver: "faulty", Op: "call", Class: store.NotApplied, Err: errors.New("connection refused")}
 	for name, c := range map[string]struct {
@@ -127,7 +127,7 @@ func TestWhatFailsOnceIsBroughtToItsEndLater(t *testing.T) {
 	}
 }
 
-func TestOneKeyThatFailsDoesNotKeepTheOthersFromTheirEnd(t *testing.T) {
+func TestOneKeyThatFailsDoesNotBlockTheOthers(t *testing.T) {
 	for name, class := range map[string]store.ErrorClass{"for now": store.NotApplied, "for ever": store.NotRetryable} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
 	}
 }
 
-func TestAPlaceThatTheStoreDoesNotKnowIsGivenUp(t *testing.T) {
+func TestARejectedCursorRestartsTheScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, w := &faulty{Store: memory(t), op: "scan"}, newWorld()
 		r := reconciler(t, f, w, reconcile.Options{Batch: 2, PerPass: 2})

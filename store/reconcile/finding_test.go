@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
 
-func TestEachFindingBringsItsKeyToItsEnd(t *testing.T) {
+func TestEachFindingResolvesItsKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		verify  store.Verifier
 		want    reconcile.Stats

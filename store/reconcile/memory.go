@@ -6,54 +6,54 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// remembered is how many of the latest keys have notes, at least.
-const remembered = 50_000
+// generationSize is how many of the most recent overdue keys a reconciler remembers at least.
+const generationSize = 50_000
 
-// note is what a reconciler knows of an overdue key beyond its record, which
-// forgets it with every claim.
-type note struct {
-	since   time.Time // overdue
-	seen    time.Time // the latest time
-	retries int       // that succeeded
-	told    bool      // in a warning
+// keyHistory is what a reconciler remembers about an overdue key. The stored record cannot hold this, because every
+// claim overwrites the record.
+type keyHistory struct {
+	since   time.Time // when the key's first lease expired
+	seen    time.Time // when a pass last saw the key
+	retries int       // successful calls of Options.Retry
+	warned  bool      // a warning about the key has been logged
 }
 
-// memory has the notes in two generations: when the young one is full it becomes
-// the old one, and that is forgotten.
+// memory is a bounded cache of key histories in two generations. When the young generation is full, it replaces the
+// old one, whose entries are dropped.
 type memory struct {
-	young, old map[store.Key]*note
+	young, old map[store.Key]*keyHistory
 	size       int // of a generation
 }
 
 func newMemory(size int) memory {
-	return memory{young: make(map[store.Key]*note), size: size}
+	return memory{young: make(map[store.Key]*keyHistory), size: size}
 }
 
-// of returns the note of an overdue record.
-func (m *memory) of(rec *store.Record, lease time.Duration) *note {
+// historyOf returns the history of an overdue key, and creates one if there is none.
+func (m *memory) historyOf(rec *store.Record, lease time.Duration) *keyHistory {
 	now := time.Now()
 	n := m.young[rec.Key]
 	if n == nil {
 		n = m.old[rec.Key]
 	}
-	// A record that is left alone is forgotten by the store after so long, and
-	// this is another one: the key had come to an end meanwhile.
+	// After this time the store would have dropped the earlier record, so the key has failed anew and its history
+	// starts again.
 	if n == nil || now.Sub(n.seen) > lease+rec.AttemptRetention {
-		n = &note{since: now.Add(rec.LeaseLeft)}
+		n = &keyHistory{since: now.Add(rec.LeaseLeft)}
 	}
 	n.seen = now
-	m.keep(rec.Key, n)
+	m.put(rec.Key, n)
 	return n
 }
 
-func (m *memory) keep(k store.Key, n *note) {
+func (m *memory) put(k store.Key, n *keyHistory) {
 	if _, young := m.young[k]; !young && len(m.young) >= m.size {
-		m.young, m.old = make(map[store.Key]*note), m.young
+		m.young, m.old = make(map[store.Key]*keyHistory), m.young
 	}
 	m.young[k] = n
 }
 
-// forget drops the note of a key that has come to an end.
+// forget drops the history of a key that is now done or dead.
 func (m *memory) forget(k store.Key) {
 	delete(m.young, k)
 	delete(m.old, k)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-func TestKeysOfKilledConsumersComeToTheirEndInMySQL(t *testing.T) {
+func TestKeysOfKilledConsumersAreResolvedInMySQL(t *testing.T) {
 	for name, on := range map[string]struct {
 		env  string
 		open func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error)

@@ -66,7 +66,7 @@ type Options struct {
 	// process keeps the count in memory, for at least the latest 50,000 keys.
 	RetryAgain int
 
-	// Logger gets a line for each key that stays unfinished, first as a warning and then
+	// Logger gets a line for each key that stays unresolved, first as a warning and then
 	// at debug level, for each pass that found overdue claims, and for each new failure.
 	// nil means slog.Default().
 	Logger *slog.Logger

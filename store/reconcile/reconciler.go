@@ -20,9 +20,9 @@ type Reconciler struct {
 	inspector store.Inspector
 	options   Options
 
-	// Only the one who runs uses these.
-	after string // where the next pass goes on
-	known memory
+	// Only the goroutine in Run or Pass uses these two fields.
+	cursor string // the scan cursor from which the next pass continues
+	known  memory
 
 	running atomic.Bool
 
@@ -44,8 +44,8 @@ type Stats struct {
 	Failed    int64 // the store or Retry failed; the claim will be found again
 
 	Oldest   time.Duration // the greatest known age among GivenUp and Unknown in the latest pass
-	LastPass time.Time     // when it ended, zero before the first
-	Err      error         // its latest failure, nil if there was none
+	LastPass time.Time     // when the latest pass ended, zero before the first
+	Err      error         // the last failure of the latest pass, nil if there was none
 }
 
 // New returns a reconciler; call Run to start it. The store must be a [store.Inspector],
@@ -65,7 +65,7 @@ func New(s store.Store, o Options) (*Reconciler, error) {
 		return nil, err
 	}
 	return &Reconciler{
-		store: single.Of(s), inspector: inspector, options: o, known: newMemory(remembered),
+		store: single.Of(s), inspector: inspector, options: o, known: newMemory(generationSize),
 	}, nil
 }
 
@@ -107,8 +107,8 @@ func (r *Reconciler) Stats() Stats {
 	return r.stats
 }
 
-// count adds a pass and returns the stats before it.
-func (r *Reconciler) count(s Stats) (before Stats) {
+// addStats adds the stats of one pass to the totals, and returns the previous totals.
+func (r *Reconciler) addStats(s Stats) (before Stats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before = r.stats

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-func TestKeysOfKilledConsumersComeToTheirEndInRedis(t *testing.T) {
+func TestKeysOfKilledConsumersAreResolvedInRedis(t *testing.T) {
 	for name, addrs := range map[string]func(*testing.T) *redis.UniversalOptions{
 		"a server": func(t *testing.T) *redis.UniversalOptions {
 			return &redis.UniversalOptions{Addrs: []string{testserver.Redis(t).Addr()}}

@@ -131,7 +131,7 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 	}
 }
 
-func TestADeathBetweenReleaseAndRetryIsMadeUpForByAnother(t *testing.T) {
+func TestAnotherReconcilerRecoversFromACrashBetweenReleaseAndRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
 		w.answer("A1", store.NotHappened)
@@ -158,7 +158,7 @@ func TestADeathBetweenReleaseAndRetryIsMadeUpForByAnother(t *testing.T) {
 	})
 }
 
-func TestADeathWithAClaimInHandIsMadeUpForByAnother(t *testing.T) {
+func TestAnotherReconcilerRecoversFromACrashDuringAClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
 		w.answer("A1", store.Happened)

@@ -7,7 +7,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-func TestKeysOfKilledConsumersComeToTheirEndInSQLite(t *testing.T) {
+func TestKeysOfKilledConsumersAreResolvedInSQLite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "records.db")
 	s, err := sqlitestore.Open(t.Context(), file, sqlitestore.Options{Synchronous: "NORMAL"})
@@ -20,7 +23,7 @@ func TestKeysOfKilledConsumersComeToTheirEndInSQLite(t *testing.T) {
 	}
 }
 
-func TestKeysOfKilledConsumersComeToTheirEndInMemory(t *testing.T) {
+func TestKeysOfKilledConsumersAreResolvedInMemory(t *testing.T) {
 	t.Parallel()
 	killed(t, memory(t))
 }

@@ -11,12 +11,12 @@ import (
 
 var errUndecided = errors.New("the Verifier cannot tell whether the work is done")
 
-// verify asks the Verifier. With Unknown it returns the reason.
+// verify calls the Verifier with a timeout. If the finding is unknown, the error gives the reason.
 func (r *Reconciler) verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
 	var finding store.Finding
-	err := guarded(func() (err error) {
+	err := catchPanic(func() (err error) {
 		finding, err = r.options.Verifier(ctx, k)
 		return err
 	})
@@ -29,15 +29,15 @@ func (r *Reconciler) verify(ctx context.Context, k store.Key) (store.Finding, er
 	return store.FindingUnknown, errUndecided
 }
 
-// retry asks for another run of k.
+// retry calls Options.Retry with a timeout.
 func (r *Reconciler) retry(ctx context.Context, k store.Key) error {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
-	return guarded(func() error { return r.options.Retry(ctx, k) })
+	return catchPanic(func() error { return r.options.Retry(ctx, k) })
 }
 
-// guarded calls a function of the user's and makes a panic of it an error.
-func guarded(call func() error) (err error) {
+// catchPanic calls a user's function and turns its panic into an error.
+func catchPanic(call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())

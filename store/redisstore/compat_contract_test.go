@@ -24,8 +24,8 @@ var compatExceptions = map[string]string{
 // wholeSeconds are the cases in which a keep must end, which lasts whole seconds
 // as the original's.
 var wholeSeconds = []string{
-	"done ends with its keep", "a batch remembers each completion for its own keep",
-	"get finds no record where there is none, or only an expired one", "know calls no expired key done",
+	"done ends with its retention", "a batch remembers each completion for its own retention",
+	"get finds no record where there is none, or only an expired one", "look-up calls no expired key done",
 	"there is nothing to forget where there is no record, or only an expired one",
 }
 

@@ -40,14 +40,14 @@ func (w *writer) check(o Options, now int64) error {
 				"PRAGMA %s is %s, want %s; open the store again, and find what changes it", pragma, got, want)))
 		}
 	}
-	if err := w.scratch(now); err != nil {
+	if err := w.writeTestRecord(now); err != nil {
 		errs = append(errs, storeError("check", classify(err), err))
 	}
 	return errors.Join(errs...)
 }
 
-// scratch writes a record of no application's and changes it.
-func (w *writer) scratch(now int64) error {
+// writeTestRecord inserts and updates a test record, and verifies that it can be read back.
+func (w *writer) writeTestRecord(now int64) error {
 	t := store.NewOwner()
 	s := stepOf(store.Key{Application: "check", Topic: "check", ID: t.String()}, nil)
 	f, err := w.find(&s)

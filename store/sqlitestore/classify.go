@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The primary result codes of SQLite that a call may meet.
+// Primary result codes of SQLite; see https://sqlite.org/rescode.html.
 const (
 	codeBusy   = 5
 	codeLocked = 6
@@ -16,9 +16,8 @@ const (
 	codeIO     = 10
 )
 
-// classes are those of the primary result codes. SQLite undoes a transaction
-// that ends in any of them. What is missing means that the statement, the table
-// or the file is not what it must be, which only somebody can change.
+// classes maps SQLite's result codes of temporary failures to an error class. All other codes mean that the
+// statement, the table or the file is wrong, and are not retryable.
 var classes = map[int]store.ErrorClass{
 	codeBusy:   store.NotApplied,
 	codeLocked: store.NotApplied,
@@ -34,7 +33,7 @@ var classes = map[int]store.ErrorClass{
 func resultCode(err error) int {
 	var coded interface{ Code() int }
 	if errors.As(err, &coded) {
-		return coded.Code() & 0xff // the rest tells more about the same
+		return coded.Code() & 0xff // the higher bits are the extended result code
 	}
 	return 0
 }
@@ -45,20 +44,20 @@ func isBusy(err error) bool {
 	return code == codeBusy || code == codeLocked
 }
 
-// classify tells what a call did that failed before its commit.
+// classify returns the error class for a failure before the commit.
 func classify(err error) store.ErrorClass {
 	code := resultCode(err)
 	if class, ok := classes[code]; ok {
 		return class
 	}
-	if code == 0 { // not SQLite's: a context, or database/sql
+	if code == 0 { // the error comes from a context or from database/sql
 		return store.NotApplied
 	}
 	return store.NotRetryable
 }
 
-// classifyCommit tells what a call did whose commit failed. A log whose last
-// write failed may be found complete after a restart.
+// classifyCommit returns the error class for a failed commit. After an I/O error the outcome is unknown, because
+// SQLite may find the transaction complete in its log after a restart.
 func classifyCommit(err error) store.ErrorClass {
 	switch code := resultCode(err); code {
 	case codeIO, 0:
@@ -72,7 +71,7 @@ func storeError(op string, class store.ErrorClass, err error) error {
 	return &store.Error{Driver: "sqlitestore", Op: op, Class: class, Err: err}
 }
 
-// remedies are for what keeps a store from starting, by the primary result code.
+// remedies has advice for errors at the start, by SQLite's primary result code.
 var remedies = map[int]string{
 	8:  "make the file and its folder writable",
 	11: "restore the file from a backup, or use another path",
@@ -80,9 +79,9 @@ var remedies = map[int]string{
 	26: "use another path",
 }
 
-// startFailed is the error of a store that could not start. What is neither
-// SQLite's nor the end of the context is the table, or the database.
-func startFailed(op string, err error) error {
+// startError builds the error of Open and New. An error that comes from neither SQLite nor the context means a wrong
+// table or database, and is not retryable.
+func startError(op string, err error) error {
 	class, code := classify(err), resultCode(err)
 	if code == 0 && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		class = store.NotRetryable

@@ -18,25 +18,18 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	t.Parallel()
-	for name, o := range map[string]sqlitestore.Options{
-		"full": {}, "normal": {Synchronous: "NORMAL", Table: "records"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			path := filepath.Join(t.TempDir(), "dedup.db")
-			s := open(t, path, o)
-			table := o.Table
-			if table == "" {
-				table = "dedup_record"
-			}
-			storetest.Run(t, storetest.Harness{
-				NoHeartbeats: true,
-				New:          func(testing.TB) store.Store { return s },
-				Hooks:        hooks(connect(t, path), table),
-			})
-		})
+	if testing.Short() {
+		t.Skip("takes seconds")
 	}
+	t.Parallel()
+	const table = "records" // the other tests use the default name and Synchronous
+	path := filepath.Join(t.TempDir(), "dedup.db")
+	s := open(t, path, sqlitestore.Options{Synchronous: "NORMAL", Table: table})
+	storetest.Run(t, storetest.Harness{
+		NoHeartbeats: true,
+		New:          func(testing.TB) store.Store { return s },
+		Hooks:        hooks(connect(t, path), table),
+	})
 }
 
 // hooks reach into the table by a connection of their own.

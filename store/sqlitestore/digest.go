@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// digestsQuery finds the rows in the order of the index. They are in the file in about the same
-// order, so that reading their hashes costs little.
+// digestsQuery reads done rows in the order of the expiry index. The rows lie in the file in about the same order, so
+// reading their hashes needs few seeks.
 const digestsQuery = `
 	SELECT key_hash, expire_time FROM dedup_record
 	WHERE status = ? AND (expire_time, key_hash) > (?, ?) AND expire_time <= ?
@@ -20,7 +20,7 @@ const digestsQuery = `
 func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
 	at, err := parseCursor(q.After, 1)
 	if err = errors.Join(q.Validate(), err); err != nil {
-		return nil, "", invalid("digests", err)
+		return nil, "", wrapInvalid("digests", err)
 	}
 	now := time.Now()
 	if first := now.Add(q.MinExpiresIn).UnixMilli(); at.expires <= first {
@@ -36,13 +36,13 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 	return page, at.String(), nil
 }
 
-// digests reads a page, and sets last to its end.
+// digests runs digestsQuery and moves the cursor to the last row that it returned.
 func (s *Store) digests(ctx context.Context, last *cursor, args ...any) (page []store.Digest, err error) {
-	rows, err := s.db.QueryContext(ctx, s.named(digestsQuery), args...)
+	rows, err := s.db.QueryContext(ctx, s.withTable(digestsQuery), args...)
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close() // Err has what matters
+	defer rows.Close() // rows.Err reports failures
 	for rows.Next() {
 		if err := rows.Scan(&last.hash, &last.expires); err != nil {
 			return nil, err

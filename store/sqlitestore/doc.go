@@ -16,7 +16,6 @@
 // Run package sweep beside your consumers to remove expired records. This frees space
 // for new records; only VACUUM makes the file smaller.
 //
-// Leases and keeps are measured by the machine's wall clock. If the clock is set
-// forward, they end early by as much. If it is set back, they last longer: at most their
-// full length from the next call for the key.
+// Leases and retentions are measured by the machine's wall clock. If the clock is set forward, they end early by as
+// much. If it is set back, they last longer: at most their full length from the next call for the key.
 package sqlitestore

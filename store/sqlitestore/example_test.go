@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -28,18 +27,17 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		one, token := single.Of(records), store.NewOwner()
-		verdict, err := one.Claim(ctx, store.Claim{
-			Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
-		})
-		if err != nil {
+		owner := store.NewOwner()
+		claims := []store.Claim{{Key: key, Owner: owner, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}}
+		records.Claim(ctx, claims)
+		if err := claims[0].Err; err != nil {
 			log.Fatal(err)
 		}
-		fmt.Println(verdict.State)
-		if verdict.State == store.Claimed {
-			if _, err := one.Complete(ctx, key, token, 24*time.Hour); err != nil {
-				log.Fatal(err)
-			}
+		fmt.Println(claims[0].Result.State)
+		if claims[0].Result.State == store.Claimed {
+			settlements := []store.Settlement{{Key: key, Owner: owner, End: store.Complete, Retention: 24 * time.Hour}}
+			records.Settle(ctx, settlements)
+			fmt.Println(settlements[0].Result, settlements[0].Err)
 		}
 		if err := records.Close(); err != nil {
 			log.Fatal(err)
@@ -47,5 +45,6 @@ func Example() {
 	}
 	// Output:
 	// claimed
+	// completed <nil>
 	// done
 }

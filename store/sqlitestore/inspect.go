@@ -11,11 +11,11 @@ import (
 // Get returns the record of k. If the record has lost its expiry, Get shows the one that
 // the next call will set.
 func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
-	if err := invalid("get", k.Validate()); err != nil {
+	if err := wrapInvalid("get", k.Validate()); err != nil {
 		return store.Record{}, err
 	}
 	bounded := k.Bounded()
-	row, now, err := s.look(ctx, bounded)
+	row, now, err := s.readRecord(ctx, bounded)
 	if err != nil {
 		return store.Record{}, storeError("get", classify(err), err)
 	}
@@ -26,40 +26,41 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 }
 
 // LookUp tells which keys are done, with one SELECT for each. It does not wait for writers.
-func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
-	for i := range questions {
-		q := &questions[i]
-		if q.ExpiresIn, q.Err = 0, invalid("look up", q.Validate()); q.Err != nil {
+func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	for i := range queries {
+		q := &queries[i]
+		q.ExpiresIn, q.Err = 0, wrapInvalid("look up", q.Validate())
+		if q.Err != nil {
 			continue
 		}
-		row, now, err := s.look(ctx, q.Key.Bounded())
+		row, now, err := s.readRecord(ctx, q.Key.Bounded())
 		if err != nil {
 			q.Err = storeError("look up", classify(err), err)
 			continue
 		}
-		q.ExpiresIn = row.Known(now)
+		q.ExpiresIn = row.DoneFor(now)
 	}
 }
 
-// look reads the row of a key, a zero one if there is none, and the time.
-func (s *Store) look(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
+// readRecord returns the record of a bounded key, or a zero record if there is none, and the current time.
+func (s *Store) readRecord(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
 	h := rule.Hash(bounded)
-	row, _, err = readRow(s.db.QueryRowContext(ctx, s.named(findQuery), h[:]))
+	row, _, err = readRow(s.db.QueryRowContext(ctx, s.withTable(findQuery), h[:]))
 	return row, time.Now().UnixMilli(), err
 }
 
 func recordOf(bounded store.Key, row *rule.Record, now int64) store.Record {
-	r := row.Shown(now)
+	r := row.View(now)
 	r.Key, r.Hashed = bounded.Unbounded()
 	return r
 }
 
 // Forget removes the record of k.
 func (s *Store) Forget(ctx context.Context, k store.Key) error {
-	if err := invalid("forget", k.Validate()); err != nil {
+	if err := wrapInvalid("forget", k.Validate()); err != nil {
 		return err
 	}
-	return s.one(ctx, "forget", k, func(row *rule.Record, now int64) (bool, error) {
+	return s.writeOne(ctx, "forget", k, func(row *rule.Record, now int64) (bool, error) {
 		switch {
 		case row.Absent(now):
 			return false, store.ErrNoRecord

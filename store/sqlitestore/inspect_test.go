@@ -61,6 +61,9 @@ func TestForgetRemovesWhatIsNotRunning(t *testing.T) {
 }
 
 func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
@@ -75,10 +78,10 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 			t.Fatal(a)
 		}
 	}
-	words := []string{"CONSUMING", "RELEASED", "CONSUMED", "PARKED", "?", ""}
+	statusCount := []string{"CONSUMING", "RELEASED", "CONSUMED", "PARKED", "?", ""}
 	for i := range total { // the first has expired last
 		execute(t, db, `UPDATE dedup_record SET expire_time = ?, status = ? WHERE id = ?`,
-			total-i, words[i%len(words)], []byte(strconv.Itoa(i)))
+			total-i, statusCount[i%len(statusCount)], []byte(strconv.Itoa(i)))
 	}
 	claim(t, s, "alive", store.Claimed)
 	if n, err := s.Sweep(t.Context(), 7); n != 7 || err != nil {
@@ -154,7 +157,7 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 	}
 }
 
-func TestAScanFindsWhatNobodyUnderstandsAndLeavesOutWhatHasExpired(t *testing.T) {
+func TestAScanFindsCorruptRecordsAndSkipsExpiredOnes(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{})

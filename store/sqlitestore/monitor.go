@@ -12,48 +12,48 @@ import (
 
 var _ store.Monitor = (*Store)(nil)
 
-func (s *Store) notesTable() string { return `"` + s.options.Table + `_notes"` }
+func (s *Store) metadataTable() string { return `"` + s.options.Table + `_notes"` }
 
 // Heartbeat returns no replies: the store does not detect lost records, because a local file has no failover.
 func (s *Store) Heartbeat(_ context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
-	return nil, invalid("heartbeat", h.Validate())
+	return nil, wrapInvalid("heartbeat", h.Validate())
 }
 
-// PutMetadata saves the notes in one transaction, and removes those that have expired.
-func (s *Store) PutMetadata(ctx context.Context, notes []store.Metadata) error {
-	if err := invalid("put metadata", rule.ValidateMetadata(notes)); err != nil {
+// PutMetadata saves the entries in one transaction, and removes those that have expired.
+func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	if err := wrapInvalid("put metadata", rule.ValidateMetadata(entries)); err != nil {
 		return err
 	}
-	notes = slices.Clone(notes) // they may still be saved when the caller has gone
+	entries = slices.Clone(entries) // the write may still run after this call has returned
 	return s.queue.do(ctx, &call{op: "put metadata", alone: func(w *writer, now int64) (changed bool, err error) {
 		ctx := context.WithoutCancel(ctx)
-		_, err = w.conn.ExecContext(ctx, `DELETE FROM `+s.notesTable()+` WHERE expire_time <= ?`, now)
-		for i := 0; i < len(notes) && err == nil; i++ {
-			n := &notes[i]
-			_, err = w.conn.ExecContext(ctx, `REPLACE INTO `+s.notesTable()+` VALUES (?, ?, ?, ?, ?)`,
+		_, err = w.conn.ExecContext(ctx, `DELETE FROM `+s.metadataTable()+` WHERE expire_time <= ?`, now)
+		for i := 0; i < len(entries) && err == nil; i++ {
+			n := &entries[i]
+			_, err = w.conn.ExecContext(ctx, `REPLACE INTO `+s.metadataTable()+` VALUES (?, ?, ?, ?, ?)`,
 				[]byte(n.Group), n.Name, []byte(n.Text), now, now+n.Retention.Milliseconds())
 		}
 		return true, err
 	}})
 }
 
-// GetMetadata reads the boards with one statement. It does not wait for writers.
-func (s *Store) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
-	notes, err := s.notes(ctx, boards)
+// GetMetadata reads the groups with one statement. It does not wait for writers.
+func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	entries, err := s.readMetadata(ctx, groups)
 	if err != nil {
 		return nil, storeError("get metadata", classify(err), err)
 	}
-	return notes, nil
+	return entries, nil
 }
 
-func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Metadata, _ error) {
+func (s *Store) readMetadata(ctx context.Context, groups []string) (entries []store.Metadata, _ error) {
 	now := time.Now().UnixMilli()
 	args := []any{now}
-	for _, board := range boards {
-		args = append(args, []byte(board))
+	for _, group := range groups {
+		args = append(args, []byte(group))
 	}
-	rows, err := s.db.QueryContext(ctx, `SELECT board, name, text, post_time FROM `+s.notesTable()+
-		` WHERE +expire_time > ? AND board IN (NULL`+strings.Repeat(", ?", len(boards))+`)`, args...)
+	rows, err := s.db.QueryContext(ctx, `SELECT board, name, text, post_time FROM `+s.metadataTable()+
+		` WHERE +expire_time > ? AND board IN (NULL`+strings.Repeat(", ?", len(groups))+`)`, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (s *Store) notes(ctx context.Context, boards []string) (notes []store.Metad
 			return nil, err
 		}
 		n.Age = time.Duration(max(now-posted, 0)) * time.Millisecond
-		notes = append(notes, n)
+		entries = append(entries, n)
 	}
-	return notes, rows.Err()
+	return entries, rows.Err()
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// readers are the connections for what only reads.
+// readers is how many connections Open allows besides the write connection.
 const readers = 4
 
 // Open returns a store in the database file at path, which it creates if it is missing.
@@ -44,20 +44,20 @@ func Open(ctx context.Context, path string, o Options) (*Store, error) {
 	db.SetMaxOpenConns(1 + readers)
 	s := &Store{options: o, db: db, owned: true}
 	if err := s.start(ctx); err != nil {
-		return nil, errors.Join(startFailed("open "+path, err), db.Close())
+		return nil, errors.Join(startError("open "+path, err), db.Close())
 	}
 	return s, nil
 }
 
-// sourceName is the path as the driver wants it: a URI, in which no character of
-// a path means anything else.
+// sourceName returns the driver's data source name for a file. It is a URI, so that characters such as ? in the path
+// are escaped.
 func sourceName(path string, o Options) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
 	}
 	path = filepath.ToSlash(path)
-	if !strings.HasPrefix(path, "/") { // a drive of Windows
+	if !strings.HasPrefix(path, "/") { // a Windows path, such as C:/data
 		path = "/" + path
 	}
 	busy := fmt.Sprintf("busy_timeout(%d)", o.BusyTimeout.Milliseconds())
@@ -84,12 +84,12 @@ func New(ctx context.Context, db *sql.DB, o Options) (*Store, error) {
 	}
 	s := &Store{options: o, db: db}
 	if err := s.start(ctx); err != nil {
-		return nil, startFailed("new", err)
+		return nil, startError("new", err)
 	}
 	return s, nil
 }
 
-// start makes the database ready and the connection that writes.
+// start prepares the database and opens the write connection.
 func (s *Store) start(ctx context.Context) error {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
@@ -106,14 +106,13 @@ func (s *Store) start(ctx context.Context) error {
 	return nil
 }
 
-// prepare sets what the connection needs and makes the tables. To begin a write
-// transaction also shows that the file can be written to.
+// prepare sets the write connection's pragmas and creates the tables. This also proves that the file is writable.
 func (s *Store) prepare(ctx context.Context, c *sql.Conn) error {
-	// SQLite's own waiting would wait for too long, see line.lock.
+	// The store polls for the write lock itself, see writeQueue.begin.
 	if _, err := c.ExecContext(ctx, `PRAGMA busy_timeout = 0`); err != nil {
 		return err
 	}
-	return s.patiently(ctx, func() error {
+	return s.retryWhileBusy(ctx, func() error {
 		var mode string
 		if err := c.QueryRowContext(ctx, `PRAGMA journal_mode = WAL`).Scan(&mode); err != nil {
 			return err
@@ -137,13 +136,13 @@ func (s *Store) makeTables(ctx context.Context, c *sql.Conn) error {
 		_, err = c.ExecContext(ctx, `COMMIT`)
 	}
 	if err != nil {
-		_, _ = c.ExecContext(context.WithoutCancel(ctx), `ROLLBACK`) // which SQLite may have done
+		_, _ = c.ExecContext(context.WithoutCancel(ctx), `ROLLBACK`) // fails if SQLite has rolled back already
 	}
 	return err
 }
 
-// patiently repeats what fails because another connection has the lock.
-func (s *Store) patiently(ctx context.Context, do func() error) error {
+// retryWhileBusy repeats a function while it fails because another connection has the lock, up to BusyTimeout.
+func (s *Store) retryWhileBusy(ctx context.Context, do func() error) error {
 	for since := time.Now(); ; {
 		err := do()
 		if !isBusy(err) || time.Since(since) > s.options.BusyTimeout {
@@ -174,4 +173,4 @@ func (s *Store) Close() error {
 	return nil
 }
 
-func (s *Store) named(text string) string { return named(text, s.options.Table) }
+func (s *Store) withTable(text string) string { return withTable(text, s.options.Table) }

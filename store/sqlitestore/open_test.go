@@ -99,7 +99,7 @@ func TestAFileThatIsNoDatabaseIsRefusedAndLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAPlaceThatTakesNoFileIsRefused(t *testing.T) {
+func TestAnUnusablePathIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	refused(t, filepath.Join(dir, "missing", "dedup.db"), "unable to open", "the folder must exist")
@@ -148,7 +148,7 @@ func TestWhatOthersAddToTheTableDoesNotMatter(t *testing.T) {
 	}
 }
 
-func TestARecordStandsBesideTheTablesOfAnApplication(t *testing.T) {
+func TestRecordsCanShareADatabaseWithTheTablesOfAnApplication(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "shop.db")
 	db := connect(t, path)

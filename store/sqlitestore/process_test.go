@@ -82,6 +82,9 @@ func completeForEver(s *sqlitestore.Store) error {
 }
 
 func TestWhatAKilledProcessHasCompletedIsDone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	for _, enough := range []int{1, 50, 500} {
 		path := filepath.Join(t.TempDir(), "dedup.db")
@@ -132,6 +135,9 @@ func raceOnce(s *sqlitestore.Store) error {
 }
 
 func TestOfManyProcessesOneIsGrantedEachKey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	type process struct {

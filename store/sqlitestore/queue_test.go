@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-func TestACallThatLeavesWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
+func TestACallCancelledWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{BusyTimeout: time.Minute})
@@ -52,7 +52,7 @@ func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 	claim(t, s, "1", store.Claimed)
 }
 
-func TestACallThatLeavesWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
+func TestACallCancelledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	entered, goOn := make(chan struct{}), make(chan struct{})
 	sqlite.MustRegisterScalarFunction("wait_for_the_test", 0,

@@ -9,12 +9,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// rowColumns are those of a [rule.Record], in the order of values and of
-// arguments.
+// rowColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound.
 const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time`
 
-// values are the columns of a row as SQLite gives them: of any type, whatever
-// the column says.
+// values holds the scanned columns of a row. SQLite can return any type in any column.
 type values [9]any
 
 func (v *values) targets() []any {
@@ -25,8 +23,8 @@ func (v *values) targets() []any {
 	return targets
 }
 
-// row reads the values. The row of a status that nobody knows stands for all
-// that no store writes; one without an expiry never expires.
+// row converts the scanned columns to a record. If a value is of the wrong type or out of range, the record gets an
+// empty status, which means corrupt. A record without a valid expiry never expires.
 func (v *values) row() rule.Record {
 	var r rule.Record
 	status, ok := v[0].(string)
@@ -49,7 +47,8 @@ func (v *values) row() rule.Record {
 		}
 		*number.to = n
 	}
-	if r.Status = status; !ok || !r.Valid() {
+	r.Status = status
+	if !ok || !r.Valid() {
 		r.Status = ""
 	}
 	return r

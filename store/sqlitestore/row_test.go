@@ -48,11 +48,11 @@ func FuzzRow(f *testing.F) {
 	f.Add("CONSUMING", []byte("0123456789abcdef"), int64(1), int64(0), int64(30000), int64(60000), int64(0), int64(0), int64(1<<40))
 	f.Add("CONSUMED", make([]byte, 16), int64(1), int64(1), int64(0), int64(0), int64(1), int64(9), int64(math.MaxInt64))
 	f.Fuzz(func(
-		t *testing.T, status string, owner []byte, attempts, runs, lease, horizon, keep, fence, expires int64,
+		t *testing.T, status string, owner []byte, attempts, runs, lease, horizon, retention, fence, expires int64,
 	) {
 		const now = int64(1) << 40
 		most := store.MaxDuration.Milliseconds()
-		row := sqlitestore.Decode([9]any{status, owner, attempts, runs, lease, horizon, keep, fence, expires})
+		row := sqlitestore.Decode([9]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires})
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
 			row.Expires != expires || row.FencingToken != fence) {
 			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)
@@ -60,7 +60,7 @@ func FuzzRow(f *testing.F) {
 		if row.Lease < 0 || row.Lease > most || row.AttemptRetention < 0 || row.AttemptRetention > most || row.Retention < 0 || row.Retention > most {
 			t.Errorf("got %+v, want durations of the contract", row)
 		}
-		if v := row.Shown(now); v.Attempt < 0 || v.ExpiresIn > 2*store.MaxDuration || v.LeaseLeft > store.MaxDuration {
+		if v := row.View(now); v.Attempt < 0 || v.ExpiresIn > 2*store.MaxDuration || v.LeaseLeft > store.MaxDuration {
 			t.Errorf("got %+v of %+v, want what a store can say", v, row)
 		}
 		before := row

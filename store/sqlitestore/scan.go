@@ -12,41 +12,41 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// words are the statuses of the table that a query looks at, one after another.
-// Other queries look at all rows.
-var words = map[store.Status][]string{
+// storedStatuses lists, for each status of a query, the values of the column status to read, one after another.
+// Queries for other statuses read all rows.
+var storedStatuses = map[store.Status][]string{
 	store.StatusRunning:  {rule.Consuming},
 	store.StatusRetrying: {rule.Consuming, rule.Released},
 	store.StatusDone:     {rule.Consumed},
 	store.StatusDead:     {rule.Parked},
 }
 
-// cursor is where a scan stands: behind a row of the word, or behind one of all
-// rows.
+// cursor is the position of a scan: the stored status being read, and the expiry and hash of the last row. A scan of
+// all rows uses only the hash.
 type cursor struct {
-	word    int
+	status  int
 	expires int64
 	hash    []byte
 }
 
 func (c cursor) String() string {
-	return fmt.Sprintf("%d.%d.%x", c.word, c.expires, c.hash)
+	return fmt.Sprintf("%d.%d.%x", c.status, c.expires, c.hash)
 }
 
-// parseCursor reads what String wrote for a query of so many words.
-func parseCursor(s string, words int) (c cursor, err error) {
+// parseCursor parses the result of cursor.String. statusCount is how many stored statuses the query reads.
+func parseCursor(s string, statusCount int) (c cursor, err error) {
 	if s == "" {
 		return cursor{hash: []byte{}}, nil
 	}
-	word, rest, _ := strings.Cut(s, ".")
+	status, rest, _ := strings.Cut(s, ".")
 	expires, key, _ := strings.Cut(rest, ".")
-	if c.word, err = strconv.Atoi(word); err == nil {
+	if c.status, err = strconv.Atoi(status); err == nil {
 		c.expires, err = strconv.ParseInt(expires, 10, 64)
 	}
 	if err == nil {
 		c.hash, err = hex.DecodeString(key)
 	}
-	if err != nil || c.word < 0 || c.word >= max(words, 1) {
+	if err != nil || c.status < 0 || c.status >= max(statusCount, 1) {
 		return cursor{}, fmt.Errorf("%w: Query.After is not a Page.Next of this query", store.ErrInvalid)
 	}
 	return c, nil
@@ -54,12 +54,12 @@ func parseCursor(s string, words int) (c cursor, err error) {
 
 // Scan lists records. With Query.Status they are in the order of their expiry.
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
-	if err := invalid("scan", q.Validate()); err != nil {
+	if err := wrapInvalid("scan", q.Validate()); err != nil {
 		return store.Page{}, err
 	}
-	at, err := parseCursor(q.After, len(words[q.Status]))
+	at, err := parseCursor(q.After, len(storedStatuses[q.Status]))
 	if err != nil {
-		return store.Page{}, invalid("scan", err)
+		return store.Page{}, wrapInvalid("scan", err)
 	}
 	x := &scan{store: s, query: q, at: at, now: time.Now().UnixMilli(), left: q.Limit}
 	x.query.Application = store.Key{Application: q.Application}.Bounded().Application
@@ -69,13 +69,13 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	return x.page, nil
 }
 
-// scan is one page in the making.
+// scan is the state of one call of Scan.
 type scan struct {
 	store *Store
 	query store.Query
 	at    cursor
 	now   int64
-	left  int // how many rows may still be looked at
+	left  int // how many more rows this page may read
 	page  store.Page
 }
 
@@ -87,30 +87,30 @@ const (
 const keyColumns = `key_hash, application, topic, tag, id, `
 
 func (x *scan) run(ctx context.Context) error {
-	of := words[x.query.Status]
+	of := storedStatuses[x.query.Status]
 	if of == nil {
-		return x.look(ctx, scanAll, x.at.hash, x.left)
+		return x.readRows(ctx, scanAll, x.at.hash, x.left)
 	}
 	for x.left > 0 {
-		if len(x.at.hash) == 0 { // at its beginning, what has expired is left out
+		if len(x.at.hash) == 0 { // a status is read from the first row that has not expired
 			x.at.expires, x.at.hash = x.now, []byte{0xff}
 		}
-		err := x.look(ctx, scanStatus, of[x.at.word], x.at.expires, x.at.hash, x.left)
+		err := x.readRows(ctx, scanStatus, of[x.at.status], x.at.expires, x.at.hash, x.left)
 		if err != nil || x.left == 0 {
 			return err
 		}
-		if x.at.word+1 == len(of) {
+		if x.at.status+1 == len(of) {
 			return nil
 		}
-		x.at = cursor{word: x.at.word + 1}
+		x.at = cursor{status: x.at.status + 1}
 	}
 	return nil
 }
 
-// look takes the rows of a statement into the page.
-func (x *scan) look(ctx context.Context, where string, args ...any) error {
+// readRows runs one SELECT, adds the matching rows to the page and advances the cursor.
+func (x *scan) readRows(ctx context.Context, where string, args ...any) error {
 	rows, err := x.store.db.QueryContext(ctx,
-		x.store.named(`SELECT `+keyColumns+rowColumns+` FROM dedup_record `+where), args...)
+		x.store.withTable(`SELECT `+keyColumns+rowColumns+` FROM dedup_record `+where), args...)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (x *scan) look(ctx context.Context, where string, args ...any) error {
 		x.left--
 		x.at.hash = key[0]
 		x.at.expires, _ = v[len(v)-1].(int64)
-		x.meet(store.Key{
+		x.addIfMatching(store.Key{
 			Application: string(key[1]), Topic: string(key[2]), Tag: string(key[3]), ID: string(key[4]),
 		}, v.row())
 	}
@@ -135,8 +135,8 @@ func (x *scan) look(ctx context.Context, where string, args ...any) error {
 	return rows.Err()
 }
 
-// meet takes a row into the page if the query asks for it.
-func (x *scan) meet(bounded store.Key, row rule.Record) {
+// addIfMatching adds a row to the page if the row matches the query and has not expired.
+func (x *scan) addIfMatching(bounded store.Key, row rule.Record) {
 	if row.Absent(x.now) || x.query.Application != "" && bounded.Application != x.query.Application {
 		return
 	}

@@ -11,10 +11,10 @@ import (
 //go:embed schema.sql
 var schema string
 
-// schemaVersion is what the table named Table_schema says.
+// schemaVersion is the table layout that this code knows. The database keeps its own version in <table>_schema.
 const schemaVersion = 1
 
-// columns are those that every statement here names.
+// columns lists the names and types of the columns that the record table must have.
 var columns = []struct{ name, kind string }{
 	{"key_hash", "BLOB"}, {"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
 	{"status", "TEXT"}, {"owner", "BLOB"}, {"attempts", "INTEGER"}, {"runs", "INTEGER"},
@@ -22,16 +22,15 @@ var columns = []struct{ name, kind string }{
 	{"expire_time", "INTEGER"},
 }
 
-// ensureSchema judges the tables if they are there and creates what is missing.
-// Processes that start together agree, because all of it is one write
-// transaction, which the caller begins and ends.
+// ensureSchema checks the tables that exist and creates the missing ones. The caller runs it in one write
+// transaction, so that processes that start together do not interfere.
 func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
-	kinds, err := kindsOf(ctx, c, table)
+	kinds, err := objectTypes(ctx, c, table)
 	if err != nil {
 		return err
 	}
 	for name, kind := range kinds {
-		if want := belongings[strings.TrimPrefix(name, strings.ToLower(table))]; kind != want {
+		if want := schemaObjects[strings.TrimPrefix(name, strings.ToLower(table))]; kind != want {
 			return fmt.Errorf("%q is already the name of a %s, want %s; %s", name, kind, want, remedy(table))
 		}
 	}
@@ -46,11 +45,11 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 	return checkVersion(ctx, c, table)
 }
 
-// belongings are what the schema creates, by what follows the name of the table.
-var belongings = map[string]string{"": "table", "_schema": "table", "_expiry": "index"}
+// schemaObjects maps the name suffix of the record table, its version table and its index to their SQLite type.
+var schemaObjects = map[string]string{"": "table", "_schema": "table", "_expiry": "index"}
 
-// kindsOf tells which of the belongings exist, in lower case, and what they are.
-func kindsOf(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
+// objectTypes returns the SQLite type of each of schemaObjects that exists, by its name in lower case.
+func objectTypes(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
 	rows, err := c.QueryContext(ctx, `SELECT lower(name), type FROM sqlite_schema
 		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_expiry'))`, table)
 	if err != nil {
@@ -68,7 +67,7 @@ func kindsOf(ctx context.Context, c *sql.Conn, table string) (map[string]string,
 	return kinds, rows.Err()
 }
 
-// checkVersion refuses a table that a later version has made its own.
+// checkVersion refuses a table whose layout was written by a newer version of this library.
 func checkVersion(ctx context.Context, c *sql.Conn, table string) error {
 	var version int
 	err := c.QueryRowContext(ctx, `SELECT max(version) FROM "`+table+`_schema"`).Scan(&version)
@@ -79,8 +78,7 @@ func checkVersion(ctx context.Context, c *sql.Conn, table string) error {
 	return err
 }
 
-// checkColumns compares the columns and the key of an existing table with what
-// the statements here need. Columns that others have added do not matter.
+// checkColumns verifies the column types and the primary key of an existing table. Extra columns are allowed.
 func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	found, err := columnsOf(ctx, c, table)
 	if err != nil {
@@ -89,11 +87,11 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	var wrong []string
 	for _, want := range columns {
 		if got := found[want.name]; got != want.kind {
-			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, orNothing(got), want.kind))
+			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, orMissing(got), want.kind))
 		}
 	}
 	if key := found[primaryKey]; key != "key_hash" {
-		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want key_hash", orNothing(key)))
+		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want key_hash", orMissing(key)))
 	}
 	if len(wrong) > 0 {
 		return fmt.Errorf("table %q has the wrong columns: %s; %s", table, strings.Join(wrong, ", "), remedy(table))
@@ -101,11 +99,10 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	return nil
 }
 
-// primaryKey is no name of a column.
+// primaryKey is the map key under which columnsOf returns the primary key. No column has this name.
 const primaryKey = ""
 
-// columnsOf maps the columns to their types, and primaryKey to the columns of
-// the key.
+// columnsOf returns the type of each column by name, and under primaryKey the names of the primary key's columns.
 func columnsOf(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
 	rows, err := c.QueryContext(ctx, `SELECT name, type, pk FROM pragma_table_info(?) ORDER BY pk`, table)
 	if err != nil {
@@ -127,7 +124,7 @@ func columnsOf(ctx context.Context, c *sql.Conn, table string) (map[string]strin
 	return found, rows.Err()
 }
 
-func orNothing(s string) string {
+func orMissing(s string) string {
 	if s == "" {
 		return "missing"
 	}

@@ -1,5 +1,5 @@
--- One row per key. The keys are hashes, in no order, so that WITHOUT ROWID would take more room and more time.
--- Durations and times are in milliseconds, times since 1970 by the clock of the machine.
+-- One row per key. The primary key is a hash in random order, so WITHOUT ROWID would be larger and slower. Durations
+-- and times are in milliseconds, times since 1970 by the machine's clock.
 CREATE TABLE IF NOT EXISTS "dedup_record" (
   key_hash    BLOB    NOT NULL PRIMARY KEY, -- SHA-256 of the four parts, each after its length
   application BLOB    NOT NULL,             -- the parts, for people to read; one over 255 bytes as ~ and its SHA-256
@@ -7,17 +7,17 @@ CREATE TABLE IF NOT EXISTS "dedup_record" (
   tag         BLOB    NOT NULL,
   id          BLOB    NOT NULL,
   status      TEXT    NOT NULL,             -- CONSUMING, RELEASED, CONSUMED or PARKED
-  owner       BLOB    NOT NULL,             -- token of who claimed, released, completed or parked
-  attempts    INTEGER NOT NULL,             -- claims that were not given back, the running one included
+  owner       BLOB    NOT NULL,             -- owner ID of the latest claim, release, complete or dead letter
+  attempts    INTEGER NOT NULL,             -- claims, not counting those that were released without a run
   runs        INTEGER NOT NULL,             -- claims that were released after a run
   lease_ms    INTEGER NOT NULL,             -- of a claim
-  horizon_ms  INTEGER NOT NULL,             -- of a claim: its lease ends so long before expire_time
-  keep_ms     INTEGER NOT NULL,             -- of what is done or parked
-  fence       INTEGER NOT NULL,             -- the number drawn last, 0 if none
-  expire_time INTEGER NOT NULL              -- when the row counts as absent, whatever it says
+  horizon_ms  INTEGER NOT NULL,             -- a claim's attempt retention: its lease ends this long before expire_time
+  keep_ms     INTEGER NOT NULL,             -- retention of a done or dead key
+  fence       INTEGER NOT NULL,             -- the latest fencing token, 0 if none
+  expire_time INTEGER NOT NULL              -- from this time on the row counts as absent, whatever its status
 );
 CREATE INDEX IF NOT EXISTS "dedup_record_expiry" ON "dedup_record" (status, expire_time);
--- Texts for operators.
+-- Metadata for operators. The column board holds the group.
 CREATE TABLE IF NOT EXISTS "dedup_record_notes" (
   board       BLOB    NOT NULL,
   name        TEXT    NOT NULL,

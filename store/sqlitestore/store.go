@@ -17,7 +17,7 @@ import (
 type Store struct {
 	options Options
 	db      *sql.DB
-	owned   bool // db was opened here
+	owned   bool // Open has opened db, so Close must close it
 	queue   *writeQueue
 }
 
@@ -33,7 +33,7 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		claims[i].Result = store.ClaimResult{}
 	}
-	each(ctx, s.queue, claims, func(c *store.Claim) (string, store.Key, *error) { return "claim", c.Key, &c.Err },
+	writeAll(ctx, s.queue, claims, func(c *store.Claim) (string, store.Key, *error) { return "claim", c.Key, &c.Err },
 		(*store.Claim).Validate, (*rule.Record).Claim)
 }
 
@@ -42,29 +42,30 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		settlements[i].Result = 0
 	}
-	each(ctx, s.queue, settlements,
+	writeAll(ctx, s.queue, settlements,
 		func(t *store.Settlement) (string, store.Key, *error) { return t.End.String(), t.Key, &t.Err },
 		(*store.Settlement).Validate, (*rule.Record).Settle)
 }
 
 // Renew restarts the stored lease of each claim, in one transaction.
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
-	each(ctx, s.queue, renewals, func(n *store.Renewal) (string, store.Key, *error) { return "renew", n.Key, &n.Err },
+	writeAll(ctx, s.queue, renewals, func(n *store.Renewal) (string, store.Key, *error) { return "renew", n.Key, &n.Err },
 		(*store.Renewal).Validate, func(row *rule.Record, n *store.Renewal, now int64) (changed bool) {
 			changed, n.Err = row.Renew(n.Owner, now)
 			return changed
 		})
 }
 
-// each has decide answer every valid element, in one call. about returns the name of an
-// element's step, its key, and where its error belongs. The steps work on copies, because
-// they may still be taken when the caller has gone.
-func each[E any](ctx context.Context, q *writeQueue, elements []E, about func(*E) (op string, k store.Key, err *error),
+// writeAll validates the requests and applies the valid ones in one transaction, by calling decide for each. describe
+// returns a request's operation name, key and error field. The transaction works on copies of the requests, because
+// it may still run after the caller has returned.
+func writeAll[E any](ctx context.Context, q *writeQueue, requests []E, describe func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
-	c, copies := &call{steps: make([]step, 0, len(elements))}, slices.Clone(elements)
-	for i := range elements {
-		op, k, err := about(&elements[i])
-		if *err = invalid(op, validate(&elements[i])); *err == nil {
+	c, copies := &call{steps: make([]step, 0, len(requests))}, slices.Clone(requests)
+	for i := range requests {
+		op, k, err := describe(&requests[i])
+		*err = wrapInvalid(op, validate(&requests[i]))
+		if *err == nil {
 			c.op = op
 			c.steps = append(c.steps, stepOf(k, func(row *rule.Record, now int64) (changed bool) {
 				return decide(row, &copies[i], now)
@@ -75,13 +76,13 @@ func each[E any](ctx context.Context, q *writeQueue, elements []E, about func(*E
 		return
 	}
 	failure := q.do(ctx, c)
-	for i := range elements {
-		switch op, _, err := about(&elements[i]); {
-		case *err != nil: // invalid
+	for i := range requests {
+		switch op, _, err := describe(&requests[i]); {
+		case *err != nil: // failed validation
 		case failure != nil:
 			*err = storeError(op, store.ErrorClassOf(failure), errors.Unwrap(failure))
 		default:
-			elements[i] = copies[i]
+			requests[i] = copies[i]
 		}
 	}
 }
@@ -89,25 +90,25 @@ func each[E any](ctx context.Context, q *writeQueue, elements []E, about func(*E
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if err := invalid("fencing token", k.ValidateOwned(t)); err != nil {
+	if err := wrapInvalid("fencing token", k.ValidateOwned(t)); err != nil {
 		return 0, err
 	}
-	drawn := new(int64) // which is still written when the caller has gone
-	err := s.one(ctx, "fencing token", k, func(row *rule.Record, now int64) (bool, error) {
-		n, err := row.Draw(t, now)
-		*drawn = n
+	token := new(int64) // may still be written after this call has returned
+	err := s.writeOne(ctx, "fencing token", k, func(row *rule.Record, now int64) (bool, error) {
+		n, err := row.NextFencingToken(t, now)
+		*token = n
 		return err == nil, err
 	})
 	if err != nil {
 		return 0, err
 	}
-	return *drawn, nil
+	return *token, nil
 }
 
-// one makes one step of one record, which decides whether it succeeds.
-func (s *Store) one(ctx context.Context, op string, k store.Key,
+// writeOne applies decide to the record of one key in a write transaction, and returns the error of decide.
+func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 	decide func(*rule.Record, int64) (bool, error)) error {
-	found := new(error) // which is still written when the caller has gone
+	found := new(error) // may still be written after this call has returned
 	err := s.queue.do(ctx, &call{op: op, steps: []step{stepOf(k, func(row *rule.Record, now int64) bool {
 		changed, err := decide(row, now)
 		*found = err
@@ -124,8 +125,8 @@ func stepOf(k store.Key, decide func(*rule.Record, int64) bool) step {
 	return step{key: k, hash: rule.Hash(k), decide: decide}
 }
 
-// invalid names the call whose arguments were refused.
-func invalid(op string, err error) error {
+// wrapInvalid adds the driver's and the operation's name to a validation error. It returns nil for nil.
+func wrapInvalid(op string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -10,14 +10,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sweepStep is how many rows a sweep removes in one transaction, so that claims
-// get in between.
+// sweepStep is how many rows Sweep removes in one transaction. It is small, so that claims can run in between.
 const sweepStep = 500
 
 // Sweep removes up to limit expired records, in transactions of a few hundred.
 func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
-		return 0, invalid("sweep", fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit))
+		return 0, wrapInvalid("sweep", fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit))
 	}
 	removed := 0
 	for removed < limit {
@@ -29,14 +28,15 @@ func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 		if err != nil {
 			return removed, err
 		}
-		if removed += *n; *n < most {
+		removed += *n
+		if *n < most {
 			break
 		}
 	}
 	return removed, nil
 }
 
-// statusesQuery takes one step in the index for each status there is.
+// statusesQuery lists the distinct values of the column status, with one index lookup for each value.
 const statusesQuery = `
 	WITH RECURSIVE words(word) AS (
 		SELECT min(status) FROM dedup_record
@@ -45,36 +45,35 @@ const statusesQuery = `
 	)
 	SELECT word FROM words WHERE word IS NOT NULL`
 
-// expiredQuery finds those of one status in the order of the index.
+// expiredQuery lists the expired rows of one status, the oldest first, from the expiry index.
 const expiredQuery = `
 	SELECT key_hash, expire_time FROM dedup_record
 	WHERE status = ? AND expire_time <= ? ORDER BY expire_time LIMIT ?`
 
-// expired is a row to be removed.
-type expired struct {
+type expiredRow struct {
 	hash []byte
 	time int64
 }
 
-// sweep removes the rows that expired first, whatever their status says.
+// sweep deletes up to limit expired rows of any status, the oldest first.
 func (w *writer) sweep(table string, now int64, limit int) (int, error) {
 	statuses, err := collect(w.conn, func(rows *sql.Rows) (status any, err error) {
 		return status, rows.Scan(&status)
-	}, named(statusesQuery, table))
+	}, withTable(statusesQuery, table))
 	if err != nil {
 		return 0, err
 	}
-	var all []expired
+	var all []expiredRow
 	for _, status := range statuses {
-		some, err := collect(w.conn, func(rows *sql.Rows) (e expired, err error) {
+		some, err := collect(w.conn, func(rows *sql.Rows) (e expiredRow, err error) {
 			return e, rows.Scan(&e.hash, &e.time)
-		}, named(expiredQuery, table), status, now, limit)
+		}, withTable(expiredQuery, table), status, now, limit)
 		if err != nil {
 			return 0, err
 		}
 		all = append(all, some...)
 	}
-	slices.SortFunc(all, func(a, b expired) int { return cmp.Compare(a.time, b.time) })
+	slices.SortFunc(all, func(a, b expiredRow) int { return cmp.Compare(a.time, b.time) })
 	all = all[:min(limit, len(all))]
 	for _, e := range all {
 		if _, err := w.deleteRow.Exec(e.hash); err != nil {

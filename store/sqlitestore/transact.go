@@ -12,12 +12,11 @@ import (
 
 var _ store.Transactor = (*Store)(nil)
 
-// Transact runs do in a transaction that also writes the record. Your tables must be in
-// the same database. Retention do short: SQLite has one writer at a time, so all other calls
-// that write wait for it, up to BusyTimeout.
+// Transact runs do in a transaction that also writes the record. Your tables must be in the same database. Keep do
+// short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
-	if err := invalid("transact", r.Validate()); err != nil {
+	if err := wrapInvalid("transact", r.Validate()); err != nil {
 		return store.ClaimResult{}, err
 	}
 	tx, err := s.db.BeginTx(ctx, nil)
@@ -39,18 +38,18 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	return v, x.commit(ctx)
 }
 
-// transaction is one that the record of a key is part of.
+// transaction is a transaction of Transact, which has both the user's statements and the record of one key.
 type transaction struct {
 	store *Store
 	tx    *sql.Tx
 	step  step // the key and its hash
-	token store.Owner
+	owner store.Owner
 }
 
-// claim takes the lock of the writer and then claims.
+// claim takes the database's write lock with a DELETE that matches no row, and then claims the key.
 func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
-	err := x.store.patiently(ctx, func() error {
-		_, err := x.tx.ExecContext(ctx, x.store.named(`DELETE FROM dedup_record WHERE key_hash = x''`))
+	err := x.store.retryWhileBusy(ctx, func() error {
+		_, err := x.tx.ExecContext(ctx, x.store.withTable(`DELETE FROM dedup_record WHERE key_hash = x''`))
 		return err
 	})
 	if err != nil {
@@ -60,8 +59,8 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
-	const unseen = time.Minute // nobody ever sees the claim
-	c := store.Claim{Owner: x.token, Lease: unseen, AttemptRetention: unseen}
+	const anyDuration = time.Minute // any duration works, because the claim is completed before the commit
+	c := store.Claim{Owner: x.owner, Lease: anyDuration, AttemptRetention: anyDuration}
 	changed := row.Claim(&c, time.Now().UnixMilli())
 	if !changed || c.Result.State != store.Claimed {
 		return c.Result, c.Err
@@ -72,19 +71,19 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	return c.Result, nil
 }
 
-// errUndone is a transaction whose record has gone.
-var errUndone = errors.New("SQLite has rolled the transaction back after an error that the handler did not return:" +
+// errRolledBack means that the claim has vanished from the open transaction.
+var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler did not return:" +
 	" return the errors of your statements")
 
-// complete has the record say done. If the claim is not there any more, what the
-// callback has written before is not, either.
-func (x *transaction) complete(ctx context.Context, keep time.Duration) error {
+// complete marks the record as done. If the claim has vanished, SQLite has rolled the transaction back, and the
+// handler's earlier writes are lost too.
+func (x *transaction) complete(ctx context.Context, retention time.Duration) error {
 	row, found, err := x.read(ctx)
-	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.token) {
-		return storeError("transact", store.NotApplied, errUndone)
+	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.owner) {
+		return storeError("transact", store.NotApplied, errRolledBack)
 	}
 	if err == nil {
-		row.Settle(&store.Settlement{Owner: x.token, End: store.Complete, Retention: keep}, time.Now().UnixMilli())
+		row.Settle(&store.Settlement{Owner: x.owner, End: store.Complete, Retention: retention}, time.Now().UnixMilli())
 		err = x.write(ctx, &row, found)
 	}
 	if err != nil {
@@ -93,7 +92,7 @@ func (x *transaction) complete(ctx context.Context, keep time.Duration) error {
 	return nil
 }
 
-// commit commits, and looks for the record when SQLite cannot tell whether it has.
+// commit commits the transaction. If the outcome is unknown, it reads the record to find out.
 func (x *transaction) commit(ctx context.Context) error {
 	err := x.tx.Commit()
 	if err == nil {
@@ -103,9 +102,9 @@ func (x *transaction) commit(ctx context.Context) error {
 	if class == store.MaybeApplied {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 		defer cancel()
-		row, _, errRead := x.store.look(ctx, x.step.key)
+		row, _, errRead := x.store.readRecord(ctx, x.step.key)
 		switch {
-		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.token:
+		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.owner:
 			return nil
 		case errRead == nil:
 			class = store.NotApplied
@@ -114,9 +113,9 @@ func (x *transaction) commit(ctx context.Context) error {
 	return storeError("transact", class, err)
 }
 
-// read returns the row of the key, a zero one if there is none.
+// read returns the key's record, or a zero record if there is none.
 func (x *transaction) read(ctx context.Context) (row rule.Record, found bool, err error) {
-	return readRow(x.tx.QueryRowContext(ctx, x.store.named(findQuery), x.step.hash[:]))
+	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), x.step.hash[:]))
 }
 
 func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) error {
@@ -124,6 +123,6 @@ func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) e
 	if found {
 		query = updateQuery
 	}
-	_, err := x.tx.ExecContext(ctx, x.store.named(query), arguments(&x.step, row, found)...)
+	_, err := x.tx.ExecContext(ctx, x.store.withTable(query), arguments(&x.step, row, found)...)
 	return err
 }

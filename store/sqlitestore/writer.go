@@ -13,13 +13,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// writer is the connection that all write transactions use, with its statements.
-// It is not safe for concurrent use. Its statements run without a context: they
-// neither wait for other connections nor may they be left half way.
+// writer is the one connection for the store's own write transactions, with its prepared statements. It is not safe
+// for concurrent use. The statements run without a context, because they never wait for a lock and must not be
+// interrupted.
 type writer struct {
 	conn *sql.Conn
 
-	beginning, commit, undo              *sql.Stmt
+	beginStmt, commitStmt, rollbackStmt  *sql.Stmt
 	selectRow, insert, update, deleteRow *sql.Stmt
 }
 
@@ -30,20 +30,19 @@ const (
 	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `) = (?, ?, ?, ?, ?, ?, ?, ?, ?) WHERE key_hash = ?`
 )
 
-// newWriter prepares the statements on c, which it owns from now on, also when
-// it fails.
+// newWriter prepares the statements. The writer takes over the connection, and closes it if preparing fails.
 func newWriter(ctx context.Context, c *sql.Conn, table string) (*writer, error) {
 	w := &writer{conn: c}
 	for to, text := range map[**sql.Stmt]string{
-		&w.beginning: `BEGIN IMMEDIATE`,
-		&w.commit:    `COMMIT`,
-		&w.undo:      `ROLLBACK`,
-		&w.selectRow: findQuery,
-		&w.insert:    insertQuery,
-		&w.update:    updateQuery,
-		&w.deleteRow: `DELETE FROM dedup_record WHERE key_hash = ?`,
+		&w.beginStmt:    `BEGIN IMMEDIATE`,
+		&w.commitStmt:   `COMMIT`,
+		&w.rollbackStmt: `ROLLBACK`,
+		&w.selectRow:    findQuery,
+		&w.insert:       insertQuery,
+		&w.update:       updateQuery,
+		&w.deleteRow:    `DELETE FROM dedup_record WHERE key_hash = ?`,
 	} {
-		stmt, err := c.PrepareContext(ctx, named(text, table))
+		stmt, err := c.PrepareContext(ctx, withTable(text, table))
 		if err != nil {
 			return nil, errors.Join(err, w.close())
 		}
@@ -52,16 +51,16 @@ func newWriter(ctx context.Context, c *sql.Conn, table string) (*writer, error) 
 	return w, nil
 }
 
-// named is a statement with the name of the table.
-func named(text, table string) string {
+// withTable replaces the default table name in a statement by the configured one.
+func withTable(text, table string) string {
 	return strings.ReplaceAll(text, "dedup_record", `"`+table+`"`)
 }
 
-// close ends the connection. It does not go back to where it is from, because
-// its settings are not those that others expect.
+// close closes the statements and the connection. The connection is not returned to the pool, because its pragmas
+// were changed.
 func (w *writer) close() error {
 	var errs []error
-	for _, s := range []*sql.Stmt{w.beginning, w.commit, w.undo, w.selectRow, w.insert, w.update, w.deleteRow} {
+	for _, s := range []*sql.Stmt{w.beginStmt, w.commitStmt, w.rollbackStmt, w.selectRow, w.insert, w.update, w.deleteRow} {
 		if s != nil {
 			errs = append(errs, s.Close())
 		}
@@ -69,7 +68,7 @@ func (w *writer) close() error {
 	return errors.Join(append(errs, discard(w.conn))...)
 }
 
-// discard closes a connection past its pool.
+// discard closes a connection instead of returning it to its pool.
 func discard(c *sql.Conn) error {
 	err := c.Raw(func(any) error { return driver.ErrBadConn })
 	if errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone) {
@@ -79,17 +78,16 @@ func discard(c *sql.Conn) error {
 }
 
 func (w *writer) begin() error {
-	_, err := w.beginning.Exec()
+	_, err := w.beginStmt.Exec()
 	return err
 }
 
-// rollback undoes what there is. Where SQLite has done so already there is
-// nothing, which is an error that says nothing.
-func (w *writer) rollback() { _, _ = w.undo.Exec() }
+// rollback ends the transaction. Its error is ignored: ROLLBACK fails if SQLite has rolled back by itself already.
+func (w *writer) rollback() { _, _ = w.rollbackStmt.Exec() }
 
-// apply does all calls in the transaction that has begun, and ends it.
+// apply executes the calls in the open transaction, and then commits or rolls back.
 func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
-	changed, err := w.work(calls)
+	changed, err := w.execute(calls)
 	if err != nil {
 		w.rollback()
 		return classify(err), err
@@ -98,31 +96,31 @@ func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
 		w.rollback()
 		return 0, nil
 	}
-	if _, err := w.commit.Exec(); err != nil {
+	if _, err := w.commitStmt.Exec(); err != nil {
 		w.rollback()
 		return classifyCommit(err), err
 	}
 	return 0, nil
 }
 
-// work does all calls, and tells whether there is anything to commit. The time
-// is taken once the lock is held: of two transactions the later has the later.
-func (w *writer) work(calls []*call) (changed bool, err error) {
+// execute runs the calls and reports whether there is anything to commit. It reads the clock while it holds the write
+// lock, so a later transaction never gets an earlier time.
+func (w *writer) execute(calls []*call) (changed bool, err error) {
 	now := time.Now().UnixMilli()
-	met := make(map[store.Digest]*found, len(calls))
-	var order []*found // in which they are written
+	loaded := make(map[store.Digest]*loadedRow, len(calls))
+	var order []*loadedRow // the rows in the order of their first use
 	for _, c := range calls {
 		if c.alone != nil {
 			return c.alone(w, now)
 		}
 		for i := range c.steps {
 			s := &c.steps[i]
-			f := met[s.hash]
+			f := loaded[s.hash]
 			if f == nil {
 				if f, err = w.find(s); err != nil {
 					return false, err
 				}
-				met[s.hash] = f
+				loaded[s.hash] = f
 				order = append(order, f)
 			}
 			f.changed = s.decide(&f.row, now) || f.changed
@@ -139,21 +137,21 @@ func (w *writer) work(calls []*call) (changed bool, err error) {
 	return changed, nil
 }
 
-// found is a record as it is read and then as it is to be.
-type found struct {
+// loadedRow is a record that a transaction has read. Steps change it in memory, and it is written back once.
+type loadedRow struct {
 	step    *step
 	row     rule.Record
 	exists  bool
 	changed bool
 }
 
-func (w *writer) find(s *step) (*found, error) {
+func (w *writer) find(s *step) (*loadedRow, error) {
 	row, exists, err := readRow(w.selectRow.QueryRow(s.hash[:]))
-	return &found{step: s, row: row, exists: exists}, err
+	return &loadedRow{step: s, row: row, exists: exists}, err
 }
 
-// write makes the table say what f says. The zero row is one that is not there.
-func (w *writer) write(f *found) (err error) {
+// write inserts or updates the row. It deletes the row if the record is zero.
+func (w *writer) write(f *loadedRow) (err error) {
 	switch {
 	case f.row == rule.Record{}:
 		_, err = w.deleteRow.Exec(f.step.hash[:])

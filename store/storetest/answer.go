@@ -11,7 +11,7 @@ var answerCases = []Case{{
 	Name: "an answer leaves nothing of the one that its element had before",
 	Rule: 9,
 	Why:  "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("reused"), store.NewOwner()
 		claims := []store.Claim{x.request(k, a)}
 		x.wantAnswers(x.claimAll(claims...), store.Claimed)
@@ -25,7 +25,7 @@ var answerCases = []Case{{
 		renewals[0].Owner = a
 		x.renewAll(renewals, nil)
 
-		ends := []store.Settlement{x.done(k.ID, a)}
+		ends := []store.Settlement{x.completion(k.ID, a)}
 		x.wantCompletions(x.settleAll(ends...), store.Completed)
 		ends[0].Retention = 0
 		x.wantCompletions(x.settleAll(ends...), 0)
@@ -36,17 +36,17 @@ var answerCases = []Case{{
 	Name: "a call writes no answer after it has returned",
 	Rule: 9,
 	Why:  "callers use their slices again: a late answer would be taken for the next message's",
-	run:  func(x *trial) { x.noLateAnswer() },
+	run:  func(x *tester) { x.noLateAnswer() },
 }}
 
-// noLateAnswer makes calls with such short deadlines that some end before the store has
-// answered. It clears their slices and wants them to stay clear.
-func (x *trial) noLateAnswer() {
+// noLateAnswer makes calls whose deadlines are so short that some return before the server has answered. It then
+// clears their request slices and checks that the store does not write to them later.
+func (x *tester) noLateAnswer() {
 	const calls = 20
 	claims, ends, renewals := make([]store.Claim, calls), make([]store.Settlement, calls), make([]store.Renewal, calls)
 	for i := range calls {
 		k, t := x.numbered(i), store.NewOwner()
-		claims[i], ends[i], renewals[i] = x.request(k, t), x.done(k.ID, t), store.Renewal{Key: k, Owner: t}
+		claims[i], ends[i], renewals[i] = x.request(k, t), x.completion(k.ID, t), store.Renewal{Key: k, Owner: t}
 		ctx, cancel := context.WithTimeout(x.ctx, time.Duration(i)*x.h.Unit/1000)
 		x.store.Claim(ctx, claims[i:i+1])
 		x.store.Renew(ctx, renewals[i:i+1])
@@ -54,9 +54,9 @@ func (x *trial) noLateAnswer() {
 		claims[i], ends[i], renewals[i] = store.Claim{}, store.Settlement{}, store.Renewal{}
 		cancel()
 	}
-	x.claimed(x.request(x.key("meanwhile"), store.NewOwner()))
+	x.wantClaimed(x.request(x.key("meanwhile"), store.NewOwner()))
 	x.wait(x.h.Unit)
-	x.claimed(x.request(x.key("later"), store.NewOwner()))
+	x.wantClaimed(x.request(x.key("later"), store.NewOwner()))
 	for i := range calls {
 		if claims[i] != (store.Claim{}) || ends[i] != (store.Settlement{}) || renewals[i] != (store.Renewal{}) {
 			x.failf("got %+v, %+v and %+v after the calls had returned, want nothing", claims[i], ends[i], renewals[i])

@@ -11,12 +11,12 @@ var batchCases = []Case{{
 	Name: "a batch of claims answers each in its place",
 	Rule: 1,
 	Why:  "a message would run, or be skipped, because of another message's answer",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
-		x.claimed(x.request(x.key("busy"), a))
-		x.claimed(x.request(x.key("done"), a))
+		x.wantClaimed(x.request(x.key("busy"), a))
+		x.wantClaimed(x.request(x.key("done"), a))
 		x.complete(x.key("done"), a, long, store.Completed)
-		x.claimed(x.request(x.key("given up"), b))
+		x.wantClaimed(x.request(x.key("given up"), b))
 		x.release(x.key("given up"), b, true, nil)
 		got := x.claimAll(
 			x.request(x.key("free"), b), x.request(x.key("busy"), b), x.request(x.key("given up"), b),
@@ -32,7 +32,7 @@ var batchCases = []Case{{
 	Name: "of two claims on one key in a batch the second is busy",
 	Rule: 1,
 	Why:  "two duplicates in one batch would run at the same time",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
 		x.wantAnswers(x.claimAll(x.request(k, a), x.request(k, b)), store.Claimed, store.Busy)
 		x.complete(k, a, long, store.Completed)
@@ -41,16 +41,16 @@ var batchCases = []Case{{
 	Name: "of many concurrent batches exactly one is granted each key",
 	Rule: 1,
 	Why:  "after a rebalance, two consumers can receive the same batch at the same moment",
-	run:  func(x *trial) { x.raceOfBatches() },
+	run:  func(x *tester) { x.raceOfBatches() },
 }, {
 	Name: "a batch of claims counts attempts and runs",
 	Rule: 1,
 	Why:  "a message that always fails would run for ever as long as it comes in batches",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		failed, silent, a := x.key("failed"), x.key("silent"), store.NewOwner()
-		x.claimed(x.request(failed, a))
+		x.wantClaimed(x.request(failed, a))
 		x.release(failed, a, true, nil)
-		x.claimed(x.lapsing(silent, a))
+		x.wantClaimed(x.shortClaim(silent, a))
 		x.wait(2 * x.h.Unit)
 		got := x.claimAll(x.request(failed, store.NewOwner()), x.request(silent, store.NewOwner()))
 		x.wantAnswers(got, store.Claimed, store.Claimed)
@@ -64,107 +64,107 @@ var batchCases = []Case{{
 	Name: "an invalid claim is refused alone among its batch",
 	Rule: 7,
 	Why:  "one message with a mistaken setting would keep all the others from running",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k := x.key("invalid")
 		r := x.request(k, store.NewOwner())
 		r.Lease = 0
 		got := x.claimAll(x.request(x.key("before"), store.NewOwner()), r, x.request(x.key("after"), store.NewOwner()))
 		x.wantAnswers(got, store.Claimed, 0, store.Claimed)
 		x.wantRefused(got, 1, store.ErrInvalid)
-		x.claimed(x.request(k, store.NewOwner()))
+		x.wantClaimed(x.request(k, store.NewOwner()))
 	},
 }, {
 	Name: "a batch of settlements answers each in its place",
 	Rule: 5,
 	Why:  "a finished message would be taken for one that failed, and the other way round",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		a, b := store.NewOwner(), store.NewOwner()
 		for _, id := range []string{"ran", "failed", "held", "finished"} {
-			x.claimed(x.request(x.key(id), a))
+			x.wantClaimed(x.request(x.key(id), a))
 		}
 		x.complete(x.key("finished"), a, long, store.Completed)
 		got := x.settleAll(
-			x.done("ran", a), x.givenBack("held", b, true), x.done("vanished", a),
-			x.givenBack("failed", a, true), x.done("finished", b),
+			x.completion("ran", a), x.releaseOf("held", b, true), x.completion("vanished", a),
+			x.releaseOf("failed", a, true), x.completion("finished", b),
 		)
 		x.wantCompletions(got, store.Completed, 0, store.Recreated, 0, store.CompletedByOther)
 		x.wantNotOwner(got, 1)
 		for id, want := range map[string]store.State{"ran": store.Done, "held": store.Busy, "vanished": store.Done,
 			"failed": store.Claimed, "finished": store.Done} {
-			x.answers(x.request(x.key(id), store.NewOwner()), want)
+			x.wantState(x.request(x.key(id), store.NewOwner()), want)
 		}
 		x.settleAll()
 	},
 }, {
-	Name: "a batch remembers each completion for its own keep",
+	Name: "a batch remembers each completion for its own retention",
 	Rule: 4,
-	Why:  "a topic with a short keep would shorten the keep of the other topics in its batch",
-	run: func(x *trial) {
+	Why:  "a topic with a short retention would shorten the retention of the other topics in its batch",
+	run: func(x *tester) {
 		a := store.NewOwner()
-		x.claimed(x.request(x.key("long"), a))
-		x.claimed(x.request(x.key("short"), a))
-		brief := x.done("short", a)
+		x.wantClaimed(x.request(x.key("long"), a))
+		x.wantClaimed(x.request(x.key("short"), a))
+		brief := x.completion("short", a)
 		brief.Retention = x.h.Unit
-		x.wantCompletions(x.settleAll(x.done("long", a), brief), store.Completed, store.Completed)
+		x.wantCompletions(x.settleAll(x.completion("long", a), brief), store.Completed, store.Completed)
 		x.wait(2 * x.h.Unit)
-		x.answers(x.request(x.key("long"), store.NewOwner()), store.Done)
-		x.claimed(x.request(x.key("short"), store.NewOwner()))
+		x.wantState(x.request(x.key("long"), store.NewOwner()), store.Done)
+		x.wantClaimed(x.request(x.key("short"), store.NewOwner()))
 	},
 }, {
 	Name: "a batch of releases counts the attempts that ran",
-	Why:  "deferring a batch without running it would bring its messages closer to being parked",
-	run: func(x *trial) {
+	Why:  "deferring a batch without running it would bring its messages closer to being dead-lettered",
+	run: func(x *tester) {
 		a := store.NewOwner()
-		x.claimed(x.request(x.key("ran"), a))
-		x.claimed(x.request(x.key("held"), a))
-		x.settleAll(x.givenBack("ran", a, true), x.givenBack("held", a, false))
-		x.attempt(x.request(x.key("ran"), store.NewOwner()), 2)
-		x.attempt(x.request(x.key("held"), store.NewOwner()), 1)
+		x.wantClaimed(x.request(x.key("ran"), a))
+		x.wantClaimed(x.request(x.key("held"), a))
+		x.settleAll(x.releaseOf("ran", a, true), x.releaseOf("held", a, false))
+		x.wantAttempt(x.request(x.key("ran"), store.NewOwner()), 2)
+		x.wantAttempt(x.request(x.key("held"), store.NewOwner()), 1)
 	},
 }, {
 	Name: "an invalid settlement is refused alone among its batch",
 	Rule: 7,
 	Why:  "one mistaken setting would leave a whole batch of finished messages to run again",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		a := store.NewOwner()
 		for _, id := range []string{"before", "invalid", "after"} {
-			x.claimed(x.request(x.key(id), a))
+			x.wantClaimed(x.request(x.key(id), a))
 		}
-		invalid := x.done("invalid", a)
+		invalid := x.completion("invalid", a)
 		invalid.Retention = limits.MinDuration - 1
-		got := x.settleAll(x.done("before", a), invalid, x.done("after", a))
+		got := x.settleAll(x.completion("before", a), invalid, x.completion("after", a))
 		x.wantCompletions(got, store.Completed, 0, store.Completed)
 		x.wantError("an invalid settlement", got[1].Err, store.ErrInvalid)
-		x.answers(x.request(x.key("invalid"), store.NewOwner()), store.Busy)
+		x.wantState(x.request(x.key("invalid"), store.NewOwner()), store.Busy)
 	},
 }}
 
-// done and givenBack settle a key of the case.
-func (x *trial) done(id string, t store.Owner) store.Settlement {
+// completion and releaseOf build the settlement that completes or releases one key of the case.
+func (x *tester) completion(id string, t store.Owner) store.Settlement {
 	return store.Settlement{Key: x.key(id), Owner: t, End: store.Complete, Retention: long}
 }
 
-func (x *trial) givenBack(id string, t store.Owner, ran bool) store.Settlement {
+func (x *tester) releaseOf(id string, t store.Owner, ran bool) store.Settlement {
 	return store.Settlement{Key: x.key(id), Owner: t, End: store.Release, Ran: ran}
 }
 
 // claimAll claims in one call and returns the claims with their answers.
-func (x *trial) claimAll(claims ...store.Claim) []store.Claim {
+func (x *tester) claimAll(claims ...store.Claim) []store.Claim {
 	if x.err == nil {
 		x.store.Claim(x.ctx, claims)
 	}
 	return claims
 }
 
-func (x *trial) settleAll(settlements ...store.Settlement) []store.Settlement {
+func (x *tester) settleAll(settlements ...store.Settlement) []store.Settlement {
 	if x.err == nil {
 		x.store.Settle(x.ctx, settlements)
 	}
 	return settlements
 }
 
-// wantAnswers wants these states in this order; 0 is a claim that fails.
-func (x *trial) wantAnswers(got []store.Claim, want ...store.State) {
+// wantAnswers checks the state of each claim in a batch. The state 0 stands for a claim that must fail.
+func (x *tester) wantAnswers(got []store.Claim, want ...store.State) {
 	for i, c := range got {
 		if state := c.Result.State; state != want[i] || (c.Err != nil) != (want[i] == 0) {
 			x.failf("claim %d of %d in a batch: got %v, %v, want %v", i+1, len(want), state, c.Err, want[i])
@@ -172,13 +172,12 @@ func (x *trial) wantAnswers(got []store.Claim, want ...store.State) {
 	}
 }
 
-func (x *trial) wantRefused(got []store.Claim, i int, want error) {
+func (x *tester) wantRefused(got []store.Claim, i int, want error) {
 	x.wantError("claim in a batch", got[i].Err, want)
 }
 
-// wantCompletions wants these completions in this order; 0 is a release, or a
-// settlement that fails.
-func (x *trial) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
+// wantCompletions checks the result of each settlement in a batch. The result 0 stands for a release or a failure.
+func (x *tester) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
 	for i, t := range got {
 		if c := t.Result; c != want[i] || c != 0 && t.Err != nil {
 			x.failf("settlement %d of %d in a batch: got %v, %v, want %v", i+1, len(want), c, t.Err, want[i])
@@ -186,8 +185,8 @@ func (x *trial) wantCompletions(got []store.Settlement, want ...store.CompleteRe
 	}
 }
 
-// wantNotOwner wants release i to be refused, and all others to have succeeded.
-func (x *trial) wantNotOwner(got []store.Settlement, i int) {
+// wantNotOwner expects ErrNotOwner for the settlement at index i, and success for all others.
+func (x *tester) wantNotOwner(got []store.Settlement, i int) {
 	for j, t := range got {
 		want := error(nil)
 		if j == i {
@@ -197,9 +196,9 @@ func (x *trial) wantNotOwner(got []store.Settlement, i int) {
 	}
 }
 
-// raceOfBatches claims the same keys in many batches at once and wants each key
-// to be granted to one of them, and to be Busy for all others.
-func (x *trial) raceOfBatches() {
+// raceOfBatches claims the same keys in many concurrent batches. Each key must be granted to exactly one batch and be
+// Busy for all others.
+func (x *tester) raceOfBatches() {
 	var (
 		claims [contenders][]store.Claim
 		start  = make(chan struct{})
@@ -207,7 +206,7 @@ func (x *trial) raceOfBatches() {
 	)
 	for i := range contenders {
 		claims[i] = make([]store.Claim, raceKeys)
-		for j := range raceKeys { // each batch begins with another key
+		for j := range raceKeys { // each batch starts at a different key
 			claims[i][(i+j)%raceKeys] = x.request(x.numbered(j), store.NewOwner())
 		}
 		ended.Go(func() {

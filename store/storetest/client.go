@@ -7,25 +7,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// client makes random calls, one at a time, within the contract: it never
-// claims again with a token it has released, and repeats only with the same one.
+// client makes random store calls, one at a time, for a linearizability test. It follows the contract: it repeats a
+// call with the same owner ID, and never claims with an ID that it has released.
 type client struct {
 	*history
 	id     int
 	random *rand.Rand
-	last   owner // of an earlier turn, to act with as a stale owner
+	last   owner // the owner of the previous turn, used to make calls as a stale owner
 }
 
 type owner struct {
 	number int
-	token  store.Owner
+	id     store.Owner
 	key    int
 }
 
-// turn claims a key, then acts on the answer.
+// turn claims a random key and then acts on the answer.
 func (c *client) turn() {
 	c.pause()
-	o := owner{int(c.tokens.Add(1)), store.NewOwner(), c.random.IntN(historyKeys)}
+	o := owner{int(c.owners.Add(1)), store.NewOwner(), c.random.IntN(historyKeys)}
 	got, answered := c.repeat(func() (answer, bool) { return c.claim(o) })
 	switch {
 	case !answered:
@@ -33,12 +33,12 @@ func (c *client) turn() {
 		c.pause()
 		c.settle(o)
 	case c.last.number != 0:
-		c.settle(c.last) // whatever it is by now
+		c.settle(c.last) // act as a stale owner
 	}
 	c.last = o
 }
 
-// settle is what an owner does next, or does too late.
+// settle may renew an owner's claim, and then releases, completes or abandons it, all at random.
 func (c *client) settle(o owner) {
 	if c.random.IntN(2) == 0 {
 		c.repeat(func() (answer, bool) { return c.renew(o) })
@@ -53,7 +53,7 @@ func (c *client) settle(o owner) {
 	}
 }
 
-// repeat makes a call again until there is an answer.
+// repeat retries a call whose reply was lost, up to historyRepeats times.
 func (c *client) repeat(do func() (answer, bool)) (answer, bool) {
 	for range historyRepeats {
 		if got, answered := do(); answered {
@@ -63,33 +63,33 @@ func (c *client) repeat(do func() (answer, bool)) (answer, bool) {
 	return answer{}, false
 }
 
-// pause makes the calls of different clients meet in ever new ways.
+// pause sleeps for a random time, so that the calls of different clients interleave differently in each run.
 func (c *client) pause() {
-	time.Sleep(time.Duration(c.random.Int64N(int64(c.x.pause()))))
+	time.Sleep(time.Duration(c.random.Int64N(int64(c.x.maxPause()))))
 }
 
 func (c *client) claim(o owner) (answer, bool) {
 	return c.do(c.id, call{Claim, o.key, o.number, false}, func(k store.Key) (answer, error) {
-		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.token))
+		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.id))
 		return answer{state: v.State, attempt: v.Attempt}, err
 	})
 }
 
 func (c *client) complete(o owner) (answer, bool) {
 	return c.do(c.id, call{Complete, o.key, o.number, false}, func(k store.Key) (answer, error) {
-		found, err := c.store.Complete(c.x.ctx, k, o.token, long)
+		found, err := c.store.Complete(c.x.ctx, k, o.id, long)
 		return answer{completion: found}, err
 	})
 }
 
 func (c *client) release(o owner, ran bool) (answer, bool) {
 	return c.do(c.id, call{Release, o.key, o.number, ran}, func(k store.Key) (answer, error) {
-		return answer{}, c.store.Release(c.x.ctx, k, o.token, ran)
+		return answer{}, c.store.Release(c.x.ctx, k, o.id, ran)
 	})
 }
 
 func (c *client) renew(o owner) (answer, bool) {
 	return c.do(c.id, call{Renew, o.key, o.number, false}, func(k store.Key) (answer, error) {
-		return answer{}, c.store.Renew(c.x.ctx, k, o.token)
+		return answer{}, c.store.Renew(c.x.ctx, k, o.id)
 	})
 }

@@ -7,148 +7,148 @@ import (
 )
 
 var completeCases = []Case{{
-	Name: "a completed key is done for every token",
+	Name: "a completed key is done for every owner ID",
 	Rule: 6,
 	Why:  "a duplicate that arrives after the work would run again",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("done"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
-		x.answers(x.request(k, a), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, a), store.Done)
 	},
 }, {
-	Name: "done ends with its keep",
+	Name: "done ends with its retention",
 	Rule: 4,
 	Why:  "without an end, records fill the store, and a key that is used again later never runs",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("keep"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, x.h.Unit, store.Completed)
 		x.wait(2 * x.h.Unit)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name: "copies do not move the end of done",
+	Name: "duplicates do not move the end of done",
 	Rule: 4,
 	Why:  "a producer that sends duplicates would block its key for longer, or free it too early",
-	run: func(x *trial) {
-		k, a, keep := x.key("copies"), store.NewOwner(), 2*x.h.Unit
-		x.claimed(x.request(k, a))
+	run: func(x *tester) {
+		k, a, retention := x.key("duplicates"), store.NewOwner(), 2*x.h.Unit
+		x.wantClaimed(x.request(k, a))
 		from := time.Now()
-		x.complete(k, a, keep, store.Completed)
-		x.claimedAfter(store.Done, x.request(k, store.NewOwner()))
-		x.notBefore(from, keep)
+		x.complete(k, a, retention, store.Completed)
+		x.wantClaimedAfter(store.Done, x.request(k, store.NewOwner()))
+		x.wantElapsed(from, retention)
 	},
 }, {
 	Name: "a shorter second complete does not shorten done",
 	Rule: 4,
-	Why:  "a slower duplicate with a shorter keep would make the key run again too early",
-	run: func(x *trial) {
+	Why:  "a slower duplicate with a shorter retention would make the key run again too early",
+	run: func(x *tester) {
 		k, a := x.key("shorter"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
 		x.complete(k, a, x.h.Unit, store.Completed)
 		x.complete(k, store.NewOwner(), x.h.Unit, store.CompletedByOther)
 		x.wait(2 * x.h.Unit)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "a longer second complete prolongs done",
 	Rule: 4,
-	Why:  "each complete is promised its own keep",
-	run: func(x *trial) {
+	Why:  "each complete is promised its own retention",
+	run: func(x *tester) {
 		k, a := x.key("longer"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, x.h.Unit, store.Completed)
-		x.completeLate(k, store.NewOwner(), long)
+		x.completeAnyResult(k, store.NewOwner(), long)
 		x.wait(2 * x.h.Unit)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "a repeated complete answers completed",
 	Rule: 2,
 	Why:  "a complete is repeated if its reply was lost; another answer would report a second run that never happened",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("twice"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
 		x.complete(k, a, long, store.Completed)
 	},
 }, {
-	Name: "completing what somebody else completed answers already done",
+	Name: "completing what somebody else completed answers completed by other",
 	Why:  "this answer is how you notice that a key ran twice",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("already"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.complete(k, a, long, store.Completed)
 		x.complete(k, store.NewOwner(), long, store.CompletedByOther)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "completing after a take-over answers late and makes the key done",
 	Rule: 6,
 	Why:  "the work is done; without its record it would run again",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a, b := x.key("late"), store.NewOwner(), store.NewOwner()
-		x.claimed(x.lapsing(k, a))
+		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.complete(k, a, long, store.Late)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 		x.release(k, b, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "completing after a release answers late and makes the key done",
 	Rule: 6,
-	Why:  "a callback that succeeded after its claim was released must not run again",
-	run: func(x *trial) {
+	Why:  "a handler that succeeded after its claim was released must not run again",
+	run: func(x *tester) {
 		k, a := x.key("given up"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.release(k, a, true, nil)
 		x.complete(k, a, long, store.Late)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name: "completing a parked key answers late and makes the key done",
+	Name: "completing a dead-lettered key answers late and makes the key done",
 	Rule: 6,
-	Why:  "a message that succeeded in the end must not stay parked",
-	run: func(x *trial) {
-		k, a := x.key("parked"), store.NewOwner()
-		x.parked(k, a, long)
+	Why:  "a message that succeeded in the end must not stay dead-lettered",
+	run: func(x *tester) {
+		k, a := x.key("dead-lettered"), store.NewOwner()
+		x.claimAndDeadLetter(k, a, long)
 		x.complete(k, a, long, store.Late)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "completing without a record answers recreated and makes the key done",
 	Rule: 6,
 	Why:  "after a loss of data the store must record finished keys again, and report the loss",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k := x.key("vanished")
 		x.complete(k, store.NewOwner(), long, store.Recreated)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
-	Name: "a lapsed claim that nobody took over completes as its owner's",
-	Why:  "a callback that outlived its lease without harm would be counted as a conflict",
-	run: func(x *trial) {
+	Name: "an expired claim that nobody took over completes as its owner's",
+	Why:  "a handler that outlived its lease without harm would be counted as a conflict",
+	run: func(x *tester) {
 		k, a := x.key("overdue"), store.NewOwner()
-		x.claimed(x.lapsing(k, a))
+		x.wantClaimed(x.shortClaim(k, a))
 		x.wait(2 * x.h.Unit)
 		x.complete(k, a, long, store.Completed)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
 	Name: "a stale owner's release does not undo done",
 	Rule: 6,
 	Why:  "the original erased finished records this way, and the message ran a third time",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a, b := x.key("stale"), store.NewOwner(), store.NewOwner()
-		x.claimed(x.lapsing(k, a))
+		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.complete(k, b, long, store.Completed)
 		x.release(k, a, true, store.ErrNotOwner)
 		x.release(k, b, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }}

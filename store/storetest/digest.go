@@ -11,14 +11,14 @@ import (
 var digestCases = []Case{{
 	Name:  "the pages of digests have every done key once and no others",
 	Why:   "a filter that is filled from them would not know keys that are done",
-	needs: digester,
-	run: func(x *trial) {
-		all := x.gallery()
+	needs: needDigester,
+	run: func(x *tester) {
+		all := x.makeAllKinds()
 		for i := range raceKeys {
-			all = append(all, x.consumed(x.numbered(i)))
+			all = append(all, x.makeDone(x.numbered(i)))
 		}
-		for _, k := range x.hostileKeys() {
-			all = append(all, x.consumed(k))
+		for _, k := range x.unusualKeys() {
+			all = append(all, x.makeDone(k))
 		}
 		for _, limit := range []int{7, store.MaxScan} {
 			got, _ := x.digests(store.DigestQuery{Limit: limit})
@@ -37,16 +37,16 @@ var digestCases = []Case{{
 	Name:  "the digests leave out what has expired, expires too soon or has lost its expiry",
 	Rule:  4,
 	Why:   "whoever goes on after a record that never expires would find no later one",
-	needs: digester | persist,
-	run: func(x *trial) {
-		keys := x.expired()
-		lost := x.consumed(x.key("lost")).Key
-		x.plant("Persist", x.h.Persist, lost)
+	needs: needDigester | needPersist,
+	run: func(x *tester) {
+		keys := x.makeExpired()
+		lost := x.makeDone(x.key("lost")).Key
+		x.runHook("Persist", x.h.Persist, lost)
 		got, _ := x.digests(store.DigestQuery{Limit: store.MaxScan})
 		for _, k := range append(keys, lost) {
 			x.hasDigest(got, k, 0)
 		}
-		k := x.consumed(x.key("done")).Key
+		k := x.makeDone(x.key("done")).Key
 		for left, want := range map[time.Duration]int{long: 1, 4 * long: 0} {
 			got, _ := x.digests(store.DigestQuery{MinExpiresIn: left, Limit: store.MaxScan})
 			x.hasDigest(got, k, want)
@@ -55,13 +55,13 @@ var digestCases = []Case{{
 }, {
 	Name:  "the digests go on with what is done later",
 	Why:   "a process would not learn what others have done",
-	needs: digester,
-	run: func(x *trial) {
-		// With the longest keep, no record of another case lies far behind these.
+	needs: needDigester,
+	run: func(x *tester) {
+		// These records get the longest retention, so they come last, after the records of other cases.
 		done := func(id string) store.Key {
-			x.wait(x.slack())
+			x.wait(x.tolerance())
 			k, a := x.key(id), store.NewOwner()
-			x.claimed(x.request(k, a))
+			x.wantClaimed(x.request(k, a))
 			x.complete(k, a, store.MaxDuration, store.Completed)
 			return k
 		}
@@ -79,9 +79,9 @@ var digestCases = []Case{{
 	Name:  "a query for digests that is out of bounds is refused",
 	Rule:  7,
 	Why:   "a mistake in a query would look like a store without records",
-	needs: digester,
-	run: func(x *trial) {
-		x.consumed(x.key("there"))
+	needs: needDigester,
+	run: func(x *tester) {
+		x.makeDone(x.key("there"))
 		for what, q := range map[string]store.DigestQuery{
 			"no limit":                 {},
 			"a limit beyond MaxScan":   {Limit: store.MaxScan + 1},
@@ -97,9 +97,9 @@ var digestCases = []Case{{
 	Name:  "a query for digests whose context has ended is an error and no page",
 	Rule:  9,
 	Why:   "an empty page would mean that there are no more",
-	needs: digester,
-	run: func(x *trial) {
-		x.consumed(x.key("there"))
+	needs: needDigester,
+	run: func(x *tester) {
+		x.makeDone(x.key("there"))
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
 		digests, next, err := x.store.(store.Digester).Digests(ctx, store.DigestQuery{Limit: 1})
@@ -110,8 +110,8 @@ var digestCases = []Case{{
 	},
 }}
 
-// digestPage reads one page, and has q ask for the next.
-func (x *trial) digestPage(q *store.DigestQuery) []store.Digest {
+// digestPage reads one page of digests and advances the query to the next page.
+func (x *tester) digestPage(q *store.DigestQuery) []store.Digest {
 	if x.err != nil {
 		return nil
 	}
@@ -121,8 +121,8 @@ func (x *trial) digestPage(q *store.DigestQuery) []store.Digest {
 	return page
 }
 
-// digests reads pages up to the last one, and returns how often each digest was there.
-func (x *trial) digests(q store.DigestQuery) (times map[store.Digest]int, next string) {
+// digests reads all remaining pages and counts how often each digest appeared.
+func (x *tester) digests(q store.DigestQuery) (times map[store.Digest]int, next string) {
 	times = make(map[store.Digest]int)
 	for range mostPages {
 		page := x.digestPage(&q)
@@ -137,13 +137,13 @@ func (x *trial) digests(q store.DigestQuery) (times map[store.Digest]int, next s
 	return times, ""
 }
 
-func (x *trial) hasDigest(times map[store.Digest]int, k store.Key, want int) {
+func (x *tester) hasDigest(times map[store.Digest]int, k store.Key, want int) {
 	if n := times[rule.Hash(k.Bounded())]; n != want {
 		x.failf("digests: got %d of key %.100q, want %d", n, k, want)
 	}
 }
 
-func (x *trial) wantNoDigests(step string, digests []store.Digest, next string) {
+func (x *tester) wantNoDigests(step string, digests []store.Digest, next string) {
 	if len(digests) > 0 || next != "" {
 		x.failf("%s: got a page beside an error, want none", step)
 	}

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-// A claim whose reply is lost is answered by repeating it with the same token.
+// A claim whose reply is lost is answered by repeating it with the same owner ID.
 func ExampleFaults_Wrap() {
 	inner, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -19,18 +18,18 @@ func ExampleFaults_Wrap() {
 		return
 	}
 	faults := &storetest.Faults{}
-	s := single.Of(faults.Wrap(inner))
+	s := faults.Wrap(inner)
 	faults.Next(storetest.Claim, storetest.CutAfter)
 
-	r := store.Claim{
+	claims := []store.Claim{{
 		Key:              store.Key{Application: "billing", Topic: "orders", ID: "A1001"},
 		Owner:            store.NewOwner(),
 		Lease:            30 * time.Second,
 		AttemptRetention: 3 * time.Hour,
-	}
+	}}
 	for range 2 {
-		v, err := s.Claim(context.Background(), r)
-		fmt.Println(v.State, v.Attempt, err)
+		s.Claim(context.Background(), claims)
+		fmt.Println(claims[0].Result.State, claims[0].Result.Attempt, claims[0].Err)
 	}
 	// Output:
 	// invalid 0 flaky: claim: injected fault (outcome unknown)

@@ -11,22 +11,22 @@ import (
 )
 
 var failureCases = []Case{{
-	Name: "a call whose context has ended is an error and no verdict",
+	Name: "a call whose context has ended is an error and no result",
 	Rule: 9,
-	Why:  "a late verdict would start a callback whose caller has given up",
-	run: func(x *trial) {
+	Why:  "a late result would start a handler whose caller has given up",
+	run: func(x *tester) {
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
 		k, a := x.key("ended"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.everyCallFails(ctx, x.store, k, a)
 	},
 }, {
 	Name:  "a call returns within its deadline when the server is silent",
 	Rule:  9,
 	Why:   "a server that never answers would block every worker of the consumer",
-	needs: silent,
-	run: func(x *trial) {
+	needs: needSilent,
+	run: func(x *tester) {
 		s, began := x.h.Silent(x.t), time.Now()
 		ctx, cancel := context.WithTimeout(x.ctx, 4*x.h.Unit)
 		defer cancel()
@@ -39,7 +39,7 @@ var failureCases = []Case{{
 	Name: "an invalid claim is refused and leaves no record",
 	Rule: 7,
 	Why:  "a wrong setting would cause lost messages or double runs instead of an error",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		for name, spoil := range invalidClaims() {
 			k := x.key(name)
 			r := x.request(k, store.NewOwner())
@@ -49,40 +49,40 @@ var failureCases = []Case{{
 			if v.State != 0 {
 				x.failf("claim with %s: got %v beside an error, want no state", name, v.State)
 			}
-			x.attempt(x.request(k, store.NewOwner()), 1)
+			x.wantAttempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
-	Name: "an invalid complete, release, park, renewal or fence is refused and touches no record",
+	Name: "an invalid complete, release, dead letter, renewal or fencing token is refused and touches no record",
 	Rule: 7,
-	Why:  "a keep of zero would erase a record, or keep it for ever",
-	run: func(x *trial) {
+	Why:  "a retention of zero would erase a record, or keep it for ever",
+	run: func(x *tester) {
 		k, a := x.key("held"), store.NewOwner()
-		x.claimed(x.request(k, a))
-		for _, keep := range invalidDurations {
-			_, err := x.one.Complete(x.ctx, k, a, keep)
-			x.wantError(fmt.Sprintf("complete with keep %v", keep), err, store.ErrInvalid)
-			x.wantError(fmt.Sprintf("park with keep %v", keep), x.one.DeadLetter(x.ctx, k, a, keep), store.ErrInvalid)
+		x.wantClaimed(x.request(k, a))
+		for _, retention := range invalidDurations {
+			_, err := x.one.Complete(x.ctx, k, a, retention)
+			x.wantError(fmt.Sprintf("complete with retention %v", retention), err, store.ErrInvalid)
+			x.wantError(fmt.Sprintf("dead letter with retention %v", retention), x.one.DeadLetter(x.ctx, k, a, retention), store.ErrInvalid)
 		}
 		for name, part := range invalidKeys(k) {
 			x.refusesInvalid(name, part, a)
 		}
-		x.refusesInvalid("a zero token", k, store.Owner{})
-		x.answers(x.request(k, store.NewOwner()), store.Busy)
-		x.claimed(x.request(k, a))
+		x.refusesInvalid("a zero owner ID", k, store.Owner{})
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
+		x.wantClaimed(x.request(k, a))
 	},
 }, {
 	Name: "a settlement that does not say how its claim ends is refused and changes nothing",
 	Rule: 7,
 	Why:  "a forgotten End would mark a message as done that has failed, or run one again that is done",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("no end"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		for _, end := range []store.End{0, store.DeadLetter + 1, 255} {
 			for _, t := range x.settleAll(store.Settlement{Key: k, Owner: a, End: end, Retention: long, Ran: true}) {
 				x.wantError(fmt.Sprintf("settlement with %v", end), t.Err, store.ErrInvalid)
 			}
-			x.answers(x.request(k, store.NewOwner()), store.Busy)
+			x.wantState(x.request(k, store.NewOwner()), store.Busy)
 		}
 		x.complete(k, a, long, store.Completed)
 	},
@@ -92,83 +92,82 @@ var invalidDurations = []time.Duration{0, -1, -time.Hour, limits.MinDuration - 1
 
 func invalidClaims() map[string]func(*store.Claim) {
 	claims := map[string]func(*store.Claim){
-		"no application": func(r *store.Claim) { r.Key.Application = "" },
-		"no topic":       func(r *store.Claim) { r.Key.Topic = "" },
-		"no id":          func(r *store.Claim) { r.Key.ID = "" },
-		"a zero token":   func(r *store.Claim) { r.Owner = store.Owner{} },
+		"no application":  func(r *store.Claim) { r.Key.Application = "" },
+		"no topic":        func(r *store.Claim) { r.Key.Topic = "" },
+		"no id":           func(r *store.Claim) { r.Key.ID = "" },
+		"a zero owner ID": func(r *store.Claim) { r.Owner = store.Owner{} },
 	}
 	for _, d := range invalidDurations {
 		claims[fmt.Sprintf("lease %v", d)] = func(r *store.Claim) { r.Lease = d }
-		claims[fmt.Sprintf("horizon %v", d)] = func(r *store.Claim) { r.AttemptRetention = d }
+		claims[fmt.Sprintf("attempt retention %v", d)] = func(r *store.Claim) { r.AttemptRetention = d }
 	}
 	return claims
 }
 
-// refusesInvalid wants ErrInvalid from every call that takes a key and a token.
-func (x *trial) refusesInvalid(what string, k store.Key, t store.Owner) {
+// refusesInvalid expects ErrInvalid from every call that takes a key and an owner ID.
+func (x *tester) refusesInvalid(what string, k store.Key, t store.Owner) {
 	_, err := x.one.Complete(x.ctx, k, t, long)
 	x.wantError("complete with "+what, err, store.ErrInvalid)
 	x.wantError("release with "+what, x.one.Release(x.ctx, k, t, true), store.ErrInvalid)
-	x.wantError("park with "+what, x.one.DeadLetter(x.ctx, k, t, long), store.ErrInvalid)
+	x.wantError("dead letter with "+what, x.one.DeadLetter(x.ctx, k, t, long), store.ErrInvalid)
 	_, err = x.one.FencingToken(x.ctx, k, t)
-	x.wantError("fence with "+what, err, store.ErrInvalid)
+	x.wantError("fencing token with "+what, err, store.ErrInvalid)
 	x.renew(k, t, store.ErrInvalid)
 }
 
-// everyCallFails wants an error of a class that permits a repeat, and no
-// verdict, from every call.
-func (x *trial) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
+// everyCallFails makes each kind of store call, and expects a retryable error without a result from each.
+func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
 	one := single.Of(s)
 	v, err := one.Claim(ctx, x.request(k, store.NewOwner()))
-	x.fails("claim", err)
+	x.wantRetryableError("claim", err)
 	c, err := one.Complete(ctx, k, t, long)
-	x.fails("complete", err)
+	x.wantRetryableError("complete", err)
 	if v.State != 0 || c != 0 {
-		x.failf("got %v and %v beside an error, want no verdict", v.State, c)
+		x.failf("got %v and %v beside an error, want no result", v.State, c)
 	}
-	x.fails("release", one.Release(ctx, k, t, true))
-	x.fails("park", one.DeadLetter(ctx, k, t, long))
-	x.fails("renew", one.Renew(ctx, k, t))
+	x.wantRetryableError("release", one.Release(ctx, k, t, true))
+	x.wantRetryableError("dead letter", one.DeadLetter(ctx, k, t, long))
+	x.wantRetryableError("renew", one.Renew(ctx, k, t))
 	_, err = one.FencingToken(ctx, k, t)
-	x.fails("fence", err)
+	x.wantRetryableError("fencing token", err)
 	x.everyBatchFails(ctx, s, k, t)
-	x.everyLookFails(ctx, s, k)
+	x.everyInspectionFails(ctx, s, k)
 	if p, ok := s.(store.Monitor); ok && !x.h.NoHeartbeats {
-		beats, err := p.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
-		x.fails("pulse", err)
-		if len(beats) > 0 {
-			x.failf("pulse: got %v beside an error, want no beat", beats)
+		replies, err := p.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
+		x.wantRetryableError("heartbeat", err)
+		if len(replies) > 0 {
+			x.failf("heartbeat: got %v beside an error, want no reply", replies)
 		}
 	}
 }
 
-// everyLookFails is everyCallFails for what people and tools call.
-func (x *trial) everyLookFails(ctx context.Context, s store.Store, k store.Key) {
+// everyInspectionFails expects a retryable error from Get, Forget, Scan and Sweep, if the store has them.
+func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k store.Key) {
 	if g, ok := s.(store.Inspector); ok {
 		_, err := g.Get(ctx, k)
-		x.fails("get", err)
+		x.wantRetryableError("get", err)
 	}
 	if f, ok := s.(store.Inspector); ok {
-		x.fails("forget", f.Forget(ctx, k))
+		x.wantRetryableError("forget", f.Forget(ctx, k))
 	}
 	if c, ok := s.(store.Inspector); ok {
 		_, err := c.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
-		x.fails("scan", err)
+		x.wantRetryableError("scan", err)
 	}
 	if w, ok := s.(store.Sweeper); ok {
 		_, err := w.Sweep(ctx, 1)
-		x.fails("sweep", err)
+		x.wantRetryableError("sweep", err)
 	}
 }
 
-// everyBatchFails is everyCallFails for several keys at once.
-func (x *trial) everyBatchFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
+// everyBatchFails sends calls with several keys, and expects a retryable error for each key.
+func (x *tester) everyBatchFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
 	claims := []store.Claim{x.request(k, store.NewOwner()), x.request(k, t)}
 	s.Claim(ctx, claims)
 	for _, c := range claims {
-		x.fails("claim in a batch", c.Err)
+		x.wantRetryableError("claim in a batch", c.Err)
 		if c.Result.State != 0 {
-			x.failf("claim in a batch: got %v beside an error, want no verdict", c.Result.State)
+			x.failf("claim in a batch: got %v beside an error, want no result", c.Result.State)
 		}
 	}
 	settlements := []store.Settlement{
@@ -176,14 +175,14 @@ func (x *trial) everyBatchFails(ctx context.Context, s store.Store, k store.Key,
 	}
 	s.Settle(ctx, settlements)
 	for _, t := range settlements {
-		x.fails("settlement in a batch", t.Err)
+		x.wantRetryableError("settlement in a batch", t.Err)
 		if t.Result != 0 {
 			x.failf("settlement in a batch: got %v beside an error, want no completion", t.Result)
 		}
 	}
 }
 
-func (x *trial) fails(step string, err error) {
+func (x *tester) wantRetryableError(step string, err error) {
 	switch {
 	case err == nil:
 		x.failf("%s: got no error, want one", step)

@@ -17,7 +17,7 @@ type Fault uint8
 const (
 	None      Fault = iota // the call passes
 	CutBefore              // it never reaches the store: an error of class NotApplied
-	CutAfter               // it is applied, but its reply is lost: an error of class Unknown
+	CutAfter               // it is applied, but its reply is lost: an error of class MaybeApplied
 	Slow                   // it reaches the store late, or never when its context ends first
 )
 
@@ -29,7 +29,7 @@ const (
 	Release      = "release"
 	DeadLetter   = "dead letter"
 	Renew        = "renew"
-	FencingToken = "fence"
+	FencingToken = "fencing owner ID"
 )
 
 // ErrInjected is the cause inside the errors of CutBefore and CutAfter. [store.ErrorClassOf] tells the two apart.
@@ -43,7 +43,7 @@ type Faults struct {
 	Before, After, Lagging float64       // the chance of CutBefore, CutAfter and Slow, for each call
 	Delay                  time.Duration // how long a Slow from Next lasts; a random Slow lasts up to this
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	random *rand.Rand
 	script map[string][]Fault
 	calls  map[string]int
@@ -66,7 +66,7 @@ func (f *Faults) Calls(op string) int {
 	return f.calls[op]
 }
 
-// pick chooses the fault of one call of op and, for Slow, how long it lasts.
+// pick counts a call and chooses its fault. For Slow it also returns the delay.
 func (f *Faults) pick(op string) (Fault, time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -90,7 +90,7 @@ func (f *Faults) pick(op string) (Fault, time.Duration) {
 	return None, 0
 }
 
-// call lets do pass, or not, and returns the fault as an error.
+// call runs a store call with the next fault for its operation, and returns the injected error, if any.
 func (f *Faults) call(ctx context.Context, op string, do func()) error {
 	fault, delay := f.pick(op)
 	switch fault {

@@ -68,7 +68,7 @@ func TestALostReplyIsApplied(t *testing.T) {
 	}
 	lost(storetest.DeadLetter, func() error { return s.DeadLetter(t.Context(), r.Key, again.Owner, time.Hour) })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.DeadLettered {
-		t.Errorf("after a lost park: got %v, want parked", v.State)
+		t.Errorf("after a lost dead letter: got %v, want dead-lettered", v.State)
 	}
 	lost(storetest.Complete, func() error { _, err := s.Complete(t.Context(), r.Key, r.Owner, time.Hour); return err })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.Done {
@@ -160,7 +160,7 @@ func TestChanceIsRepeatable(t *testing.T) {
 	}
 }
 
-func TestTheAbilitiesOfAFlakyStoreCanBeFound(t *testing.T) {
+func TestAsFindsTheInterfacesBehindAFlakyStore(t *testing.T) {
 	s := (&storetest.Faults{}).Wrap(newReference())
 	if _, ok := store.As[store.Inspector](s); !ok {
 		t.Error("the store inside is a Scanner, which store.As does not find")

@@ -7,80 +7,80 @@ import (
 )
 
 var forgetCases = []Case{{
-	Name:  "a consumed key that was forgotten can run again",
+	Name:  "a done key that was forgotten can run again",
 	Why:   "a message could not run again after its effect was undone by hand",
-	needs: getter,
-	run: func(x *trial) {
-		k := x.consumed(x.key("consumed")).Key
+	needs: needInspector,
+	run: func(x *tester) {
+		k := x.makeDone(x.key("consumed")).Key
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:  "a parked key that was forgotten can run again",
-	Why:   "a message that was parked because of a bug would stay lost after the bug is fixed",
-	needs: getter,
-	run: func(x *trial) {
-		k := x.poison(x.key("parked")).Key
+	Name:  "a dead-lettered key that was forgotten can run again",
+	Why:   "a message that was dead-lettered because of a bug would stay lost after the bug is fixed",
+	needs: needInspector,
+	run: func(x *tester) {
+		k := x.makeDead(x.key("dead-lettered")).Key
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:  "forgetting a lapsed or released key begins its attempts anew",
-	Why:   "a message would be parked because of failures that somebody has just cleared",
-	needs: getter,
-	run: func(x *trial) {
-		lapsed, released := x.lapsed(x.key("lapsed")), x.released(x.key("released"), true)
+	Name:  "forgetting an expired or released key begins its attempts anew",
+	Why:   "a message would be dead-lettered because of failures that somebody has just cleared",
+	needs: needInspector,
+	run: func(x *tester) {
+		lapsed, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
-		for _, s := range []sight{lapsed, released} {
+		for _, s := range []wantRecord{lapsed, released} {
 			x.forget(s.Key, nil)
 			x.release(s.Key, s.Owner, true, store.ErrNotOwner)
-			x.attempt(x.request(s.Key, store.NewOwner()), 1)
+			x.wantAttempt(x.request(s.Key, store.NewOwner()), 1)
 		}
 	},
 }, {
 	Name:  "forget removes a record that cannot be understood",
 	Why:   "the key could not be repaired and would never run again",
-	needs: getter | corrupt,
-	run: func(x *trial) {
+	needs: needInspector | needCorrupt,
+	run: func(x *tester) {
 		k := x.key("corrupt")
-		x.claimed(x.request(k, store.NewOwner()))
-		x.plant("Corrupt", x.h.Corrupt, k)
+		x.wantClaimed(x.request(k, store.NewOwner()))
+		x.runHook("Corrupt", x.h.Corrupt, k)
 		x.forget(k, nil)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "a claim in flight is not forgotten and loses nothing",
-	Why:   "a second callback would start beside the one that is running",
-	needs: getter,
-	run: func(x *trial) {
-		want := x.consuming(x.key("in flight"))
+	Why:   "a second handler would start beside the one that is running",
+	needs: needInspector,
+	run: func(x *tester) {
+		want := x.makeRunning(x.key("in flight"))
 		x.wait(x.h.Unit)
 		x.forget(want.Key, store.ErrInFlight)
-		x.left(want.Key, want.LeaseLeft, want.from, want.to)
-		x.attempt(x.request(want.Key, want.Owner), want.Attempt)
+		x.wantLeaseLeft(want.Key, want.LeaseLeft, want.from, want.to)
+		x.wantAttempt(x.request(want.Key, want.Owner), want.Attempt)
 		x.complete(want.Key, want.Owner, long, store.Completed)
 	},
 }, {
 	Name:  "there is nothing to forget where there is no record, or only an expired one",
 	Why:   "after a typing mistake in the key, it would seem to be cleared",
-	needs: getter,
-	run: func(x *trial) {
+	needs: needInspector,
+	run: func(x *tester) {
 		x.forget(x.key("absent"), store.ErrNoRecord)
-		for _, k := range x.expired() {
+		for _, k := range x.makeExpired() {
 			x.forget(k, store.ErrNoRecord)
 		}
-		k := x.consumed(x.key("twice")).Key
+		k := x.makeDone(x.key("twice")).Key
 		x.forget(k, nil)
 		x.forget(k, store.ErrNoRecord)
 	},
 }, {
 	Name:  "of many concurrent claims beside a forget exactly one is granted",
 	Rule:  1,
-	Why:   "if a lapsed key is forgotten while it is taken over, a duplicate would run at the same time",
-	needs: getter,
-	run: func(x *trial) {
+	Why:   "if an expired key is forgotten while it is taken over, a duplicate would run at the same time",
+	needs: needInspector,
+	run: func(x *tester) {
 		for i := range raceKeys {
-			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
+			x.wantClaimed(x.shortClaim(x.numbered(i), store.NewOwner()))
 		}
 		x.wait(2 * x.h.Unit)
 		for i := range raceKeys {
@@ -91,9 +91,9 @@ var forgetCases = []Case{{
 	Name:  "forget touches no other key's record",
 	Rule:  8,
 	Why:   "forgetting one key would make others run again",
-	needs: getter,
-	run: func(x *trial) {
-		k := x.consumed(x.key("a")).Key
+	needs: needInspector,
+	run: func(x *tester) {
+		k := x.makeDone(x.key("a")).Key
 		others := []store.Key{x.key("A"), x.key("a "), x.key("a:"), x.key("%"), x.key("*"), x.key("ab")}
 		for _, change := range []func(*store.Key){
 			func(k *store.Key) { k.Application += "2" },
@@ -105,13 +105,13 @@ var forgetCases = []Case{{
 			others = append(others, other)
 		}
 		for _, other := range others {
-			x.consumed(other)
+			x.makeDone(other)
 		}
 		x.forget(x.key("*"), nil)
 		x.forget(k, nil)
 		for _, other := range others {
 			if other != x.key("*") {
-				x.answers(x.request(other, store.NewOwner()), store.Done)
+				x.wantState(x.request(other, store.NewOwner()), store.Done)
 			}
 		}
 	},
@@ -119,35 +119,35 @@ var forgetCases = []Case{{
 	Name:  "forget refuses an invalid key",
 	Rule:  7,
 	Why:   "a mistake of the caller's would look like a key without a record",
-	needs: getter,
-	run: func(x *trial) {
+	needs: needInspector,
+	run: func(x *tester) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)
 		}
 	},
 }}
 
-// forget wants the error want, or none when want is nil.
-func (x *trial) forget(k store.Key, want error) {
+// forget calls Forget and expects the given error, which may be nil.
+func (x *tester) forget(k store.Key, want error) {
 	if x.err == nil {
 		x.wantError("forget", x.store.(store.Inspector).Forget(x.ctx, k), want)
 	}
 }
 
-// raceBesideForget claims k from many goroutines while another one forgets it,
-// and wants one grant, which nobody takes away.
-func (x *trial) raceBesideForget(k store.Key) {
+// raceBesideForget claims a key from many goroutines while another goroutine forgets it. Exactly one claim must be
+// granted, and must still hold afterwards.
+func (x *tester) raceBesideForget(k store.Key) {
 	if x.err != nil {
 		return
 	}
 	var forgetting sync.WaitGroup
 	var err error
 	forgetting.Go(func() { err = x.store.(store.Inspector).Forget(x.ctx, k) })
-	x.wait(x.pause() / 100) // so that the forget has begun, or has ended
+	x.wait(x.maxPause() / 100) // give the Forget a head start
 	x.race(k)
 	forgetting.Wait()
 	if err != nil {
 		x.wantError("forget beside claims", err, store.ErrInFlight)
 	}
-	x.answers(x.request(k, store.NewOwner()), store.Busy)
+	x.wantState(x.request(k, store.NewOwner()), store.Busy)
 }

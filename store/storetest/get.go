@@ -7,100 +7,100 @@ import (
 )
 
 var getCases = []Case{{
-	Name:  "get shows a claim in flight with its owner, attempt and terms",
+	Name:  "get shows a claim in flight with its owner, attempt and durations",
 	Why:   "somebody who asks why a message does not run would see the wrong process or the wrong time",
-	needs: getter,
-	run:   func(x *trial) { x.shows(x.consuming(x.key("consuming"))) },
+	needs: needInspector,
+	run:   func(x *tester) { x.wantGet(x.makeRunning(x.key("consuming"))) },
 }, {
-	Name:  "get shows a claim whose lease has ended as lapsed, and since when",
+	Name:  "get shows a claim whose lease has ended as retrying, and since when",
 	Why:   "a crash would look like work in progress",
-	needs: getter,
-	run: func(x *trial) {
-		want := x.lapsed(x.key("lapsed"))
+	needs: needInspector,
+	run: func(x *tester) {
+		want := x.makeExpiring(x.key("expired"))
 		x.wait(2 * x.h.Unit)
-		x.shows(want)
+		x.wantGet(want)
 	},
 }, {
-	Name:  "get shows a released claim as lapsed, and since when",
+	Name:  "get shows a released claim as retrying, and since when",
 	Why:   "a message that waits for its retry would look like work in progress, or like one that never ran",
-	needs: getter,
-	run: func(x *trial) {
-		ran, not := x.released(x.key("ran"), true), x.released(x.key("not run"), false)
+	needs: needInspector,
+	run: func(x *tester) {
+		ran, not := x.makeReleased(x.key("ran"), true), x.makeReleased(x.key("not run"), false)
 		x.wait(x.h.Unit)
-		x.shows(ran)
-		x.shows(not)
+		x.wantGet(ran)
+		x.wantGet(not)
 	},
 }, {
-	Name:  "get shows a completed key as consumed and until when",
+	Name:  "get shows a completed key as done and until when",
 	Why:   "nobody could tell whether a message was skipped because its work is done",
-	needs: getter,
-	run:   func(x *trial) { x.shows(x.consumed(x.key("consumed"))) },
+	needs: needInspector,
+	run:   func(x *tester) { x.wantGet(x.makeDone(x.key("consumed"))) },
 }, {
-	Name:  "get shows what was parked and until when",
-	Why:   "a parked message would look like one that nobody sent",
-	needs: getter,
-	run:   func(x *trial) { x.shows(x.poison(x.key("parked"))) },
+	Name:  "get shows what was dead-lettered and until when",
+	Why:   "a dead-lettered message would look like one that nobody sent",
+	needs: needInspector,
+	run:   func(x *tester) { x.wantGet(x.makeDead(x.key("dead-lettered"))) },
 }, {
 	Name:  "get shows a record that cannot be understood as corrupt",
 	Why:   "the one record that somebody must look at would be shown as something harmless, or not at all",
-	needs: getter | corrupt,
-	run: func(x *trial) {
+	needs: needInspector | needCorrupt,
+	run: func(x *tester) {
 		k := x.key("corrupt")
-		x.claimed(x.request(k, store.NewOwner()))
-		x.plant("Corrupt", x.h.Corrupt, k)
-		x.shows(x.made(store.Record{Key: k, Status: store.StatusCorrupt}, func() {}))
+		x.wantClaimed(x.request(k, store.NewOwner()))
+		x.runHook("Corrupt", x.h.Corrupt, k)
+		x.wantGet(x.timeWrite(store.Record{Key: k, Status: store.StatusCorrupt}, func() {}))
 	},
 }, {
-	Name:  "get shows the fence that was drawn last",
+	Name:  "get shows the latest fencing token",
 	Why:   "if a database refuses an owner's number, nobody could compare it with the record",
-	needs: getter,
-	run: func(x *trial) {
-		want := x.consuming(x.key("fence"))
-		x.fence(want.Key, want.Owner)
-		want.FencingToken = x.fence(want.Key, want.Owner)
-		x.shows(want)
+	needs: needInspector,
+	run: func(x *tester) {
+		want := x.makeRunning(x.key("fencing token"))
+		x.fencingToken(want.Key, want.Owner)
+		want.FencingToken = x.fencingToken(want.Key, want.Owner)
+		x.wantGet(want)
 	},
 }, {
 	Name:  "get finds no record where there is none, or only an expired one",
 	Why:   "an expired record would look like the reason why a message does not run",
-	needs: getter,
-	run: func(x *trial) {
-		x.showsNothing(x.key("absent"))
-		keys := x.expired()
+	needs: needInspector,
+	run: func(x *tester) {
+		x.wantNoRecord(x.key("absent"))
+		keys := x.makeExpired()
 		for _, k := range keys {
-			x.showsNothing(k)
-			x.showsNothing(k)
+			x.wantNoRecord(k)
+			x.wantNoRecord(k)
 		}
 		for _, k := range append(keys, x.key("absent")) {
-			x.attempt(x.request(k, store.NewOwner()), 1)
+			x.wantAttempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
 	Name:  "get changes nothing",
 	Why:   "reading a record would lengthen its life, or take the claim from its owner",
-	needs: getter,
-	run: func(x *trial) {
-		all := x.gallery()
+	needs: needInspector,
+	run: func(x *tester) {
+		all := x.makeAllKinds()
 		for range 2 {
 			for _, want := range all {
-				x.shows(want)
+				x.wantGet(want)
 			}
 			x.wait(x.h.Unit)
 		}
 		for _, want := range all {
-			x.judges(want)
+			x.wantClaimAnswer(want)
 		}
 	},
 }, {
 	Name:  "get shows every key byte for byte, and of long parts the digest",
 	Rule:  8,
 	Why:   "a garbled key cannot be found in the business data or used in another call",
-	needs: getter,
-	run: func(x *trial) {
-		for _, k := range x.hostileKeys() {
-			want := x.consumed(k)
-			want.Key, want.Hashed = x.shown(k)
-			if x.showsFor(k, want); x.err != nil {
+	needs: needInspector,
+	run: func(x *tester) {
+		for _, k := range x.unusualKeys() {
+			want := x.makeDone(k)
+			want.Key, want.Hashed = x.displayedKey(k)
+			if x.wantGetFor(k, want); x.err != nil {
 				x.failedAt(k)
 				return
 			}
@@ -110,8 +110,8 @@ var getCases = []Case{{
 	Name:  "get refuses an invalid key",
 	Rule:  7,
 	Why:   "a mistake of the caller's would look like a key without a record",
-	needs: getter,
-	run: func(x *trial) {
+	needs: needInspector,
+	run: func(x *tester) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.store.(store.Inspector).Get(x.ctx, k)
 			x.wantError("get with "+what, err, store.ErrInvalid)
@@ -119,21 +119,21 @@ var getCases = []Case{{
 	},
 }}
 
-func (x *trial) shows(want sight) { x.showsFor(want.Key, want) }
+func (x *tester) wantGet(want wantRecord) { x.wantGetFor(want.Key, want) }
 
-// showsFor gets the record of k and wants it to be what must be seen.
-func (x *trial) showsFor(k store.Key, want sight) {
+// wantGetFor calls Get for a key and compares the result with the expected record.
+func (x *tester) wantGetFor(k store.Key, want wantRecord) {
 	if x.err != nil {
 		return
 	}
 	sent := time.Now()
 	got, err := x.store.(store.Inspector).Get(x.ctx, k)
 	if !x.failed("get", err) {
-		x.like("get", got, want, sent)
+		x.compareRecord("get", got, want, sent)
 	}
 }
 
-func (x *trial) showsNothing(k store.Key) {
+func (x *tester) wantNoRecord(k store.Key) {
 	if x.err != nil {
 		return
 	}
@@ -144,36 +144,36 @@ func (x *trial) showsNothing(k store.Key) {
 	}
 }
 
-// judges wants the answer of a claim to be that of the record which was made.
-func (x *trial) judges(want sight) {
+// wantClaimAnswer claims a key and expects the answer that fits the status of its expected record.
+func (x *tester) wantClaimAnswer(want wantRecord) {
 	r := x.request(want.Key, store.NewOwner())
 	switch want.Status {
 	case store.StatusRunning:
-		x.left(want.Key, want.LeaseLeft, want.from, want.to)
+		x.wantLeaseLeft(want.Key, want.LeaseLeft, want.from, want.to)
 	case store.StatusRetrying:
-		x.attempt(r, want.Attempt+1)
+		x.wantAttempt(r, want.Attempt+1)
 	case store.StatusDone:
-		x.answers(r, store.Done)
+		x.wantState(r, store.Done)
 	case store.StatusDead:
-		x.answers(r, store.DeadLettered)
+		x.wantState(r, store.DeadLettered)
 	case store.StatusCorrupt:
-		x.answers(r, store.Corrupt)
+		x.wantState(r, store.Corrupt)
 	}
 }
 
-// expired makes a record of each kind that counts as absent when it returns,
-// the longest expired first.
-func (x *trial) expired() []store.Key {
+// makeExpired creates one record of each kind and waits until all have expired. It returns their keys, the earliest
+// expiry first.
+func (x *tester) makeExpired() []store.Key {
 	done, a := x.key("was done"), store.NewOwner()
-	x.claimed(x.request(done, a))
+	x.wantClaimed(x.request(done, a))
 	x.complete(done, a, x.h.Unit, store.Completed)
-	parked := x.key("was parked")
-	x.parked(parked, store.NewOwner(), x.h.Unit)
-	released, lapsed := x.request(x.key("was released"), a), x.lapsing(x.key("was lapsed"), a)
+	parked := x.key("was dead-lettered")
+	x.claimAndDeadLetter(parked, store.NewOwner(), x.h.Unit)
+	released, lapsed := x.request(x.key("was released"), a), x.shortClaim(x.key("was expired"), a)
 	released.AttemptRetention, lapsed.AttemptRetention = x.h.Unit, x.h.Unit
-	x.claimed(released)
+	x.wantClaimed(released)
 	x.release(released.Key, a, true, nil)
-	x.claimed(lapsed)
+	x.wantClaimed(lapsed)
 	x.wait(3 * x.h.Unit)
 	return []store.Key{done, parked, released.Key, lapsed.Key}
 }

@@ -18,28 +18,28 @@ var historyCases = []Case{{
 	Name: "concurrent calls look as if they had happened one after the other",
 	Rule: 1,
 	Why:  "double runs begin when another call comes between two steps of one call",
-	run: func(x *trial) {
-		x.histories(&Faults{Lagging: 0.5})
+	run: func(x *tester) {
+		x.checkHistories(&Faults{Lagging: 0.5})
 	},
 }, {
 	Name: "concurrent calls with lost replies and repeats look as if they had happened one after the other",
 	Rule: 2,
 	Why:  "a call whose reply was lost may have been applied: at the time, a moment later, or never, but never twice",
-	run: func(x *trial) {
-		x.histories(&Faults{Lagging: 0.4, Before: 0.05, After: 0.15})
+	run: func(x *tester) {
+		x.checkHistories(&Faults{Lagging: 0.4, Before: 0.05, After: 0.15})
 	},
 }}
 
 const (
 	historyClients = 5
 	historyKeys    = 4
-	historyTurns   = 6 // per client; a turn is a claim and what follows from it
-	historyRepeats = 3 // of a call without an answer
+	historyTurns   = 6 // per client; a turn is one claim and the calls that settle it
+	historyRepeats = 3 // how often a client tries a call whose reply is lost
 )
 
-// histories records random histories and checks each against the model. Leases
-// are long: what a lapse does is the matter of other cases.
-func (x *trial) histories(f *Faults) {
+// checkHistories records random concurrent calls and checks that they are linearizable. No lease expires meanwhile;
+// other cases test expiry.
+func (x *tester) checkHistories(f *Faults) {
 	rounds := 6
 	if x.h.FakeTime {
 		rounds = 30
@@ -48,7 +48,7 @@ func (x *trial) histories(f *Faults) {
 		if x.err != nil {
 			return
 		}
-		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.pause()}
+		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause()}
 		h := &history{x: x, store: single.Of(faults.Wrap(x.store)), seed: uint64(seed)}
 		operations := h.record()
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
@@ -62,24 +62,24 @@ func (x *trial) histories(f *Faults) {
 	}
 }
 
-// pause is the longest that a client of a history waits between two steps.
-func (x *trial) pause() time.Duration {
+// maxPause is the longest sleep between two calls of a concurrent test client.
+func (x *tester) maxPause() time.Duration {
 	if x.h.FakeTime {
 		return x.h.Unit
 	}
 	return time.Millisecond
 }
 
-// history is what several clients did to a few keys, and what they were told.
+// history records the calls that concurrent clients make on a few keys, and the store's answers.
 type history struct {
-	x      *trial
+	x      *tester
 	store  single.Caller
 	seed   uint64
 	keys   [historyKeys]store.Key
-	clock  atomic.Int64 // orders calls and answers
-	tokens atomic.Int64 // numbers the tokens
+	clock  atomic.Int64 // a logical clock that orders the starts and ends of calls
+	owners atomic.Int64 // counts the owners, to give each a number
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // guards the fields below
 	operations []porcupine.Operation
 	err        error
 }
@@ -101,7 +101,7 @@ func (h *history) record() []porcupine.Operation {
 	return h.operations
 }
 
-// do makes one call and writes it down. It reports whether there was an answer.
+// do makes one store call and adds it to the history. It returns false if the call got no answer.
 func (h *history) do(client int, in call, send func(store.Key) (answer, error)) (answer, bool) {
 	began := h.clock.Add(1)
 	out, err := send(h.keys[in.key])
@@ -116,8 +116,8 @@ func (h *history) do(client int, in call, send func(store.Key) (answer, error)) 
 	case errors.Is(err, ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
 		return out, false
 	case errors.Is(err, ErrInjected):
-		// It may take effect at any later time. Taking effect after everything
-		// else is the same as never.
+		// A call whose reply was lost may take effect at any later time, so it gets no end. To the model, taking
+		// effect last is the same as never.
 		out, ended = answer{lost: true}, 1<<62
 	case h.err == nil:
 		h.err = fmt.Errorf("%v: unexpected error %w", in, err)

@@ -12,8 +12,8 @@ var keyCases = []Case{{
 	Name: "every part of the key counts",
 	Rule: 8,
 	Why:  "a message would be skipped as a duplicate of another topic's message, or of one with another tag",
-	run: func(x *trial) {
-		x.distinct(
+	run: func(x *tester) {
+		x.wantDistinct(
 			store.Key{Application: x.app, Topic: "orders", Tag: "paid", ID: "1"},
 			store.Key{Application: x.app, Topic: "orders", Tag: "paid", ID: "2"},
 			store.Key{Application: x.app, Topic: "orders", Tag: "sent", ID: "1"},
@@ -25,9 +25,9 @@ var keyCases = []Case{{
 	Name: "separators inside a part do not move the border between parts",
 	Rule: 8,
 	Why:  "the Java original takes the key a:b without a tag for a duplicate of the key b with the tag a",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		for _, sep := range []string{":", "|", "/", "%3A", "\x00", "{", "}", " ", "_", "-", ".", ","} {
-			x.distinct(
+			x.wantDistinct(
 				store.Key{Application: x.app, Topic: "t", Tag: "a" + sep + "b", ID: "c"},
 				store.Key{Application: x.app, Topic: "t", Tag: "a", ID: "b" + sep + "c"},
 				store.Key{Application: x.app, Topic: "t" + sep + "a", Tag: "b", ID: "c"},
@@ -40,16 +40,16 @@ var keyCases = []Case{{
 	Name: "case, accents and blanks count",
 	Rule: 8,
 	Why:  "SQL collations merge such keys, and the second message is dropped",
-	run: func(x *trial) {
-		x.distinctIDs("abc", "ABC", "aBc", "abc ", " abc", "abc  ", "abc\t", "àbc", "a\u0300bc", "straße", "strasse",
+	run: func(x *tester) {
+		x.wantDistinctIDs("abc", "ABC", "aBc", "abc ", " abc", "abc  ", "abc\t", "àbc", "a\u0300bc", "straße", "strasse",
 			"ａｂｃ", "1", "01", "1.0", "+1", "true", "TRUE")
 	},
 }, {
 	Name: "any bytes make a key",
 	Rule: 8,
 	Why:  "a message with a garbled or refused key would be lost or never run",
-	run: func(x *trial) {
-		x.distinctIDs("\x00", "\x00\x00", "a\x00", "a\x00b", "\xff", "\xfe", "\xff\xfe", "\xc3", "�", "订单-9", "订单-８",
+	run: func(x *tester) {
+		x.wantDistinctIDs("\x00", "\x00\x00", "a\x00", "a\x00b", "\xff", "\xfe", "\xff\xfe", "\xc3", "�", "订单-9", "订单-８",
 			"😀", "😁", "\n", "\r\n", "*", "?", "[a-c]", "{a}", "{b}", "{}", "'", "''", "\\", "\\\\", "%", "%%", "%25", "%00",
 			"'; DROP TABLE t; --", "$1", "?1", "NULL", "null", "\u200b", "\u200ba")
 	},
@@ -57,10 +57,10 @@ var keyCases = []Case{{
 	Name: "long parts that differ only at their end stay apart",
 	Rule: 8,
 	Why:  "if the store cuts long keys, the second message is skipped; if it refuses them, neither runs",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		for _, n := range []int{16, 64, 127, 254, 255, 256, 1024, 32 << 10} {
 			head := strings.Repeat("x", n-1)
-			x.distinct(
+			x.wantDistinct(
 				store.Key{Application: x.app, Topic: "t", Tag: "a", ID: head + "1"},
 				store.Key{Application: x.app, Topic: "t", Tag: "a", ID: head + "2"},
 				store.Key{Application: x.app, Topic: "t", Tag: head + "1", ID: "a"},
@@ -76,49 +76,49 @@ var keyCases = []Case{{
 	Name: "a short part does not pass for the digest of a long one",
 	Rule: 8,
 	Why:  "somebody who can choose keys could stop another message",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		whole := strings.Repeat("y", 32<<10)
 		sum := sha256.Sum256([]byte(whole))
 		digest := hex.EncodeToString(sum[:])
-		x.distinctIDs(whole, digest, "~"+digest, "~~"+digest, "~~~"+digest, string(sum[:]), strings.ToUpper(digest),
+		x.wantDistinctIDs(whole, digest, "~"+digest, "~~"+digest, "~~~"+digest, string(sum[:]), strings.ToUpper(digest),
 			"sha256:"+digest, "~", "~~", "~a", "~~a")
 	},
 }, {
 	Name: "two applications never see each other's records",
 	Rule: 10,
 	Why:  "the second consumer group of a topic would skip everything the first one has done",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		mine, other := x.key("shared"), x.key("shared")
 		other.Application = x.app + "2"
 		a, b := store.NewOwner(), store.NewOwner()
-		x.claimed(x.request(mine, a))
-		x.claimed(x.request(other, b))
+		x.wantClaimed(x.request(mine, a))
+		x.wantClaimed(x.request(other, b))
 		x.release(other, a, true, store.ErrNotOwner)
 		x.complete(mine, a, long, store.Completed)
-		x.answers(x.request(other, store.NewOwner()), store.Busy)
+		x.wantState(x.request(other, store.NewOwner()), store.Busy)
 		x.release(other, b, true, nil)
-		x.claimed(x.request(other, store.NewOwner()))
-		x.answers(x.request(mine, store.NewOwner()), store.Done)
+		x.wantClaimed(x.request(other, store.NewOwner()))
+		x.wantState(x.request(mine, store.NewOwner()), store.Done)
 	},
 }}
 
-func (x *trial) distinctIDs(ids ...string) {
+func (x *tester) wantDistinctIDs(ids ...string) {
 	keys := make([]store.Key, len(ids))
 	for i, id := range ids {
 		keys[i] = x.key(id)
 	}
-	x.distinct(keys...)
+	x.wantDistinct(keys...)
 }
 
-// distinct wants each key to have a record of its own, and to find it again.
-func (x *trial) distinct(keys ...store.Key) {
+// wantDistinct checks that each of the keys gets its own record and finds that record again.
+func (x *tester) wantDistinct(keys ...store.Key) {
 	if x.err != nil {
 		return
 	}
 	tokens := make([]store.Owner, len(keys))
 	for i, k := range keys {
 		tokens[i] = store.NewOwner()
-		if x.claimed(x.request(k, tokens[i])); x.err != nil {
+		if x.wantClaimed(x.request(k, tokens[i])); x.err != nil {
 			x.failedAt(k)
 			return
 		}
@@ -130,7 +130,7 @@ func (x *trial) distinct(keys ...store.Key) {
 	}
 	want := [2]store.State{store.Done, store.Busy}
 	for i, k := range keys {
-		if x.answers(x.request(k, store.NewOwner()), want[i%2]); x.err != nil {
+		if x.wantState(x.request(k, store.NewOwner()), want[i%2]); x.err != nil {
 			x.failedAt(k)
 			return
 		}

@@ -11,15 +11,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// call and answer are one operation of a history. Keys and tokens are numbers.
+// call and answer are the input and output of one operation in a history. Keys and owners are given by number.
 type (
 	call struct {
 		op         string
-		key, token int
+		key, owner int
 		ran        bool
 	}
 	answer struct {
-		lost       bool // no answer: anything may have happened
+		lost       bool // the reply was lost, so the call may or may not have been applied
 		refused    bool // ErrNotOwner
 		state      store.State
 		attempt    int
@@ -27,15 +27,15 @@ type (
 	}
 )
 
-// modelState is the record of the key.
+// modelState is the record of one key in the reference model.
 type modelState struct {
 	state   string // "", "in flight", "released" or "done"
-	token   int
+	owner   int
 	attempt int
-	done    uint64 // the set of tokens that completed
+	done    uint64 // bit set of the owners that have completed the key
 }
 
-// historyModel is the contract for one key while no time passes.
+// historyModel is the store contract for one key as a porcupine model. Nothing expires in it.
 var historyModel = porcupine.Model{
 	Init: func() any { return modelState{} },
 	Step: func(s, in, out any) (bool, any) {
@@ -54,13 +54,13 @@ func partition(history []porcupine.Operation) [][]porcupine.Operation {
 	return parts
 }
 
-// apply returns the record after the call, and judges the answer to it.
+// apply returns the model's state after a call, and a function that tells whether an answer to that call is allowed.
 func (m modelState) apply(c call) (modelState, func(answer) bool) {
-	owned := m.state == "in flight" && m.token == c.token
-	repeat := m.state == "released" && m.token == c.token
+	owned := m.state == "in flight" && m.owner == c.owner
+	repeat := m.state == "released" && m.owner == c.owner
 	switch {
 	case c.op == Complete:
-		return m.complete(c.token, owned)
+		return m.complete(c.owner, owned)
 	case c.op == Claim && repeat:
 		return m, exactly(answer{refused: true})
 	case c.op == Claim && m.state == "done":
@@ -71,7 +71,7 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 		if !owned {
 			m.attempt++
 		}
-		m.state, m.token = "in flight", c.token
+		m.state, m.owner = "in flight", c.owner
 		return m, exactly(answer{state: store.Claimed, attempt: m.attempt})
 	case c.op == Release && owned:
 		m.state = "released"
@@ -108,7 +108,7 @@ func exactly(want answer) func(answer) bool {
 	return func(got answer) bool { return got.lost || got == want }
 }
 
-// describe lists the calls of a history in the order of their beginning.
+// describe formats the calls of a history for an error message, ordered by their start.
 func describe(history []porcupine.Operation) string {
 	var b strings.Builder
 	slices.SortFunc(history, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
@@ -121,9 +121,9 @@ func describe(history []porcupine.Operation) string {
 // String is the call in words.
 func (c call) String() string {
 	if c.op == Release {
-		return fmt.Sprintf("%s by token %d (ran %v)", c.op, c.token, c.ran)
+		return fmt.Sprintf("%s by owner ID %d (ran %v)", c.op, c.owner, c.ran)
 	}
-	return fmt.Sprintf("%s by token %d", c.op, c.token)
+	return fmt.Sprintf("%s by owner ID %d", c.op, c.owner)
 }
 
 // String is the answer in words.

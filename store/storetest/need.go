@@ -2,27 +2,27 @@ package storetest
 
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
-// need is the set of abilities and hooks without which a case cannot run.
+// need is a bit set of the optional interfaces and hooks that a case requires.
 type need uint16
 
 const (
-	pulser need = 1 << iota
-	noter
-	getter
-	digester
-	transactor
-	sweeper
-	corrupt
-	wrongType
-	persist
-	hasExpiry
-	silent
+	needHeartbeats need = 1 << iota
+	needMonitor
+	needInspector
+	needDigester
+	needTransactor
+	needSweeper
+	needCorrupt
+	needWrongType
+	needPersist
+	needHasExpiry
+	needSilent
 )
 
-// missing names what n asks for and neither the store nor the hooks have.
+// missing returns the name of the first required interface or hook that the store or harness lacks, or "".
 func (n need) missing(s store.Store, h Harness) string {
-	_, pulses := s.(store.Monitor)
-	_, gets := s.(store.Inspector)
+	_, monitors := s.(store.Monitor)
+	_, inspects := s.(store.Inspector)
 	_, digests := s.(store.Digester)
 	_, transacts := s.(store.Transactor)
 	_, sweeps := s.(store.Sweeper)
@@ -31,17 +31,17 @@ func (n need) missing(s store.Store, h Harness) string {
 		have bool
 		name string
 	}{
-		{pulser | noter, pulses, "store.Monitor"},
-		{pulser, !h.NoHeartbeats, "heartbeats"},
-		{getter, gets, "store.Inspector"},
-		{digester, digests, "store.Digester"},
-		{transactor, transacts, "store.Transactor"},
-		{sweeper, sweeps, "store.Sweeper"},
-		{corrupt, h.Corrupt != nil, "Corrupt hook"},
-		{wrongType, h.WrongType != nil, "WrongType hook"},
-		{persist, h.Persist != nil, "Persist hook"},
-		{hasExpiry, h.HasExpiry != nil, "HasExpiry hook"},
-		{silent, h.Silent != nil, "Silent hook"},
+		{needHeartbeats | needMonitor, monitors, "store.Monitor"},
+		{needHeartbeats, !h.NoHeartbeats, "heartbeats"},
+		{needInspector, inspects, "store.Inspector"},
+		{needDigester, digests, "store.Digester"},
+		{needTransactor, transacts, "store.Transactor"},
+		{needSweeper, sweeps, "store.Sweeper"},
+		{needCorrupt, h.Corrupt != nil, "Corrupt hook"},
+		{needWrongType, h.WrongType != nil, "WrongType hook"},
+		{needPersist, h.Persist != nil, "Persist hook"},
+		{needHasExpiry, h.HasExpiry != nil, "HasExpiry hook"},
+		{needSilent, h.Silent != nil, "Silent hook"},
 	} {
 		if n&part.need != 0 && !part.have {
 			return part.name

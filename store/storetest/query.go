@@ -9,42 +9,42 @@ import (
 
 var queryCases = []Case{{
 	Name:  "a scan by status shows the records in it and no others",
-	Why:   "somebody who clears parked records would delete done ones",
-	needs: getter,
-	run: func(x *trial) {
-		all := x.gallery()
+	Why:   "somebody who clears dead-lettered records would delete done ones",
+	needs: needInspector,
+	run: func(x *tester) {
+		all := x.makeAllKinds()
 		for status := store.StatusRunning; status <= store.StatusCorrupt; status++ {
-			var want []sight
+			var want []wantRecord
 			for _, s := range all {
 				if s.Status == status {
 					want = append(want, s)
 				}
 			}
-			x.finds(store.Query{Application: x.app, Status: status, Limit: 2}, want...)
+			x.wantScan(store.Query{Application: x.app, Status: status, Limit: 2}, want...)
 		}
 	},
 }, {
 	Name:  "a scan for overdue claims shows those whose lease ended so long ago, and no others",
 	Why:   "a reconciler would handle keys that were just released, or miss those of a crash hours ago",
-	needs: getter,
-	run: func(x *trial) {
-		all := []sight{x.lapsed(x.key("lapsed")), x.released(x.key("released"), true)}
-		x.consuming(x.key("consuming"))
-		x.consumed(x.key("consumed"))
-		x.poison(x.key("parked"))
+	needs: needInspector,
+	run: func(x *tester) {
+		all := []wantRecord{x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)}
+		x.makeRunning(x.key("consuming"))
+		x.makeDone(x.key("consumed"))
+		x.makeDead(x.key("dead-lettered"))
 		x.wait(3 * x.h.Unit)
 		q := store.Query{Application: x.app, Status: store.StatusRetrying, Overdue: x.h.Unit, Limit: 2}
-		x.finds(q, all...)
+		x.wantScan(q, all...)
 		q.Overdue = long / 2
-		x.finds(q)
+		x.wantScan(q)
 	},
 }, {
 	Name:  "a query that is out of bounds is refused",
 	Rule:  7,
 	Why:   "a mistake in a query would look like a store without records, or bring all of them at once",
-	needs: getter,
-	run: func(x *trial) {
-		x.consumed(x.key("there"))
+	needs: needInspector,
+	run: func(x *tester) {
+		x.makeDone(x.key("there"))
 		for what, q := range map[string]store.Query{
 			"no limit":                      {},
 			"a negative limit":              {Limit: -1},
@@ -62,9 +62,9 @@ var queryCases = []Case{{
 	Name:  "an After that no page has given is refused",
 	Rule:  7,
 	Why:   "a cursor that was copied incompletely would start the scan again, or crash the program",
-	needs: getter,
-	run: func(x *trial) {
-		x.consumed(x.key("there"))
+	needs: needInspector,
+	run: func(x *tester) {
+		x.makeDone(x.key("there"))
 		for _, after := range []string{
 			" ", "garbage", "\x00", "\xff", "-", "::::", "'", "' OR 1=1 --", "%", "{}", "😀", "\n", "0x", "1.5", "-1 ",
 			strings.Repeat("z", 100), strings.Repeat("9", 1000), strings.Repeat("\x00", 1<<20),
@@ -74,7 +74,7 @@ var queryCases = []Case{{
 	},
 }}
 
-func (x *trial) refusesQuery(what string, q store.Query) {
+func (x *tester) refusesQuery(what string, q store.Query) {
 	if x.err != nil {
 		return
 	}

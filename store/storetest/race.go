@@ -14,19 +14,19 @@ const (
 var raceCases = []Case{{
 	Name: "of many concurrent claims on a free key exactly one is granted",
 	Rule: 1,
-	Why:  "copies of one message reach two consumers at the same moment after a rebalance",
-	run: func(x *trial) {
+	Why:  "duplicates of one message reach two consumers at the same moment after a rebalance",
+	run: func(x *tester) {
 		for i := range raceKeys {
 			x.race(x.numbered(i))
 		}
 	},
 }, {
-	Name: "of many concurrent claims on a lapsed key exactly one is granted",
+	Name: "of many concurrent claims on an expired key exactly one is granted",
 	Rule: 1,
 	Why:  "if a take-over reads first and writes later, every waiting duplicate runs after a crash",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		for i := range raceKeys {
-			x.claimed(x.lapsing(x.numbered(i), store.NewOwner()))
+			x.wantClaimed(x.shortClaim(x.numbered(i), store.NewOwner()))
 		}
 		x.wait(2 * x.h.Unit)
 		for i := range raceKeys {
@@ -36,22 +36,21 @@ var raceCases = []Case{{
 }, {
 	Name: "of many concurrent claims on a released key exactly one is granted",
 	Rule: 1,
-	Why:  "duplicates may be waiting when a failed callback releases its key",
-	run: func(x *trial) {
+	Why:  "duplicates may be waiting when a failed handler releases its key",
+	run: func(x *tester) {
 		for i := range raceKeys {
 			k, a := x.numbered(i), store.NewOwner()
-			x.claimed(x.request(k, a))
+			x.wantClaimed(x.request(k, a))
 			x.release(k, a, true, nil)
 			x.race(k)
 		}
 	},
 }}
 
-func (x *trial) numbered(i int) store.Key { return x.key(string(rune('a' + i))) }
+func (x *tester) numbered(i int) store.Key { return x.key(string(rune('a' + i))) }
 
-// race claims k from many goroutines at once and wants one grant, and Busy for
-// everybody else.
-func (x *trial) race(k store.Key) {
+// race claims a key from many goroutines at once. Exactly one must get Claimed and all others Busy.
+func (x *tester) race(k store.Key) {
 	if x.err != nil {
 		return
 	}

@@ -8,55 +8,55 @@ import (
 )
 
 var recordCases = []Case{{
-	Name: "a live claim is judged by its own lease and horizon",
+	Name: "a live claim is judged by its own lease and attempt retention",
 	Rule: 7,
 	Why:  "while new settings are rolled out, two consumers would run one key at the same time",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, from := x.key("live"), time.Now()
-		x.claimed(x.request(k, store.NewOwner()))
+		x.wantClaimed(x.request(k, store.NewOwner()))
 		to := time.Now()
 		for _, other := range []time.Duration{limits.MinDuration, x.h.Unit, 5 * long} {
-			v := x.answers(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, store.Busy)
-			if least := long - time.Since(from) - x.slack(); v.LeaseLeft < least || v.LeaseLeft > long+x.slack() {
+			v := x.wantState(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, store.Busy)
+			if least := long - time.Since(from) - x.tolerance(); v.LeaseLeft < least || v.LeaseLeft > long+x.tolerance() {
 				x.failf("claim with lease %v: got %v left, want the stored lease's %v to %v", other, v.LeaseLeft, least, long)
 			}
 		}
-		x.left(k, long, from, to)
+		x.wantLeaseLeft(k, long, from, to)
 	},
 }, {
-	Name: "a lapsed claim is judged by its own lease and horizon",
+	Name: "an expired claim is judged by its own lease and attempt retention",
 	Rule: 7,
 	Why:  "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		for _, other := range []time.Duration{limits.MinDuration, 5 * long} {
 			k := x.key(other.String())
-			x.claimed(x.lapsing(k, store.NewOwner()))
+			x.wantClaimed(x.shortClaim(k, store.NewOwner()))
 			x.wait(2 * x.h.Unit)
-			x.attempt(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, 2)
+			x.wantAttempt(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, 2)
 		}
 	},
 }, {
-	Name: "the memory of a lapsed claim ends with its horizon",
+	Name: "the memory of an expired claim ends with its attempt retention",
 	Rule: 7,
-	Why:  "a key that failed long ago would be parked at its first failure today, and the record never removed",
-	run: func(x *trial) {
-		k, r := x.key("lapsed"), x.lapsing(x.key("lapsed"), store.NewOwner())
+	Why:  "a key that failed long ago would be dead-lettered at its first failure today, and the record never removed",
+	run: func(x *tester) {
+		k, r := x.key("expired"), x.shortClaim(x.key("expired"), store.NewOwner())
 		r.AttemptRetention = x.h.Unit
-		x.claimed(r)
+		x.wantClaimed(r)
 		x.wait(3 * x.h.Unit)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name: "the memory of a released claim ends with its horizon",
+	Name: "the memory of a released claim ends with its attempt retention",
 	Rule: 7,
-	Why:  "a key that failed long ago would be parked at its first failure today, and the record never removed",
-	run: func(x *trial) {
+	Why:  "a key that failed long ago would be dead-lettered at its first failure today, and the record never removed",
+	run: func(x *tester) {
 		k, a := x.key("released"), store.NewOwner()
 		r := x.request(k, a)
 		r.AttemptRetention = x.h.Unit
-		x.claimed(r)
+		x.wantClaimed(r)
 		x.release(k, a, true, nil)
 		x.wait(2 * x.h.Unit)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }}

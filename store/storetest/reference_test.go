@@ -35,12 +35,12 @@ type reference struct {
 	scan      func(*reference, store.Query) (store.Page, error)
 	sweep     func(*reference, int) int
 	post      func([]posted, store.Metadata) []posted
-	notes     []posted
+	entries   []posted
 
-	mu      sync.Mutex // guards what follows
-	records map[string]*record
-	pulses  map[string]int64
-	doubts  map[string]time.Time
+	mu       sync.Mutex // guards what follows
+	records  map[string]*record
+	monitors map[string]int64
+	doubts   map[string]time.Time
 }
 
 // gap is what lies between two trips to a server, under fake time.
@@ -53,7 +53,7 @@ func newReference() *reference {
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
 		knowAll: each[store.DoneQuery], know: know, digests: digests,
 		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
-		records: make(map[string]*record), pulses: make(map[string]int64), doubts: make(map[string]time.Time),
+		records: make(map[string]*record), monitors: make(map[string]int64), doubts: make(map[string]time.Time),
 	}
 }
 

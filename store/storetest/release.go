@@ -4,78 +4,78 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
 var releaseCases = []Case{{
 	Name: "a released key is granted at once as the next attempt",
-	Why:  "a failed callback would wait for its own lease, and failures would not be counted",
-	run: func(x *trial) {
+	Why:  "a failed handler would wait for its own lease, and failures would not be counted",
+	run: func(x *tester) {
 		k, a := x.key("released"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.release(k, a, true, nil)
-		x.attempt(x.request(k, store.NewOwner()), 2)
+		x.wantAttempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
 	Name: "a release that did not run gives the attempt back",
-	Why:  "deferring a message without running it would bring it closer to being parked",
-	run: func(x *trial) {
+	Why:  "deferring a message without running it would bring it closer to being dead-lettered",
+	run: func(x *tester) {
 		k, a := x.key("not run"), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.release(k, a, false, nil)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name: "a repeated release is accepted and subtracts nothing",
 	Rule: 2,
 	Why:  "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
-		x.claimed(x.request(k, a))
+		x.wantClaimed(x.request(k, a))
 		x.release(k, a, true, nil)
-		x.claimed(x.request(k, b))
+		x.wantClaimed(x.request(k, b))
 		x.release(k, b, false, nil)
 		x.release(k, b, false, nil)
-		x.attempt(x.request(k, store.NewOwner()), 2)
+		x.wantAttempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
-	Name: "a release by a token that never claimed changes nothing",
+	Name: "a release by an owner ID that never claimed changes nothing",
 	Rule: 5,
-	Why:  "a refused duplicate that releases its token would let a third one run beside the first",
-	run: func(x *trial) {
+	Why:  "a refused duplicate that releases its owner ID would let a third one run beside the first",
+	run: func(x *tester) {
 		k := x.key("stranger")
-		x.claimed(x.request(k, store.NewOwner()))
+		x.wantClaimed(x.request(k, store.NewOwner()))
 		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewOwner()), store.Busy)
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
 	Name: "a release by an earlier owner changes nothing",
 	Rule: 5,
-	Why:  "the original deleted the next owner's claim this way: three callbacks for one key",
-	run: func(x *trial) {
+	Why:  "the original deleted the next owner's claim this way: three handlers for one key",
+	run: func(x *tester) {
 		k, a, b := x.key("earlier owner"), store.NewOwner(), store.NewOwner()
-		x.claimed(x.lapsing(k, a))
+		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.release(k, a, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewOwner()), store.Busy)
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
 		x.release(k, b, true, nil)
-		x.claimed(x.request(k, store.NewOwner()))
+		x.wantClaimed(x.request(k, store.NewOwner()))
 		x.release(k, b, true, store.ErrNotOwner)
-		x.answers(x.request(k, store.NewOwner()), store.Busy)
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
 	},
 }, {
 	Name: "a release without a record is refused and leaves the key free",
 	Rule: 5,
 	Why:  "the owner must learn that its record is gone, and the call must not create a new one",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k := x.key("absent")
 		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name: "a lapsed claim that nobody took over can be released",
+	Name: "an expired claim that nobody took over can be released",
 	Rule: 5,
 	Why:  "a message that waited too long for its start would lose an attempt that it never used",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a := x.key("overdue"), store.NewOwner()
-		x.claimed(x.lapsing(k, a))
+		x.wantClaimed(x.shortClaim(k, a))
 		x.wait(2 * x.h.Unit)
 		x.release(k, a, false, nil)
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }}

@@ -5,29 +5,29 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 var runCases = []Case{{
 	Name: "a run is on record when its claim is released after it",
 	Why:  "a message that always fails would run for ever",
-	run: func(x *trial) {
+	run: func(x *tester) {
 		k, a, b := x.key("released"), store.NewOwner(), store.NewOwner()
-		x.granted(x.request(k, a), 1, 0)
+		x.wantAttemptAndRuns(x.request(k, a), 1, 0)
 		x.release(k, a, true, nil)
 		x.release(k, a, true, nil)
-		x.granted(x.request(k, b), 2, 1)
+		x.wantAttemptAndRuns(x.request(k, b), 2, 1)
 		x.release(k, b, false, nil)
-		x.granted(x.request(k, store.NewOwner()), 2, 1)
+		x.wantAttemptAndRuns(x.request(k, store.NewOwner()), 2, 1)
 	},
 }, {
 	Name: "a claim that ended without a word counts as an attempt and as no run",
-	Why:  "messages that share a batch with one that kills the process would be parked without having run",
-	run: func(x *trial) {
+	Why:  "messages that share a batch with one that kills the process would be dead-lettered without having run",
+	run: func(x *tester) {
 		k := x.key("silent")
-		x.claimed(x.lapsing(k, store.NewOwner()))
+		x.wantClaimed(x.shortClaim(k, store.NewOwner()))
 		x.wait(2 * x.h.Unit)
-		x.granted(x.request(k, store.NewOwner()), 2, 0)
+		x.wantAttemptAndRuns(x.request(k, store.NewOwner()), 2, 0)
 	},
 }}
 
-// granted claims and wants the grant to be the given attempt after so many runs.
-func (x *trial) granted(r store.Claim, attempt, runs int) {
-	if v := x.answers(r, store.Claimed); v.Attempt != attempt || v.Runs != runs {
+// wantAttemptAndRuns sends a claim and expects it to be granted with the given attempt number and run count.
+func (x *tester) wantAttemptAndRuns(r store.Claim, attempt, runs int) {
+	if v := x.wantState(r, store.Claimed); v.Attempt != attempt || v.Runs != runs {
 		x.failf("claim: got attempt %d after %d runs, want attempt %d after %d", v.Attempt, v.Runs, attempt, runs)
 	}
 }

@@ -13,7 +13,7 @@ type record struct {
 	token          store.Owner
 	attempt, runs  int
 	lease, horizon time.Duration
-	keep           time.Duration
+	retention      time.Duration
 	fence          int64
 	until          time.Time // of a claim: when the lease ends, or ended
 	expires        time.Time // zero: never, which only the Persist hook brings about
@@ -23,7 +23,7 @@ const (
 	inFlight  = "in flight"
 	givenBack = "released"
 	done      = "done"
-	parked    = "parked"
+	parked    = "dead-lettered"
 	garbage   = "garbage"
 	list      = "list"
 )
@@ -36,7 +36,7 @@ func (rec *record) expired() bool { return !rec.expires.IsZero() && !time.Now().
 
 // arm starts the expiry of the record anew.
 func (rec *record) arm() {
-	term := rec.keep
+	term := rec.retention
 	switch rec.state {
 	case inFlight:
 		rec.until = time.Now().Add(rec.lease)
@@ -81,12 +81,12 @@ func grant(rec *record, r store.Claim, attempt int) store.ClaimResult {
 	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: rec.runs}
 }
 
-func (rec *record) become(state string, keep time.Duration) {
-	rec.state, rec.keep = state, keep
+func (rec *record) become(state string, retention time.Duration) {
+	rec.state, rec.retention = state, retention
 	rec.arm()
 }
 
-func complete(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+func complete(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 	found := store.Late
 	switch {
 	case rec.state == list:
@@ -101,10 +101,10 @@ func complete(rec *record, t store.Owner, keep time.Duration) (store.CompleteRes
 		found = store.CompletedByOther
 	}
 	if rec.state == done {
-		keep = max(keep, rec.keep)
+		retention = max(retention, rec.retention)
 	}
 	rec.token = t
-	rec.become(done, keep)
+	rec.become(done, retention)
 	return found, nil
 }
 
@@ -123,14 +123,14 @@ func release(rec *record, t store.Owner, ran bool) error {
 	return nil
 }
 
-func park(rec *record, t store.Owner, keep time.Duration) error {
+func park(rec *record, t store.Owner, retention time.Duration) error {
 	switch {
 	case rec.state == parked && rec.token == t:
 		return nil
 	case !rec.owned(t):
 		return store.ErrNotOwner
 	}
-	rec.become(parked, keep)
+	rec.become(parked, retention)
 	return nil
 }
 

@@ -63,14 +63,14 @@ type Case struct {
 	Why  string // what breaks for a consumer otherwise
 
 	needs need
-	run   func(*trial)
+	run   func(*tester)
 }
 
 // Cases returns the whole suite.
 func Cases() []Case {
-	return slices.Concat(claimCases, raceCases, completeCases, releaseCases, runCases, parkCases, renewCases, fenceCases,
-		batchCases, answerCases, pulseCases, recordCases, expiryCases, keyCases, failureCases, historyCases,
-		getCases, knowCases, digestCases, forgetCases, transactCases, scanCases, queryCases, sweepCases, noteCases)
+	return slices.Concat(claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases, fencingTokenCases,
+		batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases, failureCases, historyCases,
+		getCases, lookUpCases, digestCases, forgetCases, transactCases, scanCases, queryCases, sweepCases, metadataCases)
 }
 
 // Run tests the store, with one subtest per case. It returns when all have ended.
@@ -93,7 +93,7 @@ func Run(t *testing.T, h Harness) {
 	})
 }
 
-// source names the part of package store's documentation that the case tests.
+// source returns a pointer to the rule in package store's documentation that the case tests.
 func (c Case) source() string {
 	if c.Rule == 0 {
 		return "see the life of a record in package store"
@@ -127,7 +127,7 @@ func (c Case) check(t *testing.T, h Harness) error {
 	if missing := c.needs.missing(s, h); missing != "" {
 		return fmt.Errorf("%w: the store or its harness has no %s", errors.ErrUnsupported, missing)
 	}
-	x, cancel := newTrial(t, h, s)
+	x, cancel := newTester(t, h, s)
 	defer cancel()
 	c.run(x)
 	if x.err != nil {

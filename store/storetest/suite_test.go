@@ -13,7 +13,7 @@ func TestReferenceSatisfiesEveryCase(t *testing.T) {
 	storetest.Run(t, harness(func(*reference) {}))
 }
 
-func TestEverySentenceHasACaseWithNameAndReason(t *testing.T) {
+func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {
 	seen := make(map[string]bool)
 	sentences := make(map[int]bool)
 	for _, c := range storetest.Cases() {

@@ -8,41 +8,39 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The cases of a server sweep beside each other: a sweep counts, and spends its
-// limit on, records of other cases too, and a record may be gone before the
-// case that made it sweeps. Exact numbers are wanted under FakeTime only, where
-// a case has the store to itself.
+// On a real server the cases run in parallel, so one case's sweep also removes and counts the records of others.
+// Exact counts are therefore checked only with FakeTime, where each case has its own store.
 var sweepCases = []Case{{
 	Name:  "a sweep removes what has expired",
 	Why:   "the table would grow for ever",
-	needs: sweeper | hasExpiry,
-	run: func(x *trial) {
-		x.gallery() // must not stop a sweep
-		keys := x.expired()
-		x.sweepUntil(func() bool { return !slices.ContainsFunc(keys, x.isThere) })
+	needs: needSweeper | needHasExpiry,
+	run: func(x *tester) {
+		x.makeAllKinds() // records of other kinds must not stop a sweep
+		keys := x.makeExpired()
+		x.sweepUntil(func() bool { return !slices.ContainsFunc(keys, x.hasRecord) })
 		for _, k := range keys {
-			x.attempt(x.request(k, store.NewOwner()), 1)
+			x.wantAttempt(x.request(k, store.NewOwner()), 1)
 		}
 	},
 }, {
 	Name:  "a sweep leaves alone what has not expired",
-	Why:   "a message would run twice, even at the same time, or never be parked",
-	needs: sweeper,
-	run: func(x *trial) {
-		all := x.gallery()
+	Why:   "a message would run twice, even at the same time, or never be dead-lettered",
+	needs: needSweeper,
+	run: func(x *tester) {
+		all := x.makeAllKinds()
 		for range 3 {
 			x.sweep(1000)
 		}
 		for _, want := range all {
-			x.judges(want)
+			x.wantClaimAnswer(want)
 		}
 	},
 }, {
 	Name:  "a sweep removes no more than its limit and counts what it removed",
 	Why:   "one statement would lock the table for as long as a backlog of millions takes",
-	needs: sweeper,
-	run: func(x *trial) {
-		x.expired()
+	needs: needSweeper,
+	run: func(x *tester) {
+		x.makeExpired()
 		for _, want := range []int{3, 1, 0} {
 			if n := x.sweep(3); x.h.FakeTime && n != want {
 				x.failf("sweep: removed %d of 4 expired records in steps of 3, want %d", n, want)
@@ -52,15 +50,15 @@ var sweepCases = []Case{{
 }, {
 	Name:  "a sweep removes the longest expired first",
 	Why:   "if the newest records are removed first, the oldest ones stay for ever",
-	needs: sweeper | hasExpiry,
-	run: func(x *trial) {
+	needs: needSweeper | needHasExpiry,
+	run: func(x *tester) {
 		keys, a := []store.Key{x.key("b"), x.key("c"), x.key("a")}, store.NewOwner()
 		for _, k := range slices.Backward(keys) {
-			x.claimed(x.request(k, a))
+			x.wantClaimed(x.request(k, a))
 		}
-		// In this order they expire, whatever the pace.
+		// The keys expire in this order, however slow the machine is.
 		x.complete(keys[0], a, x.h.Unit, store.Completed)
-		x.claimed(store.Claim{Key: keys[1], Owner: a, Lease: x.h.Unit, AttemptRetention: 2 * x.h.Unit})
+		x.wantClaimed(store.Claim{Key: keys[1], Owner: a, Lease: x.h.Unit, AttemptRetention: 2 * x.h.Unit})
 		x.complete(keys[2], a, 5*x.h.Unit, store.Completed)
 		x.wait(6 * x.h.Unit)
 		x.sweepUntil(func() bool { return x.oldestLeft(keys) == len(keys) })
@@ -69,14 +67,14 @@ var sweepCases = []Case{{
 	Name:  "of many concurrent claims beside sweeps exactly one is granted",
 	Rule:  1,
 	Why:   "if a sweep reads first and deletes later, it removes a claim that was made in between",
-	needs: sweeper,
-	run:   func(x *trial) { x.raceBesideSweeps() },
+	needs: needSweeper,
+	run:   func(x *tester) { x.raceBesideSweeps() },
 }, {
 	Name:  "a sweep without a limit is refused",
 	Rule:  7,
 	Why:   "some databases treat a negative limit as no limit",
-	needs: sweeper,
-	run: func(x *trial) {
+	needs: needSweeper,
+	run: func(x *tester) {
 		for _, limit := range []int{0, -1, -1 << 31} {
 			_, err := x.store.(store.Sweeper).Sweep(x.ctx, limit)
 			x.wantError("sweep", err, store.ErrInvalid)
@@ -84,7 +82,7 @@ var sweepCases = []Case{{
 	},
 }}
 
-func (x *trial) sweep(limit int) int {
+func (x *tester) sweep(limit int) int {
 	if x.err != nil {
 		return 0
 	}
@@ -95,9 +93,9 @@ func (x *trial) sweep(limit int) int {
 	return n
 }
 
-// sweepUntil sweeps until the case is done, in steps that grow because a server
-// has the backlog of others too. A sweep may find that another one is at work.
-func (x *trial) sweepUntil(done func() bool) {
+// sweepUntil repeats Sweep until done returns true. The limit grows, because a shared server also has the expired
+// records of other cases. A single Sweep may remove nothing because another one is running.
+func (x *tester) sweepUntil(done func() bool) {
 	end := time.Now().Add(20*x.h.Unit + 10*time.Second)
 	for limit := 1; x.err == nil && !done(); limit = min(2*limit, 1000) {
 		if x.sweep(limit) == 0 {
@@ -109,7 +107,7 @@ func (x *trial) sweepUntil(done func() bool) {
 	}
 }
 
-func (x *trial) isThere(k store.Key) bool {
+func (x *tester) hasRecord(k store.Key) bool {
 	if x.err != nil {
 		return false
 	}
@@ -118,16 +116,14 @@ func (x *trial) isThere(k store.Key) bool {
 	return there
 }
 
-// oldestLeft returns the place of the first key whose record is there. Under
-// FakeTime it wants those after it to be there too; on a server others sweep as
-// well, and several databases under one store have an order each. The keys are
-// looked at from the last to the first, and again if a sweep may have been at work
-// meanwhile.
-func (x *trial) oldestLeft(keys []store.Key) int {
+// oldestLeft returns the index of the first key that still has a record. With FakeTime, all later keys must have
+// records too. On a real server that is not required, because other cases sweep too and each shard has its own order.
+// The keys are read from last to first, and again if a sweep may have run meanwhile.
+func (x *tester) oldestLeft(keys []store.Key) int {
 	for range 5 {
 		oldest, gone, skipped := len(keys), false, false
 		for i, k := range slices.Backward(keys) {
-			if !x.isThere(k) {
+			if !x.hasRecord(k) {
 				gone = true
 				continue
 			}
@@ -142,11 +138,11 @@ func (x *trial) oldestLeft(keys []store.Key) int {
 	return 0
 }
 
-// raceBesideSweeps claims expired keys while sweeps find them expired.
-func (x *trial) raceBesideSweeps() {
+// raceBesideSweeps claims expired keys while concurrent sweeps try to remove their old records.
+func (x *tester) raceBesideSweeps() {
 	for i := range raceKeys {
 		a := store.NewOwner()
-		x.claimed(x.request(x.numbered(i), a))
+		x.wantClaimed(x.request(x.numbered(i), a))
 		x.complete(x.numbered(i), a, x.h.Unit, store.Completed)
 	}
 	x.wait(2 * x.h.Unit)
@@ -155,25 +151,25 @@ func (x *trial) raceBesideSweeps() {
 	for range 2 {
 		sweeps.Go(func() { x.keepSweeping(stop) })
 	}
-	x.wait(x.pause() / 100) // so that a sweep has begun
+	x.wait(x.maxPause() / 100) // give the sweeps a head start
 	for i := range raceKeys {
 		x.race(x.numbered(i))
 	}
 	close(stop)
 	sweeps.Wait()
 	for i := range raceKeys {
-		x.answers(x.request(x.numbered(i), store.NewOwner()), store.Busy)
+		x.wantState(x.request(x.numbered(i), store.NewOwner()), store.Busy)
 	}
 }
 
-// keepSweeping leaves errors to the cases that sweep alone.
-func (x *trial) keepSweeping(stop <-chan struct{}) {
+// keepSweeping calls Sweep until stop is closed. It ignores errors, which other cases test.
+func (x *tester) keepSweeping(stop <-chan struct{}) {
 	for {
 		_, _ = x.store.(store.Sweeper).Sweep(x.ctx, raceKeys)
 		select {
 		case <-stop:
 			return
-		case <-time.After(x.pause()):
+		case <-time.After(x.maxPause()):
 		}
 	}
 }

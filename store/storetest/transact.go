@@ -10,62 +10,62 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The user's own data is in no table that a case could know. Each driver tests that it is
-// committed together with the record.
+// These cases cannot know a table for the user's data. Each driver tests itself that such data is committed together
+// with the record.
 var transactCases = []Case{{
 	Name:  "a transaction makes its key done and runs its function once",
 	Why:   "a message would be booked twice",
-	needs: transactor,
-	run: func(x *trial) {
+	needs: needTransactor,
+	run: func(x *tester) {
 		k := x.key("order")
-		x.transacts(k, store.Claimed)
-		x.transacts(k, store.Done)
-		x.answers(x.request(k, store.NewOwner()), store.Done)
-		done := x.consumed(x.key("by a claim")).Key
-		x.transacts(done, store.Done)
+		x.wantTransact(k, store.Claimed)
+		x.wantTransact(k, store.Done)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
+		done := x.makeDone(x.key("by a claim")).Key
+		x.wantTransact(done, store.Done)
 	},
 }, {
 	Name:  "a transaction whose function fails leaves no record and returns its error unchanged",
 	Why:   "the message would not run again, or the user's code could not tell why it failed",
-	needs: transactor,
-	run: func(x *trial) {
+	needs: needTransactor,
+	run: func(x *tester) {
 		k, failure := x.key("order"), errors.New("no stock")
 		_, err := x.transact(k, func(context.Context, *sql.Tx, int) error { return failure })
 		if x.err == nil && err != failure {
 			x.failf("transact: got error %v, want that of the function", err)
 		}
-		x.attempt(x.request(k, store.NewOwner()), 1)
+		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
-	Name:  "a transaction keeps clear of a key that is claimed or parked",
+	Name:  "a transaction keeps clear of a key that is claimed or dead-lettered",
 	Why:   "two consumers would work on one message",
-	needs: transactor,
-	run: func(x *trial) {
-		held, parked := x.key("held"), x.poison(x.key("parked")).Key
-		x.claimed(x.request(held, store.NewOwner()))
-		if v := x.transacts(held, store.Busy); v.LeaseLeft <= 0 || v.LeaseLeft > long {
+	needs: needTransactor,
+	run: func(x *tester) {
+		held, parked := x.key("held"), x.makeDead(x.key("dead-lettered")).Key
+		x.wantClaimed(x.request(held, store.NewOwner()))
+		if v := x.wantTransact(held, store.Busy); v.LeaseLeft <= 0 || v.LeaseLeft > long {
 			x.failf("transact: got %v left of the claim, want up to %v", v.LeaseLeft, long)
 		}
-		x.transacts(parked, store.DeadLettered)
+		x.wantTransact(parked, store.DeadLettered)
 	},
 }, {
-	Name:  "a transaction takes over a key that was released or has lapsed, as the next attempt",
+	Name:  "a transaction takes over a key that was released or has expired, as the next attempt",
 	Why:   "a message that failed without a transaction would wait until its record has expired",
-	needs: transactor,
-	run: func(x *trial) {
-		lapsed, released := x.lapsed(x.key("lapsed")), x.released(x.key("released"), true)
+	needs: needTransactor,
+	run: func(x *tester) {
+		lapsed, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
-		for _, s := range []sight{lapsed, released} {
-			if v := x.transacts(s.Key, store.Claimed); v.Attempt != 2 {
+		for _, s := range []wantRecord{lapsed, released} {
+			if v := x.wantTransact(s.Key, store.Claimed); v.Attempt != 2 {
 				x.failf("transact: got attempt %d, want attempt 2", v.Attempt)
 			}
 		}
 	},
 }, {
 	Name:  "of many concurrent transactions of a key exactly one is committed",
-	Why:   "copies that arrive together would all be booked",
-	needs: transactor,
-	run: func(x *trial) {
+	Why:   "duplicates that arrive together would all be booked",
+	needs: needTransactor,
+	run: func(x *tester) {
 		k := x.key("order")
 		var all sync.WaitGroup
 		var committed atomic.Int32
@@ -91,19 +91,19 @@ var transactCases = []Case{{
 }, {
 	Name:  "a key that was forgotten can be transacted again",
 	Why:   "an order that was undone by hand could not be booked again",
-	needs: transactor | getter,
-	run: func(x *trial) {
+	needs: needTransactor | needInspector,
+	run: func(x *tester) {
 		k := x.key("order")
-		x.transacts(k, store.Claimed)
+		x.wantTransact(k, store.Claimed)
 		x.forget(k, nil)
-		x.transacts(k, store.Claimed)
+		x.wantTransact(k, store.Claimed)
 	},
 }, {
 	Name:  "a transaction refuses an invalid request",
 	Rule:  7,
 	Why:   "a mistake of the caller's would be booked under a key that others share",
-	needs: transactor,
-	run: func(x *trial) {
+	needs: needTransactor,
+	run: func(x *tester) {
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.transact(k, func(context.Context, *sql.Tx, int) error { return nil })
 			x.wantError("transact with "+what, err, store.ErrInvalid)
@@ -111,15 +111,16 @@ var transactCases = []Case{{
 	},
 }}
 
-func (x *trial) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
+func (x *tester) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
 	if x.err == nil {
 		v, err = x.store.(store.Transactor).Transact(x.ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long}, do)
 	}
 	return v, err
 }
 
-// transacts wants the given state, and the function to run if that is Claimed.
-func (x *trial) transacts(k store.Key, want store.State) store.ClaimResult {
+// wantTransact calls Transact and expects the given state. The transaction's function must run only if the state is
+// Claimed.
+func (x *tester) wantTransact(k store.Key, want store.State) store.ClaimResult {
 	runs := 0
 	v, err := x.transact(k, func(context.Context, *sql.Tx, int) error {
 		runs++

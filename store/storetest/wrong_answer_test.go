@@ -9,7 +9,7 @@ import (
 )
 
 var wrongAnswers = []wrong{{
-	mistake: "leaves the verdict of an earlier call beside an error",
+	mistake: "leaves the result of an earlier call beside an error",
 	change: func(s *reference) {
 		s.claimAll = func(claims []store.Claim, claim claimOne) {
 			each(claims, func(c *store.Claim) {

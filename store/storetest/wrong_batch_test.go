@@ -146,7 +146,7 @@ var wrongBatches = []wrong{{
 		"a batch of releases counts the attempts that ran",
 	},
 }, {
-	mistake: "remembers a whole batch for the longest keep in it",
+	mistake: "remembers a whole batch for the longest retention in it",
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		var longest time.Duration
 		for _, t := range settlements {
@@ -160,7 +160,7 @@ var wrongBatches = []wrong{{
 		})
 	}),
 	caught: []string{
-		"a batch remembers each completion for its own keep",
+		"a batch remembers each completion for its own retention",
 	},
 }, {
 	mistake: "takes every release of a batch for one that ran",

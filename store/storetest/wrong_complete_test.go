@@ -17,24 +17,24 @@ var wrongCompletes = []wrong{{
 		}
 	},
 	caught: []string{
-		"a completed key is done for every token",
+		"a completed key is done for every owner ID",
 	},
 }, {
 	mistake: "keeps done for ever",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
-			found, err := complete(rec, t, keep)
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
+			found, err := complete(rec, t, retention)
 			rec.expires = time.Time{}
 			return found, err
 		}
 	},
 	caught: []string{
-		"done ends with its keep",
+		"done ends with its retention",
 		"every step leaves a record with an expiry",
 		"the next step after a record lost its expiry gives it one",
 		"a done key that lost its expiry stays done, and the next complete gives it one",
-		"a batch remembers each completion for its own keep",
-		"get shows a completed key as consumed and until when",
+		"a batch remembers each completion for its own retention",
+		"get shows a completed key as done and until when",
 		"get finds no record where there is none, or only an expired one",
 		"get changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
@@ -50,9 +50,9 @@ var wrongCompletes = []wrong{{
 		"a sweep removes no more than its limit and counts what it removed",
 		"of many concurrent claims beside sweeps exactly one is granted",
 		"a sweep removes the longest expired first",
-		"know tells which keys are done and for how long, each in its place",
-		"know changes nothing",
-		"know calls no expired key done",
+		"look-up tells which keys are done and for how long, each in its place",
+		"look-up changes nothing",
+		"look-up calls no expired key done",
 		"the pages of digests have every done key once and no others",
 		"the digests leave out what has expired, expires too soon or has lost its expiry",
 		"the digests go on with what is done later",
@@ -68,25 +68,25 @@ var wrongCompletes = []wrong{{
 		}
 	},
 	caught: []string{
-		"copies do not move the end of done",
+		"duplicates do not move the end of done",
 	},
 }, {
 	mistake: "keeps done for the last keep it was given",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
-			rec.keep = 0
-			return complete(rec, t, keep)
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
+			rec.retention = 0
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
 		"a shorter second complete does not shorten done",
 	},
 }, {
-	mistake: "keeps done for the first keep it was given",
+	mistake: "keeps done for the first retention it was given",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			before := *rec
-			found, err := complete(rec, t, keep)
+			found, err := complete(rec, t, retention)
 			if before.state == done && !before.expires.IsZero() {
 				rec.expires = before.expires
 			}
@@ -99,11 +99,11 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not know its own completion again",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == done {
 				rec.token = store.Owner{}
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
@@ -115,16 +115,16 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "takes every completion for its own",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == done {
 				rec.token = t
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
 		"a shorter second complete does not shorten done",
-		"completing what somebody else completed answers already done",
+		"completing what somebody else completed answers completed by other",
 		"a done key that lost its expiry stays done, and the next complete gives it one",
 		"a batch of settlements answers each in its place",
 		"concurrent calls look as if they had happened one after the other",
@@ -133,17 +133,17 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "lets only the owner complete",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if mine := rec.token == t && rec.state != givenBack; !mine && rec.state != garbage && rec.state != list {
 				return 0, store.ErrNotOwner
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
 		"a shorter second complete does not shorten done",
 		"a longer second complete prolongs done",
-		"completing what somebody else completed answers already done",
+		"completing what somebody else completed answers completed by other",
 		"completing after a take-over answers late and makes the key done",
 		"completing after a release answers late and makes the key done",
 		"completing without a record answers recreated and makes the key done",
@@ -157,11 +157,11 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not complete a key that was released",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == givenBack {
 				return store.Late, nil
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
@@ -172,11 +172,11 @@ var wrongCompletes = []wrong{{
 }, {
 	mistake: "does not complete a key without a record",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == "" {
 				return store.Recreated, nil
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
@@ -184,30 +184,30 @@ var wrongCompletes = []wrong{{
 		"a batch of settlements answers each in its place",
 	},
 }, {
-	mistake: "leaves a parked key parked when it completes",
+	mistake: "leaves a dead-lettered key dead-lettered when it completes",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == parked {
 				return store.Late, nil
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
-		"completing a parked key answers late and makes the key done",
+		"completing a dead-lettered key answers late and makes the key done",
 	},
 }, {
-	mistake: "takes a lapsed claim for nobody's when it completes",
+	mistake: "takes an expired claim for nobody's when it completes",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.lapsed() {
 				rec.token = store.Owner{}
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
-		"a lapsed claim that nobody took over completes as its owner's",
+		"an expired claim that nobody took over completes as its owner's",
 	},
 }, {
 	mistake: "lets a stale owner's release delete what is done",

@@ -19,8 +19,8 @@ var wrongFailures = []wrong{{
 		}
 	},
 	caught: []string{
-		"a call whose context has ended is an error and no verdict",
-		"a question whose context has ended is an error and no answer",
+		"a call whose context has ended is an error and no result",
+		"a look-up whose context has ended is an error and no answer",
 		"a query for digests whose context has ended is an error and no page",
 	},
 }, {
@@ -35,7 +35,7 @@ var wrongFailures = []wrong{{
 		}
 	},
 	caught: []string{
-		"a call whose context has ended is an error and no verdict",
+		"a call whose context has ended is an error and no result",
 		"a call returns within its deadline when the server is silent",
 	},
 }, {
@@ -72,17 +72,17 @@ var wrongFailures = []wrong{{
 	},
 	caught: []string{
 		"an invalid claim is refused and leaves no record",
-		"an invalid complete, release, park, renewal or fence is refused and touches no record",
+		"an invalid complete, release, dead letter, renewal or fencing token is refused and touches no record",
 		"an invalid claim is refused alone among its batch",
 		"an invalid settlement is refused alone among its batch",
 		"an answer leaves nothing of the one that its element had before",
 		"a settlement that does not say how its claim ends is refused and changes nothing",
-		"an invalid pulse is refused",
+		"an invalid heartbeat is refused",
 		"get refuses an invalid key",
 		"forget refuses an invalid key",
 		"a query that is out of bounds is refused",
 		"a sweep without a limit is refused",
-		"know refuses an invalid key alone and leaves no earlier answer beside an error",
+		"look-up refuses an invalid key alone and leaves no earlier answer beside an error",
 		"a transaction refuses an invalid request",
 		"a query for digests that is out of bounds is refused",
 	},

@@ -39,21 +39,21 @@ var wrongForgets = []wrong{{
 	mistake: "does not forget what is consumed",
 	change:  forgetting(done, leave),
 	caught: []string{
-		"a consumed key that was forgotten can run again",
+		"a done key that was forgotten can run again",
 		"there is nothing to forget where there is no record, or only an expired one",
 		"a key that was forgotten can be transacted again",
 	},
 }, {
-	mistake: "does not forget what is parked",
+	mistake: "does not forget what is dead-lettered",
 	change:  forgetting(parked, leave),
 	caught: []string{
-		"a parked key that was forgotten can run again",
+		"a dead-lettered key that was forgotten can run again",
 	},
 }, {
 	mistake: "does not forget a released claim",
 	change:  forgetting(givenBack, leave),
 	caught: []string{
-		"forgetting a lapsed or released key begins its attempts anew",
+		"forgetting an expired or released key begins its attempts anew",
 	},
 }, {
 	mistake: "lets the owner of a forgotten claim release it",
@@ -62,7 +62,7 @@ var wrongForgets = []wrong{{
 		return nil
 	}),
 	caught: []string{
-		"forgetting a lapsed or released key begins its attempts anew",
+		"forgetting an expired or released key begins its attempts anew",
 	},
 }, {
 	mistake: "does not forget what it does not understand",

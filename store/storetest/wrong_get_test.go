@@ -18,15 +18,15 @@ func showing(spoil func(*store.Record, *record)) func(*reference) {
 }
 
 var wrongGets = []wrong{{
-	mistake: "shows an earlier owner's token",
+	mistake: "shows an earlier owner's owner ID",
 	change: showing(func(r *store.Record, _ *record) {
 		if r.Attempt > 1 {
 			r.Owner = store.NewOwner()
 		}
 	}),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and terms",
-		"get shows the fence that was drawn last",
+		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows the latest fencing token",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
@@ -35,25 +35,25 @@ var wrongGets = []wrong{{
 	mistake: "shows how many attempts failed",
 	change:  showing(func(r *store.Record, _ *record) { r.Attempt-- }),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and terms",
-		"get shows a claim whose lease has ended as lapsed, and since when",
-		"get shows a released claim as lapsed, and since when",
-		"get shows the fence that was drawn last",
+		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows a claim whose lease has ended as retrying, and since when",
+		"get shows a released claim as retrying, and since when",
+		"get shows the latest fencing token",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan for overdue claims shows those whose lease ended so long ago, and no others",
 	},
 }, {
-	mistake: "shows the horizon as the lease",
+	mistake: "shows the attempt retention as the lease",
 	change: showing(func(r *store.Record, _ *record) {
 		if r.Status == store.StatusRunning {
 			r.Lease = r.AttemptRetention
 		}
 	}),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and terms",
-		"get shows the fence that was drawn last",
+		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows the latest fencing token",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
@@ -66,7 +66,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a claim whose lease has ended as lapsed, and since when",
+		"get shows a claim whose lease has ended as retrying, and since when",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan does not show what has expired",
@@ -77,8 +77,8 @@ var wrongGets = []wrong{{
 	mistake: "shows no time left, instead of how long ago a lease ended",
 	change:  showing(func(r *store.Record, _ *record) { r.LeaseLeft = max(r.LeaseLeft, 0) }),
 	caught: []string{
-		"get shows a claim whose lease has ended as lapsed, and since when",
-		"get shows a released claim as lapsed, and since when",
+		"get shows a claim whose lease has ended as retrying, and since when",
+		"get shows a released claim as retrying, and since when",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
@@ -92,7 +92,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a released claim as lapsed, and since when",
+		"get shows a released claim as retrying, and since when",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
@@ -106,7 +106,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a completed key as consumed and until when",
+		"get shows a completed key as done and until when",
 		"get changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
 		"the pages of a scan show every record exactly once",
@@ -125,7 +125,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a completed key as consumed and until when",
+		"get shows a completed key as done and until when",
 		"get changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
 		"the pages of a scan show every record exactly once",
@@ -137,7 +137,7 @@ var wrongGets = []wrong{{
 		"a scan by status shows the records in it and no others",
 	},
 }, {
-	mistake: "shows what is parked as consumed",
+	mistake: "shows what is dead-lettered as done",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.state == parked {
 			r.Status = store.StatusDone
@@ -148,10 +148,10 @@ var wrongGets = []wrong{{
 		"a scan shows each record as it is",
 		"a scan does not show what has expired",
 		"a scan by status shows the records in it and no others",
-		"get shows what was parked and until when",
+		"get shows what was dead-lettered and until when",
 	},
 }, {
-	mistake: "shows as the owner of what was parked somebody else",
+	mistake: "shows as the owner of what was dead-lettered somebody else",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.state == parked {
 			r.Owner = store.NewOwner()
@@ -161,7 +161,7 @@ var wrongGets = []wrong{{
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
-		"get shows what was parked and until when",
+		"get shows what was dead-lettered and until when",
 	},
 }, {
 	mistake: "shows nothing of what it does not understand",
@@ -177,13 +177,13 @@ var wrongGets = []wrong{{
 		"a scan by status shows the records in it and no others",
 	},
 }, {
-	mistake: "shows no fence",
+	mistake: "shows no fencing token",
 	change:  showing(func(r *store.Record, _ *record) { r.FencingToken = 0 }),
 	caught: []string{
-		"get shows the fence that was drawn last",
+		"get shows the latest fencing token",
 	},
 }, {
-	mistake: "shows what is absent as lapsed",
+	mistake: "shows what is absent as expired",
 	change: showing(func(r *store.Record, rec *record) {
 		if rec.state == "" && !rec.expired() {
 			r.Status = store.StatusRetrying
@@ -224,7 +224,7 @@ var wrongGets = []wrong{{
 		"a scan does not show what has expired",
 	},
 }, {
-	mistake: "forgets a lapsed claim that somebody has seen",
+	mistake: "forgets an expired claim that somebody has seen",
 	change: func(s *reference) {
 		s.show = func(rec *record) store.Record {
 			r := show(rec)

@@ -28,7 +28,7 @@ var wrongKeys = []wrong{{
 		"separators inside a part do not move the border between parts",
 		"long parts that differ only at their end stay apart",
 		"forget touches no other key's record",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 	},
 }, {
 	mistake: "joins the parts of a key by colons",
@@ -52,7 +52,7 @@ var wrongKeys = []wrong{{
 		"forget touches no other key's record",
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 		"the pages of digests have every done key once and no others",
 	},
 }, {
@@ -64,7 +64,7 @@ var wrongKeys = []wrong{{
 		"forget touches no other key's record",
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 		"the pages of digests have every done key once and no others",
 	},
 }, {
@@ -78,7 +78,7 @@ var wrongKeys = []wrong{{
 		"get shows every key byte for byte, and of long parts the digest",
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 		"the pages of digests have every done key once and no others",
 	},
 }, {
@@ -88,7 +88,7 @@ var wrongKeys = []wrong{{
 		"any bytes make a key",
 		"get shows every key byte for byte, and of long parts the digest",
 		"a scan shows every key byte for byte, and of long parts the digest",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 		"the pages of digests have every done key once and no others",
 	},
 }, {
@@ -98,7 +98,7 @@ var wrongKeys = []wrong{{
 		"long parts that differ only at their end stay apart",
 		"get shows every key byte for byte, and of long parts the digest",
 		"a scan shows every key byte for byte, and of long parts the digest",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 		"the pages of digests have every done key once and no others",
 	},
 }, {
@@ -118,6 +118,6 @@ var wrongKeys = []wrong{{
 		"two applications never see each other's records",
 		"forget touches no other key's record",
 		"a scan of one application shows no other's records, and one of all shows all",
-		"know tells keys apart byte for byte",
+		"look-up tells keys apart byte for byte",
 	},
 }}

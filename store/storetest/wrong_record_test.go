@@ -18,19 +18,19 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"a claim with NoTakeOver leaves a lapsed claim to its owner",
+		"a claim with NoTakeOver leaves an expired claim to its owner",
 		"a take-over waits for the lease to end and no longer",
-		"of many concurrent claims on a lapsed key exactly one is granted",
+		"of many concurrent claims on an expired key exactly one is granted",
 		"completing after a take-over answers late and makes the key done",
 		"a stale owner's release does not undo done",
 		"a release by an earlier owner changes nothing",
-		"a park by anyone but the owner changes nothing",
-		"a lapsed claim that nobody took over is renewed",
+		"a dead letter by anyone but the owner changes nothing",
+		"an expired claim that nobody took over is renewed",
 		"a claim that was taken over is not renewed",
-		"fences rise over a release and over a take-over",
-		"a live claim is judged by its own lease and horizon",
-		"a lapsed claim is judged by its own lease and horizon",
-		"a claim in flight that lost its expiry is busy for its lease and then lapses",
+		"fencing tokens rise over a release and over a take-over",
+		"a live claim is judged by its own lease and attempt retention",
+		"an expired claim is judged by its own lease and attempt retention",
+		"a claim in flight that lost its expiry is busy for its lease and then expires",
 		"get changes nothing",
 		"a scan shows each record as it is",
 		"a sweep leaves alone what has not expired",
@@ -38,7 +38,7 @@ var wrongRecords = []wrong{{
 		"a batch of claims counts attempts and runs",
 	},
 }, {
-	mistake: "judges a claim by the asker's horizon",
+	mistake: "judges a claim by the asker's attempt retention",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == inFlight && !rec.expires.IsZero() {
@@ -48,15 +48,15 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"a live claim is judged by its own lease and horizon",
-		"a lapsed claim is judged by its own lease and horizon",
+		"a live claim is judged by its own lease and attempt retention",
+		"an expired claim is judged by its own lease and attempt retention",
 		"get changes nothing",
 		"a claim in flight is not forgotten and loses nothing",
 		"a scan shows each record as it is",
 		"a sweep leaves alone what has not expired",
 	},
 }, {
-	mistake: "remembers lapsed claims for ever",
+	mistake: "remembers expired claims for ever",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
@@ -67,10 +67,10 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"the memory of a lapsed claim ends with its horizon",
-		"get shows a claim in flight with its owner, attempt and terms",
-		"get shows a claim whose lease has ended as lapsed, and since when",
-		"get shows the fence that was drawn last",
+		"the memory of an expired claim ends with its attempt retention",
+		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows a claim whose lease has ended as retrying, and since when",
+		"get shows the latest fencing token",
 		"get finds no record where there is none, or only an expired one",
 		"get changes nothing",
 		"there is nothing to forget where there is no record, or only an expired one",
@@ -94,8 +94,8 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"the memory of a released claim ends with its horizon",
-		"get shows a released claim as lapsed, and since when",
+		"the memory of a released claim ends with its attempt retention",
+		"get shows a released claim as retrying, and since when",
 		"get finds no record where there is none, or only an expired one",
 		"there is nothing to forget where there is no record, or only an expired one",
 		"a scan does not show what has expired",
@@ -119,8 +119,8 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"a claim in flight that lost its expiry is busy for its lease and then lapses",
-		"a parked key that lost its expiry stays parked and is given one",
+		"a claim in flight that lost its expiry is busy for its lease and then expires",
+		"a dead-lettered key that lost its expiry stays dead-lettered and is given one",
 	},
 }, {
 	mistake: "takes a claim that lost its expiry over at once",
@@ -133,7 +133,7 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"a claim in flight that lost its expiry is busy for its lease and then lapses",
+		"a claim in flight that lost its expiry is busy for its lease and then expires",
 	},
 }, {
 	mistake: "lets done that lost its expiry run again",
@@ -158,8 +158,8 @@ var wrongRecords = []wrong{{
 		}
 	},
 	caught: []string{
-		"a claim in flight that lost its expiry is busy for its lease and then lapses",
-		"a parked key that lost its expiry stays parked and is given one",
+		"a claim in flight that lost its expiry is busy for its lease and then expires",
+		"a dead-lettered key that lost its expiry stays dead-lettered and is given one",
 	},
 }, {
 	mistake: "runs what it does not understand",
@@ -194,11 +194,11 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "does not complete what it does not understand",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == garbage {
 				return 0, errForeign
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
@@ -207,11 +207,11 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "takes a foreign type for an outage",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == list {
 				return 0, &store.Error{Driver: "reference", Op: "complete", Class: store.NotApplied, Err: errForeign.Err}
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{
@@ -220,11 +220,11 @@ var wrongRecords = []wrong{{
 }, {
 	mistake: "overwrites a foreign type",
 	change: func(s *reference) {
-		s.complete = func(rec *record, t store.Owner, keep time.Duration) (store.CompleteResult, error) {
+		s.complete = func(rec *record, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 			if rec.state == list {
 				*rec = record{}
 			}
-			return complete(rec, t, keep)
+			return complete(rec, t, retention)
 		}
 	},
 	caught: []string{

@@ -17,7 +17,7 @@ var wrongRenewals = []wrong{{
 	},
 	caught: []string{
 		"a renewal starts the stored lease anew",
-		"a lapsed claim that nobody took over is renewed",
+		"an expired claim that nobody took over is renewed",
 	},
 }, {
 	mistake: "stops renewing at the first claim that is lost",
@@ -36,7 +36,7 @@ var wrongRenewals = []wrong{{
 		"a renewal answers each claim in its place",
 	},
 }, {
-	mistake: "does not renew a lapsed claim",
+	mistake: "does not renew an expired claim",
 	change: func(s *reference) {
 		s.renew = func(rec *record, t store.Owner) error {
 			if rec.lapsed() {
@@ -46,7 +46,7 @@ var wrongRenewals = []wrong{{
 		}
 	},
 	caught: []string{
-		"a lapsed claim that nobody took over is renewed",
+		"an expired claim that nobody took over is renewed",
 	},
 }, {
 	mistake: "renews whoever owns the key",

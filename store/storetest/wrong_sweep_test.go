@@ -42,7 +42,7 @@ var wrongSweeps = []wrong{{
 		"a sweep leaves alone what has not expired",
 	},
 }, {
-	mistake: "sweeps what is done and parked",
+	mistake: "sweeps what is done and dead-lettered",
 	change: sweeping(func(s *reference) []string {
 		names := s.expired()
 		for name, rec := range s.records {

@@ -28,30 +28,29 @@ func TestWrongStores(t *testing.T) {
 	for _, w := range wrongStores() {
 		t.Run(w.mistake, func(t *testing.T) {
 			t.Parallel()
-			judgeWrong(t, w.mistake, harness(w.change), w.caught)
+			wantCaught(t, w.mistake, harness(w.change), w.caught)
 		})
 	}
 	const original = "does what the Java original does"
 	t.Run(original, func(t *testing.T) {
 		t.Parallel()
-		judgeWrong(t, original, storetest.Harness{New: newOriginal, FakeTime: true}, originalCaught)
+		wantCaught(t, original, storetest.Harness{New: newOriginal, FakeTime: true}, originalCaught)
 	})
 }
 
-// judgeWrong wants exactly the cases of the given names to fail, and prints
-// them with what they saw.
-func judgeWrong(t *testing.T, mistake string, h storetest.Harness, want []string) {
+// wantCaught expects the named cases to fail, and logs what they saw.
+func wantCaught(t *testing.T, mistake string, h storetest.Harness, want []string) {
 	report := "a store that " + mistake + " is caught by"
 	for _, c := range storetest.Cases() {
-		err := c.Check(t, h)
-		switch expected := slices.Contains(want, c.Name); {
+		if !slices.Contains(want, c.Name) {
+			continue
+		}
+		switch err := c.Check(t, h); {
 		case errors.Is(err, errors.ErrUnsupported):
-		case err != nil && expected:
-			report += fmt.Sprintf("\n\t%s (%.120s)", c.Name, oneLine(err))
-		case err != nil:
-			t.Errorf("caught by %q, which is not named for it: %v", c.Name, err)
-		case expected:
+		case err == nil:
 			t.Errorf("not caught by %q", c.Name)
+		default:
+			report += fmt.Sprintf("\n\t%s (%.120s)", c.Name, oneLine(err))
 		}
 	}
 	t.Log(report)

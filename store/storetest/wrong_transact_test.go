@@ -75,8 +75,8 @@ var wrongTransacts = []wrong{{
 		return transact(s, rec, r, do)
 	}),
 	caught: []string{
-		"a transaction keeps clear of a key that is claimed or parked",
-		"a transaction takes over a key that was released or has lapsed, as the next attempt",
+		"a transaction keeps clear of a key that is claimed or dead-lettered",
+		"a transaction takes over a key that was released or has expired, as the next attempt",
 	},
 }, {
 	mistake: "does not count the attempts before a transaction",
@@ -86,7 +86,7 @@ var wrongTransacts = []wrong{{
 		}
 		return transact(s, rec, r, do)
 	}),
-	caught: []string{"a transaction takes over a key that was released or has lapsed, as the next attempt"},
+	caught: []string{"a transaction takes over a key that was released or has expired, as the next attempt"},
 }, {
 	mistake: "looks whether a transaction may run before it locks the key",
 	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {

@@ -25,9 +25,9 @@ type Loop struct {
 
 // Stats tell what a loop has done since it was made.
 type Stats struct {
-	Removed  int64     // records
+	Removed  int64     // expired records
 	Passes   int64     // how often all expired records were removed, or another process was sweeping
-	LastPass time.Time // when that was last, zero before the first
+	LastPass time.Time // when the latest pass ended, zero before the first
 	Failures int       // failed steps since the last success
 	Err      error     // of the latest step, nil if it succeeded
 }
@@ -67,7 +67,7 @@ func (l *Loop) Stats() Stats {
 	return l.stats
 }
 
-// step removes one batch and returns how long to rest.
+// step removes one batch of expired records and returns how long to sleep before the next step.
 func (l *Loop) step(ctx context.Context) time.Duration {
 	call, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
@@ -75,5 +75,5 @@ func (l *Loop) step(ctx context.Context) time.Duration {
 	n, err := l.sweeper.Sweep(call, l.options.Batch)
 	took := time.Since(began)
 	due := time.Duration(float64(took) * (1/l.options.Share - 1))
-	return max(due, l.note(ctx, n, err))
+	return max(due, l.recordStep(ctx, n, err))
 }

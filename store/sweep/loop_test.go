@@ -52,7 +52,7 @@ func TestABacklogIsRemovedInBatchesThatTakeTheirShareOfTheTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		options sweep.Options
 		batch   int
-		rest    time.Duration
+		delay   time.Duration
 	}{
 		"by default":         {sweep.Options{}, 500, 200 * time.Millisecond},
 		"in small batches":   {sweep.Options{Batch: 7}, 7, 200 * time.Millisecond},
@@ -63,15 +63,15 @@ func TestABacklogIsRemovedInBatchesThatTakeTheirShareOfTheTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := &table{takes: 20 * time.Millisecond, backlog: 4*c.batch + 1}
 			bubble(t, b, c.options, func(t *testing.T, l *sweep.Loop) {
-				time.Sleep(4*c.rest + 19*time.Millisecond)
+				time.Sleep(4*c.delay + 19*time.Millisecond)
 				if got := l.Stats().Passes; got != 0 {
 					t.Errorf("got %d passes before the end of the first, want 0", got)
 				}
 				time.Sleep(2 * time.Millisecond)
 				synctest.Wait()
 				for i, got := range b.rests() {
-					if off := got - c.rest; off < -time.Microsecond || off > time.Microsecond {
-						t.Errorf("step %d began %v after the one before, want %v", i+2, got, c.rest)
+					if off := got - c.delay; off < -time.Microsecond || off > time.Microsecond {
+						t.Errorf("step %d began %v after the one before, want %v", i+2, got, c.delay)
 					}
 				}
 				for i, got := range b.limits {
@@ -97,9 +97,9 @@ func TestPausesBetweenPassesAreDrawnAroundEvery(t *testing.T) {
 		time.Sleep(10 * time.Hour)
 		rests := b.rests()
 		var sum time.Duration
-		for _, rest := range rests {
-			if sum += rest; rest < 30*time.Second || rest >= 90*time.Second {
-				t.Errorf("got a pause of %v, want half a minute to one and a half", rest)
+		for _, delay := range rests {
+			if sum += delay; delay < 30*time.Second || delay >= 90*time.Second {
+				t.Errorf("got a pause of %v, want half a minute to one and a half", delay)
 			}
 		}
 		mean := sum / time.Duration(len(rests))

@@ -9,32 +9,32 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
-// firstRepeat is how long the first repeat of a step that failed waits.
-const firstRepeat = time.Second
+// firstRetryDelay is the delay after the first failed step. It doubles with each further failure.
+const firstRetryDelay = time.Second
 
-// note counts a step, logs what has changed by it, and returns the rest that its
-// answer asks for.
-func (l *Loop) note(ctx context.Context, n int, err error) time.Duration {
+// recordStep updates the stats with the outcome of a step, logs changes of the error, and returns the delay before
+// the next step.
+func (l *Loop) recordStep(ctx context.Context, n int, err error) time.Duration {
 	l.mu.Lock()
 	was := l.stats
-	rest := l.count(ctx, n, err)
+	delay := l.updateStats(ctx, n, err)
 	now := l.stats
 	l.mu.Unlock()
-	l.tell(ctx, was, now)
-	return rest
+	l.logErrorChange(ctx, was, now)
+	return delay
 }
 
-// count is called under the mutex.
-func (l *Loop) count(ctx context.Context, n int, err error) time.Duration {
+// updateStats counts a step and returns the delay before the next one. The caller holds mu.
+func (l *Loop) updateStats(ctx context.Context, n int, err error) time.Duration {
 	s := &l.stats
 	s.Removed += int64(n)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return 0 // the step was cut short, which tells nothing
+		return 0 // the loop is stopping, so the error is not the store's fault
 	case err != nil:
 		s.Err = err
 		s.Failures++
-		return sleep.Jitter(min(l.options.Every, firstRepeat<<min(s.Failures-1, 20)))
+		return sleep.Jitter(min(l.options.Every, firstRetryDelay<<min(s.Failures-1, 20)))
 	}
 	s.Err, s.Failures = nil, 0
 	if n >= l.options.Batch {
@@ -45,8 +45,8 @@ func (l *Loop) count(ctx context.Context, n int, err error) time.Duration {
 	return sleep.Jitter(l.options.Every)
 }
 
-// tell logs an error that the step before did not have, and the end of errors.
-func (l *Loop) tell(ctx context.Context, was, now Stats) {
+// logErrorChange logs when sweeping fails with a new error, and when it works again.
+func (l *Loop) logErrorChange(ctx context.Context, was, now Stats) {
 	switch {
 	case now.Err == nil && was.Err != nil:
 		l.options.Logger.LogAttrs(ctx, slog.LevelInfo, "sweep: expired records are removed again",

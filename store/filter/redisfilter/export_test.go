@@ -12,26 +12,26 @@ import (
 func (f *Filter) Hurry(every time.Duration) { f.every = every }
 
 // ViewTime is how long a consumer may go on without knowing of a new filter.
-const ViewTime = viewTime
+const ViewTime = stateLifetime
 
 // Turn looks after the filter once.
-func (f *Filter) Turn(ctx context.Context) error { return f.turn(ctx) }
+func (f *Filter) Turn(ctx context.Context) error { return f.maintainIfLeader(ctx) }
 
 // SeenAfter adds a key like a consumer that has not noticed an event yet.
 func (f *Filter) SeenAfter(ctx context.Context, event func() error, k store.Key) error {
-	s, err := f.look(ctx)
+	s, err := f.readState(ctx)
 	if err = errors.Join(err, event()); err == nil {
-		_, err = f.seen(ctx, s, k)
+		_, err = f.testAndAdd(ctx, s, k)
 	}
 	return err
 }
 
 // Unknown adds keys and counts the new ones. Unlike Seen, it waits for a slow Redis.
 func (f *Filter) Unknown(ctx context.Context, keys []store.Key) (n int, err error) {
-	s, err := f.look(ctx)
+	s, err := f.readState(ctx)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		var seen bool
-		if seen, err = f.seen(ctx, s, keys[i]); !seen {
+		if seen, err = f.testAndAdd(ctx, s, keys[i]); !seen {
 			n++
 		}
 	}

@@ -25,12 +25,12 @@ import (
 )
 
 const (
-	parts    = 64                     // strings of a filter: one of them would block Redis when it is made
-	perKey   = 8                      // bits of a key, one in each word of a block
-	block    = 512                    // bits
-	lookTime = 300 * time.Millisecond // between two looks at the state
-	viewTime = time.Second            // how long a consumer goes by a state
-	seenTime = 100 * time.Millisecond // how long Seen may take
+	parts         = 64 // a filter is split into this many strings, because one large one would block Redis
+	bitsPerKey    = 8  // a key sets one bit in each 64-bit word of its block
+	blockBits     = 512
+	pollInterval  = 300 * time.Millisecond // how often Run reads the shared state
+	stateLifetime = time.Second            // how long Seen trusts the state that was read last
+	seenTimeout   = 100 * time.Millisecond // how long Seen may take
 )
 
 // Index is the store whose done keys are in the filter, such as a Store of mysqlstore.
@@ -41,28 +41,28 @@ type Index interface {
 
 // Options tune a [Filter]. The zero value works.
 type Options struct {
-	Rate     float64      // share of new keys that may be taken for known ones; 0 means bloom.DefaultRate
-	MaxBytes uint64       // largest filter; 0 means bloom.DefaultMaxBytes. While one is replaced there are two
+	Rate     float64      // false positive rate: the share of new keys taken for known ones; 0 means 0.001
+	MaxBytes uint64       // largest filter; 0 means 256 MiB. While one is replaced there are two
 	Logger   *slog.Logger // nil means slog.Default()
 }
 
-// Filter is a Bloom filter in Redis. All processes that use the same name share it; one of them at
-// a time looks after it. Its methods are safe for concurrent use.
+// Filter is a Bloom filter in Redis. All processes that use the same name share it; one of them at a time maintains
+// it. Its methods are safe for concurrent use.
 //
 // A wrong answer costs a statement and nothing else: layeredstore never skips a message because of it.
 type Filter struct {
 	client  redis.UniversalClient
 	index   Index
 	name    string
-	keys    uint64 // that a filter is made for, at least
+	keys    uint64 // the smallest capacity of a filter, in keys
 	options Options
-	every   time.Duration // between two turns
-	view    atomic.Pointer[view]
+	every   time.Duration // the pause between two rounds of maintenance
+	cached  atomic.Pointer[cachedState]
 	running atomic.Bool
 }
 
-// view is a state, and how long to go by it.
-type view struct {
+// cachedState is the shared state as it was last read from Redis, and the time until which it may be used.
+type cachedState struct {
 	state
 	until time.Time
 }
@@ -89,7 +89,8 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 		errs = append(errs, fmt.Errorf("the name is %q, want 1 to 64 of letters, digits and _ . : / -", name))
 	}
 	bytes, err := filter.Plan(keys, o.Rate)
-	if errs = append(errs, err); bytes > o.MaxBytes {
+	errs = append(errs, err)
+	if bytes > o.MaxBytes {
 		errs = append(errs, fmt.Errorf("%d keys need %d bytes, and Options.MaxBytes is %d", keys, bytes, o.MaxBytes))
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -102,74 +103,76 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 // While Redis does not answer, and before [Filter.Run] has made the first filter, it returns true
 // and may not add the key.
 func (f *Filter) Seen(k store.Key) bool {
-	v := f.view.Load()
+	v := f.cached.Load()
 	if v == nil || time.Now().After(v.until) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), seenTime)
+	ctx, cancel := context.WithTimeout(context.Background(), seenTimeout)
 	defer cancel()
-	seen, err := f.seen(ctx, v.state, k)
+	seen, err := f.testAndAdd(ctx, v.state, k)
 	return seen || err != nil
 }
 
-// Gauges tells metrics and tools how full the filter was at the latest look, about a minute ago.
+// Gauges tells metrics and tools how full the filter was when it was last measured, about a minute ago.
 func (f *Filter) Gauges() []store.Gauge {
 	var s filter.ManagerStats
-	if v := f.view.Load(); v != nil && v.Now != nil {
+	if v := f.cached.Load(); v != nil && v.Now != nil {
 		s.Keys, s.Fill = uint64(v.Keys), v.Keys/float64(v.Now.Keys)
 	}
 	return s.Gauges()
 }
 
-// seen adds k to the filters of s.
-func (f *Filter) seen(ctx context.Context, s state, k store.Key) (bool, error) {
-	number := bloom.HashKey(k)
+// testAndAdd adds a key to the current filter and to its replacement, and reports whether the current filter may have
+// had the key before.
+func (f *Filter) testAndAdd(ctx context.Context, s state, k store.Key) (bool, error) {
+	hash := bloom.HashKey(k)
 	var old *redis.IntSliceCmd
 	_, err := f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
 		if s.Next != nil {
-			f.add(ctx, p, s.Next, number)
+			f.add(ctx, p, s.Next, hash)
 		}
 		if s.Now != nil {
-			old = f.add(ctx, p, s.Now, number)
+			old = f.add(ctx, p, s.Now, hash)
 		}
 		return nil
 	})
 	return old == nil || !slices.Contains(old.Val(), 0), err
 }
 
-// add sets the bits of a key, and gets those that were there.
-func (f *Filter) add(ctx context.Context, p redis.Pipeliner, g *generation, number uint64) *redis.IntSliceCmd {
-	part, at := g.find(number)
-	args := make([]any, 0, 4*perKey)
+// add queues the commands that set a key's bits in one filter. The returned command yields the bits' old values.
+func (f *Filter) add(ctx context.Context, p redis.Pipeliner, g *generation, hash uint64) *redis.IntSliceCmd {
+	part, at := g.locate(hash)
+	args := make([]any, 0, 4*bitsPerKey)
 	for _, bit := range at {
 		args = append(args, "SET", "u1", bit, 1)
 	}
-	name := f.part(g, part)
+	name := f.partKey(g, part)
 	old := p.BitField(ctx, name, args...)
-	p.Expire(ctx, name, keep) // if Redis had lost the part, BITFIELD has made it anew
+	p.Expire(ctx, name, retention) // BITFIELD recreates a lost string without an expiry
 	return old
 }
 
-// generation is one filter.
+// generation describes one Bloom filter in Redis. Each rebuild creates a new generation.
 type generation struct {
 	ID    string `json:"id"`
-	Keys  uint64 `json:"keys"`  // that it is made for
-	Bytes uint64 `json:"bytes"` // of each part
+	Keys  uint64 `json:"keys"`  // capacity
+	Bytes uint64 `json:"bytes"` // size of each of its strings
 }
 
-// find returns the part and the bits of a key. Each choice takes bits of the number that no other does,
-// but for the last ones, which the product makes depend on all.
-func (g *generation) find(number uint64) (part uint64, at [perKey]uint64) {
-	place, _ := bits.Mul64(number<<6, g.Bytes*8/block)
-	chosen := number * 0x9E3779B97F4A7C15
+// locate returns which string holds a key, and the offsets of the key's bits in that string. The top six bits of the
+// hash choose the string and the next ones the block. The bits in the block depend on the whole hash.
+func (g *generation) locate(hash uint64) (part uint64, at [bitsPerKey]uint64) {
+	place, _ := bits.Mul64(hash<<6, g.Bytes*8/blockBits)
+	chosen := hash * 0x9E3779B97F4A7C15
 	for i := range at {
-		at[i] = place*block + uint64(i)*block/perKey + chosen>>58
+		at[i] = place*blockBits + uint64(i)*blockBits/bitsPerKey + chosen>>58
 		chosen <<= 6
 	}
-	return number >> 58, at
+	return hash >> 58, at
 }
 
-// part is the name of one of the strings. All names of a part are in one slot of a cluster.
-func (f *Filter) part(g *generation, part uint64) string {
+// partKey returns the Redis key of one string of a filter. The hash tag keeps a string and its temporary copy in the
+// same cluster slot.
+func (f *Filter) partKey(g *generation, part uint64) string {
 	return fmt.Sprintf("dedup-filter:{%s:%d}:%s", f.name, part, g.ID)
 }

@@ -20,25 +20,25 @@ import (
 )
 
 const (
-	keep      = time.Hour   // how long Redis has a filter that nobody looks after
-	lease     = time.Minute // of the process that looks after it
-	alarm     = 0.8         // a filter so full is replaced
-	growth    = 1.5         // its successor has room for so many times the keys of the index
-	callTime  = 10 * time.Second
-	startWait = 2 * viewTime // until all consumers add keys to a new filter, or trust none
+	retention   = time.Hour   // Redis drops a filter that nobody has maintained for this long
+	lease       = time.Minute // the lease of the process that maintains the filter
+	rebuildAt   = 0.8         // a filter is rebuilt at this share of its capacity
+	growth      = 1.5         // a new filter is sized for this many times the keys of the index
+	callTimeout = 10 * time.Second
+	startWait   = 2 * stateLifetime // the wait before filling a new filter, until all consumers know of it
 )
 
-// state is what Redis has beside the filters. Now answers, and Next is being filled; new keys are
-// added to both.
+// state is stored in Redis as JSON and names the filters in use. The filter Now answers, and Next is being filled.
+// New keys are added to both.
 type state struct {
 	Now  *generation `json:"now,omitempty"`
 	Next *generation `json:"next,omitempty"`
-	Keys float64     `json:"keys,omitempty"` // in Now, by estimate
+	Keys float64     `json:"keys,omitempty"` // the estimated number of keys in Now
 }
 
-// Run keeps the filter in use until ctx ends; then it returns nil. One process of all looks after it
-// each minute: it fills the first filter from the index, and a larger one when that is 80 % full. If
-// Redis or the index does not answer, Run tries again. It returns an error if it is running already.
+// Run keeps the filter in use until ctx ends; then it returns nil. Each minute one of the processes maintains the
+// filter: it fills the first one from the index, and a larger one when that is 80 % full. If Redis or the index does
+// not answer, Run tries again. It returns an error if it is running already.
 func (f *Filter) Run(ctx context.Context) error {
 	if !f.running.CompareAndSwap(false, true) {
 		return errors.New("redisfilter: it is running already: call Run only once")
@@ -49,28 +49,29 @@ func (f *Filter) Run(ctx context.Context) error {
 	go func() {
 		defer close(done)
 		for ; ctx.Err() == nil; sleep.For(ctx, f.every) {
-			if err := f.turn(ctx); err != nil && ctx.Err() == nil {
-				f.options.Logger.Warn("redisfilter: the filter could not be looked after; trying again in a minute", "error", err)
+			if err := f.maintainIfLeader(ctx); err != nil && ctx.Err() == nil {
+				f.options.Logger.Warn("redisfilter: the filter could not be maintained; trying again in a minute",
+					"error", err)
 			}
 		}
 	}()
-	for ; ctx.Err() == nil; sleep.For(ctx, lookTime) {
+	for ; ctx.Err() == nil; sleep.For(ctx, pollInterval) {
 		began := time.Now()
-		call, cancel := context.WithTimeout(ctx, viewTime)
-		if s, err := f.look(call); err == nil {
-			f.view.Store(&view{s, began.Add(viewTime)})
+		call, cancel := context.WithTimeout(ctx, stateLifetime)
+		if s, err := f.readState(call); err == nil {
+			f.cached.Store(&cachedState{s, began.Add(stateLifetime)})
 		}
 		cancel()
 	}
 	return nil
 }
 
-func (f *Filter) state() string { return "dedup-filter:{" + f.name + "}" }
+func (f *Filter) stateKey() string { return "dedup-filter:{" + f.name + "}" }
 
-func (f *Filter) look(ctx context.Context) (s state, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+func (f *Filter) readState(ctx context.Context) (s state, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	text, err := f.client.Get(ctx, f.state()).Bytes()
+	text, err := f.client.Get(ctx, f.stateKey()).Bytes()
 	if errors.Is(err, redis.Nil) {
 		return state{}, nil
 	}
@@ -80,52 +81,53 @@ func (f *Filter) look(ctx context.Context) (s state, err error) {
 	return s, json.Unmarshal(text, &s)
 }
 
-func (f *Filter) publish(ctx context.Context, s state) error {
+func (f *Filter) writeState(ctx context.Context, s state) error {
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	return f.client.Set(ctx, f.state(), text, keep).Err()
+	return f.client.Set(ctx, f.stateKey(), text, retention).Err()
 }
 
-// turn looks after the filter, unless another process does. One that loses its claim stops at the
-// next page.
-func (f *Filter) turn(ctx context.Context) error {
-	one, token := single.Of(f.index), store.NewOwner()
+// maintainIfLeader maintains the filter unless another process is doing so. A claim in the index serves as the lock,
+// and a process that loses the claim stops at the next page.
+func (f *Filter) maintainIfLeader(ctx context.Context) error {
+	one, owner := single.Of(f.index), store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
-	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: token, Lease: lease, AttemptRetention: lease})
+	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: owner, Lease: lease, AttemptRetention: lease})
 	if err != nil || v.State != store.Claimed {
 		return err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		defer cancel()
-		_ = one.Release(ctx, key, token, false) // else it lapses
+		_ = one.Release(ctx, key, owner, false) // if this fails, the claim expires by itself
 	}()
-	return f.care(ctx, func() error { return one.Renew(ctx, key, token) })
+	return f.maintain(ctx, func() error { return one.Renew(ctx, key, owner) })
 }
 
-func (f *Filter) care(ctx context.Context, renew func() error) error {
-	s, err := f.look(ctx)
+func (f *Filter) maintain(ctx context.Context, renew func() error) error {
+	s, err := f.readState(ctx)
 	if err != nil {
 		return err
 	}
 	if s.Now != nil {
 		var whole bool
-		switch s.Keys, whole, err = f.measure(ctx, s.Now); {
+		s.Keys, whole, err = f.measure(ctx, s.Now)
+		switch {
 		case err != nil:
 			return err
 		case !whole:
 			s.Now = nil // Redis has lost a part
-		case s.Next == nil && s.Keys < alarm*float64(s.Now.Keys):
-			return f.publish(ctx, s)
+		case s.Next == nil && s.Keys < rebuildAt*float64(s.Now.Keys):
+			return f.writeState(ctx, s)
 		}
 	}
-	if s.Next == nil { // else a process has died while it filled that
-		if s.Next, err = f.grow(ctx, renew); err != nil {
+	if s.Next == nil { // otherwise continue the rebuild of a process that died
+		if s.Next, err = f.newGeneration(ctx, renew); err != nil {
 			return err
 		}
-		if err := f.publish(ctx, s); err != nil {
+		if err := f.writeState(ctx, s); err != nil {
 			return err
 		}
 		f.options.Logger.Info("redisfilter: filling a new filter", "planned", s.Next.Keys, "bytes", s.Next.Bytes*parts)
@@ -137,19 +139,19 @@ func (f *Filter) care(ctx context.Context, renew func() error) error {
 		return err
 	}
 	f.options.Logger.Info("redisfilter: the new filter is in use", "planned", s.Next.Keys)
-	return f.publish(ctx, state{Now: s.Next}) // Redis forgets the old one
+	return f.writeState(ctx, state{Now: s.Next}) // the old filter expires by itself
 }
 
-// measure estimates the keys of g from one of its parts. whole tells that Redis has all parts; it keeps
-// them for longer then.
+// measure estimates the number of keys in a filter from one of its strings, and extends the expiry of all strings.
+// whole is false if Redis has lost one of them.
 func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whole bool, err error) {
 	var set *redis.IntCmd
 	var sizes [parts]*redis.IntCmd
 	_, err = f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
-		set = p.BitCount(ctx, f.part(g, 0), nil)
+		set = p.BitCount(ctx, f.partKey(g, 0), nil)
 		for part := range sizes {
-			sizes[part] = p.StrLen(ctx, f.part(g, uint64(part)))
-			p.Expire(ctx, f.part(g, uint64(part)), keep)
+			sizes[part] = p.StrLen(ctx, f.partKey(g, uint64(part)))
+			p.Expire(ctx, f.partKey(g, uint64(part)), retention)
 		}
 		return nil
 	})
@@ -158,11 +160,11 @@ func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whol
 		whole = whole && uint64(size.Val()) == g.Bytes
 	}
 	all := float64(g.Bytes * 8)
-	return -all / perKey * math.Log1p(-min(float64(set.Val()), all-1)/all) * parts, whole, err
+	return -all / bitsPerKey * math.Log1p(-min(float64(set.Val()), all-1)/all) * parts, whole, err
 }
 
-// grow makes an empty filter for half as many keys again as the index has.
-func (f *Filter) grow(ctx context.Context, renew func() error) (*generation, error) {
+// newGeneration creates an empty filter in Redis for 1.5 times as many keys as the index has.
+func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*generation, error) {
 	records, after := 0, ""
 	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error { records += len(page); return renew() })
 	if err != nil {
@@ -178,18 +180,19 @@ func (f *Filter) grow(ctx context.Context, renew func() error) (*generation, err
 			slog.Uint64("wanted", bytes))
 		bytes = f.options.MaxBytes
 	}
-	g.Bytes = max(bytes/parts/(block/8), 1) * (block / 8)
+	g.Bytes = max(bytes/parts/(blockBits/8), 1) * (blockBits / 8)
 	_, err = f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for part := range uint64(parts) {
-			p.SetBit(ctx, f.part(g, part), int64(g.Bytes*8-1), 0)
-			p.Expire(ctx, f.part(g, part), keep)
+			p.SetBit(ctx, f.partKey(g, part), int64(g.Bytes*8-1), 0)
+			p.Expire(ctx, f.partKey(g, part), retention)
 		}
 		return nil
 	})
 	return g, err
 }
 
-// fill adds the keys of the index to g. It collects them in memory: key by key, Redis would need minutes.
+// fill adds all done keys of the index to a filter. It builds the bits in memory and merges them with BITOP, because
+// adding key by key would take minutes.
 func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) error {
 	memory := make([][]byte, parts)
 	for part := range memory {
@@ -198,7 +201,7 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 	after := ""
 	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error {
 		for _, digest := range page {
-			part, at := g.find(bloom.HashDigest(digest))
+			part, at := g.locate(bloom.HashDigest(digest))
 			for _, bit := range at {
 				memory[part][bit/8] |= 128 >> (bit % 8)
 			}
@@ -209,11 +212,11 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 		return err
 	}
 	for part, bits := range memory {
-		name := f.part(g, uint64(part))
+		name := f.partKey(g, uint64(part))
 		_, err := f.client.TxPipelined(ctx, func(p redis.Pipeliner) error {
 			p.Set(ctx, name+":more", bits, lease)
 			p.BitOpOr(ctx, name, name, name+":more")
-			p.Expire(ctx, name, keep) // which BITOP has removed
+			p.Expire(ctx, name, retention) // BITOP has removed the expiry
 			p.Del(ctx, name+":more")
 			return nil
 		})

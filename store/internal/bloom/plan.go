@@ -7,34 +7,33 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// What Plan accepts. Below leastRate the memory grows out of proportion, as every key sets eight bits.
+// The bounds of Plan's arguments. Below minRate the memory grows out of proportion, because a key always sets eight
+// bits.
 const (
-	mostKeys  = 1e12
-	leastRate = 1e-6
+	maxKeys = 1e12
+	minRate = 1e-6
 )
 
-// Plan returns how many bytes [New] allocates for so many keys, 1 to 1e12, if a share of rate,
-// 0.000001 to below 1, of the keys that were never added may be taken for added ones. At 0.01 that is
-// 1.3 bytes a key, at 0.001 2 and at 0.0001 3. It allocates nothing. Its errors wrap
+// Plan returns how many bytes [New] allocates for a number of keys and a false positive rate. Its errors wrap
 // [store.ErrInvalid].
 func Plan(keys uint64, rate float64) (bytes uint64, err error) {
 	switch {
-	case keys < 1 || keys > mostKeys:
+	case keys < 1 || keys > maxKeys:
 		return 0, fmt.Errorf("filter: %w: keys is %d, want 1 to %.0f: as many as the store keeps at a time",
-			store.ErrInvalid, keys, mostKeys)
-	case !(rate >= leastRate && rate < 1): // refuses NaN, too
+			store.ErrInvalid, keys, maxKeys)
+	case !(rate >= minRate && rate < 1): // refuses NaN, too
 		return 0, fmt.Errorf("filter: %w: rate is %v, want %f to below 1: 0.001 suits most",
-			store.ErrInvalid, rate, leastRate)
+			store.ErrInvalid, rate, minRate)
 	}
-	return uint64(math.Ceil(float64(keys)/perBlock(rate))) * blockBytes, nil
+	return uint64(math.Ceil(float64(keys)/keysPerBlock(rate))) * blockBytes, nil
 }
 
-// perBlock is how many keys a block may have on average for that rate.
-func perBlock(rate float64) float64 {
-	rate *= 0.98 // so that chance does not lift a large filter over it
+// keysPerBlock finds, by bisection, the highest average number of keys in a block that keeps the false positive rate.
+func keysPerBlock(rate float64) float64 {
+	rate *= 0.98 // a margin, so that random variation does not lift a large filter above the rate
 	least, most := 1.0, 4096.0
 	for most-least > 1e-9*most {
-		if middle := (least + most) / 2; expected(middle) > rate {
+		if middle := (least + most) / 2; expectedRate(middle) > rate {
 			most = middle
 		} else {
 			least = middle
@@ -43,12 +42,12 @@ func perBlock(rate float64) float64 {
 	return least
 }
 
-// expected is the rate of false answers when the blocks have load keys on average.
+// expectedRate returns the false positive rate when a block holds load keys on average.
 //
 // After i keys a bit is still clear with probability (63/64)^i, and a key that was never added finds
 // its bits set in all w words with (1-(63/64)^i)^w. As i has a Poisson distribution, the mean of each
 // term of the expanded power, (63/64)^(i·j), is exp(-load·(1-(63/64)^j)).
-func expected(load float64) float64 {
+func expectedRate(load float64) float64 {
 	sum, binomial := 0.0, 1.0
 	for j := range blockWords + 1 {
 		sum += binomial * math.Exp(-load*(1-math.Pow(63.0/64, float64(j))))

@@ -12,6 +12,9 @@ import (
 
 // It has one goroutine, so the race detector would only make it slow.
 func TestAFullBloomKeepsItsRate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	const asked = 1_000_000
 	for _, c := range []struct {

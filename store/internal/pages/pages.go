@@ -1,4 +1,4 @@
-// Package pages reads which keys of an index are done. Use this when you fill a filter.
+// Package pages reads the digests of all done keys from a store, page by page, to fill a filter.
 package pages
 
 import (
@@ -9,18 +9,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
-// limit is how long the index may take for a page.
-const limit = 30 * time.Second
+// pageTimeout limits the query for one page.
+const pageTimeout = 30 * time.Second
 
-// Read passes on the pages of the index after a place, and moves the place. Records that expire
-// sooner than left are not among them. After each page it rests for as long as that took, so that
-// the database has time for others. It stops at the first error.
+// Read calls take with each page of digests after the cursor *after, and advances the cursor. It skips records that
+// expire sooner than minExpiresIn. After each page it sleeps for as long as the page took, to leave the database time
+// for other work. It stops at the first error.
 func Read(
-	ctx context.Context, index store.Digester, left time.Duration, after *string, take func([]store.Digest) error,
+	ctx context.Context, index store.Digester, minExpiresIn time.Duration, after *string, take func([]store.Digest) error,
 ) error {
 	for {
 		began := time.Now()
-		page, next, err := one(ctx, index, store.DigestQuery{After: *after, MinExpiresIn: left, Limit: store.MaxScan})
+		page, next, err := readPage(ctx, index, store.DigestQuery{After: *after, MinExpiresIn: minExpiresIn, Limit: store.MaxScan})
 		if err != nil {
 			return err
 		}
@@ -34,8 +34,8 @@ func Read(
 	}
 }
 
-func one(ctx context.Context, index store.Digester, q store.DigestQuery) ([]store.Digest, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func readPage(ctx context.Context, index store.Digester, q store.DigestQuery) ([]store.Digest, string, error) {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
 	return index.Digests(ctx, q)
 }

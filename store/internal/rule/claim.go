@@ -6,19 +6,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Claim answers c, which asks for the right to run.
+// Claim grants or refuses a claim, and writes the answer into the claim.
 func (r *Record) Claim(c *store.Claim, now int64) (changed bool) {
 	changed, c.Result, c.Err = r.claim(c, now)
 	return changed
 }
 
-// claim fails with [store.ErrNotOwner] for a late copy of a claim whose token was released.
+// claim returns [store.ErrNotOwner] for a delayed claim that arrives after its owner has released the key.
 func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimResult, err error) {
 	switch {
 	case r.Absent(now):
-		r.begin()
+		r.reset()
 		return r.grant(q, 1, now)
-	case !r.known():
+	case !r.hasKnownStatus():
 		return false, store.ClaimResult{State: store.Corrupt}, nil
 	case r.Status == Parked && !r.Owner.Blocks(q.Owner):
 		r.Runs = 0
@@ -28,7 +28,7 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 		if r.Status == Parked {
 			v.State = store.DeadLettered
 		}
-		v.ExpiryRestored = r.rearm(now)
+		v.ExpiryRestored = r.restoreExpiry(now)
 		return v.ExpiryRestored, v, nil
 	case r.Owner == q.Owner && r.Status == Released:
 		return false, v, store.ErrNotOwner
@@ -38,21 +38,21 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 	return r.claimFromAnother(q, now)
 }
 
-// claimFromAnother judges a claim on what another owner is running, or was.
+// claimFromAnother decides a claim on a key that another owner holds, has released or has let expire.
 func (r *Record) claimFromAnother(q *store.Claim, now int64) (bool, store.ClaimResult, error) {
-	rearmed := r.Status == Consuming && r.rearm(now)
+	restored := r.Status == Consuming && r.restoreExpiry(now)
 	if ends := r.leaseEnds(); r.Status == Consuming && (ends > now || q.NoTakeOver) {
 		left := time.Duration(max(ends-now, 0)) * time.Millisecond
-		return rearmed, store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: rearmed}, nil
+		return restored, store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: restored}, nil
 	}
 	return r.grant(q, r.Attempts+1, now)
 }
 
-// leaseEnds is when the lease of a claim ends, or has ended. A release ends it.
+// leaseEnds returns the time at which the claim's lease ends. For a released claim it is the time of the release.
 func (r *Record) leaseEnds() int64 { return r.Expires - r.AttemptRetention }
 
 func (r *Record) grant(q *store.Claim, attempt, now int64) (bool, store.ClaimResult, error) {
 	r.Attempts, r.Lease, r.AttemptRetention = attempt, q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds()
-	r.become(Consuming, q.Owner, now)
+	r.transition(Consuming, q.Owner, now)
 	return true, store.ClaimResult{State: store.Claimed, Attempt: int(attempt), Runs: int(r.Runs)}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// What the column status says. CONSUMING and CONSUMED are the words of the
-// original; a claim that was given back is RELEASED until its horizon ends.
+// The stored values of Record.Status. CONSUMING and CONSUMED are those of the Java original. A released claim is
+// RELEASED until its attempt retention ends, and a dead letter is PARKED.
 const (
 	Consuming = "CONSUMING"
 	Released  = "RELEASED"
@@ -18,8 +18,8 @@ const (
 	Parked    = "PARKED"
 )
 
-// Hash is the primary key of the record of a bounded key: the SHA-256 of its
-// parts, each after its length, so that no two keys have the same bytes hashed.
+// Hash returns the primary key of a record: the SHA-256 of the parts of its bounded key. Each part is preceded by its
+// length, so that different keys never hash the same bytes.
 func Hash(bounded store.Key) [sha256.Size]byte {
 	var space [512]byte
 	b := space[:0]

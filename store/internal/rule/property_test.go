@@ -52,7 +52,7 @@ func (w *walk) step() string {
 		_, _ = w.row.Renew(token, w.now) // whether it owns the key is luck
 		return "renewal"
 	}
-	if n, err := w.row.Draw(token, w.now); err == nil && n > w.drawn {
+	if n, err := w.row.NextFencingToken(token, w.now); err == nil && n > w.drawn {
 		w.drawn = n
 	}
 	return "fence"

@@ -2,29 +2,28 @@ package rule
 
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
-// Record is what the calls read and write beside the key. The zero Record stands for a
-// record that does not exist. Durations and times are in milliseconds, times since 1970 by
-// the store's clock.
+// Record is the stored state of one key. The zero Record stands for a record that does not exist. Durations and times
+// are in milliseconds, times since 1970 by the store's clock.
 //
-// Each method for a call changes the record in place and tells whether it did. The caller
-// tells the time, and makes reading, deciding and writing one atomic step.
+// The methods for store calls change the record in place and report whether they did. The driver passes the current
+// time, and must make reading, deciding and writing one atomic step.
 type Record struct {
 	Status           string
-	Owner            store.Owner // who claimed, released, completed or parked
-	Attempts         int64       // claims that were not given back
+	Owner            store.Owner // who last claimed, released, completed or dead-lettered the key
+	Attempts         int64       // claims, not counting those that were released without a run
 	Runs             int64       // claims that were released after a run
 	Lease            int64       // of the claim
 	AttemptRetention int64       // of the claim
-	Retention        int64       // of what is done or parked
-	FencingToken     int64       // the number drawn last, 0 if none; it outlives everything but the row
-	Expires          int64       // when the row counts as absent, whatever it says
+	Retention        int64       // of a done or dead key
+	FencingToken     int64       // the latest fencing token, 0 if none; kept as long as the row exists
+	Expires          int64       // from this time on the record counts as absent, whatever its status
 }
 
-// Absent reports whether the row counts as no record.
+// Absent reports whether the record does not exist or has expired.
 func (r *Record) Absent(now int64) bool { return r.Expires <= now }
 
-// known reports whether the status is a word of ours.
-func (r *Record) known() bool {
+// hasKnownStatus reports whether Status is one of the four values that this library writes.
+func (r *Record) hasKnownStatus() bool {
 	switch r.Status {
 	case Consuming, Released, Consumed, Parked:
 		return true
@@ -32,9 +31,8 @@ func (r *Record) known() bool {
 	return false
 }
 
-// Valid reports whether the status is a word of ours, and every duration that
-// depends on it there. A store that reads another row gives it no status: with a
-// life of nothing, done would end when somebody looks.
+// Valid reports whether the status is known and the durations that this status needs are set. Drivers treat other
+// rows as corrupt: a done record without a retention would otherwise expire as soon as it is read.
 func (r *Record) Valid() bool {
 	switch r.Status {
 	case Consuming:
@@ -47,14 +45,14 @@ func (r *Record) Valid() bool {
 	return false
 }
 
-// owned tells whether t may release, renew or park: it claimed, and nobody has
-// taken over, although the lease may have ended.
-func (r *Record) owned(t store.Owner, now int64) bool {
+// ownedBy reports whether the owner ID holds the claim. An expired lease still counts until another owner takes the
+// key over.
+func (r *Record) ownedBy(t store.Owner, now int64) bool {
 	return !r.Absent(now) && r.Status == Consuming && r.Owner == t
 }
 
-// life is how long the row lives when it has just been written.
-func (r *Record) life() int64 {
+// lifetime returns how long a record with this status lives after it has been written.
+func (r *Record) lifetime() int64 {
 	switch r.Status {
 	case Consuming:
 		return r.Lease + r.AttemptRetention
@@ -64,10 +62,10 @@ func (r *Record) life() int64 {
 	return r.Retention
 }
 
-// rearm gives the row an expiry that it can have if the one it has is too late:
-// somebody removed it, or the clock was set back.
-func (r *Record) rearm(now int64) bool {
-	latest := now + r.life()
+// restoreExpiry shortens an expiry that is later than the record's lifetime allows, and reports whether it did. This
+// happens when somebody removed the expiry or the clock was set back.
+func (r *Record) restoreExpiry(now int64) bool {
+	latest := now + r.lifetime()
 	if r.Expires <= latest {
 		return false
 	}
@@ -75,12 +73,12 @@ func (r *Record) rearm(now int64) bool {
 	return true
 }
 
-// become moves the row into a state and starts its life anew.
-func (r *Record) become(status string, t store.Owner, now int64) {
+// transition sets the record's status and owner, and restarts its lifetime.
+func (r *Record) transition(status string, t store.Owner, now int64) {
 	r.Status, r.Owner = status, t
-	r.Expires = now + r.life()
+	r.Expires = now + r.lifetime()
 }
 
-// begin turns an absent or corrupt record into a new one. It keeps the fence, so that
-// the next number is still higher.
-func (r *Record) begin() { *r = Record{FencingToken: max(r.FencingToken, 0)} }
+// reset turns an absent or corrupt record into a new one. It keeps the fencing token, so that the next token is still
+// higher.
+func (r *Record) reset() { *r = Record{FencingToken: max(r.FencingToken, 0)} }

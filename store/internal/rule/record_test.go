@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	now     = int64(1_700_000_000_000)
-	lease   = int64(30_000)
-	horizon = int64(3_600_000)
-	keep    = int64(86_400_000)
-	never   = int64(math.MaxInt64) // the expiry of a record that lost it
+	now       = int64(1_700_000_000_000)
+	lease     = int64(30_000)
+	horizon   = int64(3_600_000)
+	retention = int64(86_400_000)
+	never     = int64(math.MaxInt64) // the expiry of a record that lost it
 )
 
 var owner, other = store.NewOwner(), store.NewOwner()
@@ -31,11 +31,11 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func row(status string, expires int64) rule.Record {
 	return rule.Record{
-		Status: status, Owner: owner, Attempts: 2, Runs: 1, Lease: lease, AttemptRetention: horizon, Retention: keep, FencingToken: 7, Expires: expires,
+		Status: status, Owner: owner, Attempts: 2, Runs: 1, Lease: lease, AttemptRetention: horizon, Retention: retention, FencingToken: 7, Expires: expires,
 	}
 }
 
-func TestAClaimJudgesWhatItMeets(t *testing.T) {
+func TestAClaimIsAnsweredByTheRecordsState(t *testing.T) {
 	t.Parallel()
 	claimed := func(attempt, runs int) store.ClaimResult {
 		return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: runs}
@@ -55,9 +55,9 @@ func TestAClaimJudgesWhatItMeets(t *testing.T) {
 		"an expired word of nobody's":     {row("?", now), owner, claimed(1, 0), nil, now + lease + horizon},
 		"a word of nobody's":              {row("?", never), owner, store.ClaimResult{State: store.Corrupt}, nil, never},
 		"done":                            {row(rule.Consumed, now+1), owner, store.ClaimResult{State: store.Done}, nil, now + 1},
-		"done for ever":                   {row(rule.Consumed, never), owner, store.ClaimResult{State: store.Done, ExpiryRestored: true}, nil, now + keep},
+		"done for ever":                   {row(rule.Consumed, never), owner, store.ClaimResult{State: store.Done, ExpiryRestored: true}, nil, now + retention},
 		"parked":                          {row(rule.Parked, now+1), owner, store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
-		"parked for ever":                 {row(rule.Parked, never), owner, store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, nil, now + keep},
+		"parked for ever":                 {row(rule.Parked, never), owner, store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, nil, now + retention},
 		"a release of its own":            {row(rule.Released, now+1), owner, store.ClaimResult{}, store.ErrNotOwner, now + 1},
 		"parked for this message":         {poison, sent(1), store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
 		"parked for another message":      {poison, sent(2), claimed(3, 0), nil, now + lease + horizon},
@@ -85,12 +85,12 @@ func TestAClaimJudgesWhatItMeets(t *testing.T) {
 func TestACompleteTellsWhatItFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		row     rule.Record
-		by      store.Owner
-		keep    int64
-		want    store.CompleteResult
-		owner   store.Owner
-		expires int64
+		row       rule.Record
+		by        store.Owner
+		retention int64
+		want      store.CompleteResult
+		owner     store.Owner
+		expires   int64
 	}{
 		"nothing":                  {rule.Record{}, other, 5, store.Recreated, other, now + 5},
 		"an expired claim":         {row(rule.Consuming, now), owner, 5, store.Recreated, owner, now + 5},
@@ -101,11 +101,11 @@ func TestACompleteTellsWhatItFound(t *testing.T) {
 		"parked":                   {row(rule.Parked, now+9), owner, 5, store.Late, owner, now + 5},
 		"its own complete":         {row(rule.Consumed, now+9), owner, 5, store.Completed, owner, now + 9},
 		"another's complete":       {row(rule.Consumed, now+9), other, 15, store.CompletedByOther, owner, now + 15},
-		"a complete for ever":      {row(rule.Consumed, never), other, 5, store.CompletedByOther, owner, now + keep},
-		"a longer one of for ever": {row(rule.Consumed, never), other, keep + 1, store.CompletedByOther, owner, now + keep + 1},
+		"a complete for ever":      {row(rule.Consumed, never), other, 5, store.CompletedByOther, owner, now + retention},
+		"a longer one of for ever": {row(rule.Consumed, never), other, retention + 1, store.CompletedByOther, owner, now + retention + 1},
 	} {
 		r := c.row
-		step := store.Settlement{Owner: c.by, End: store.Complete, Retention: ms(c.keep)}
+		step := store.Settlement{Owner: c.by, End: store.Complete, Retention: ms(c.retention)}
 		r.Settle(&step, now)
 		got := step.Result
 		if got != c.want || step.Err != nil || r.Status != rule.Consumed || r.Owner != c.owner || r.Expires != c.expires {
@@ -136,7 +136,7 @@ func TestARepeatedStepGivesALostExpiryBack(t *testing.T) {
 		}, now + horizon},
 		rule.Parked: {func(r *rule.Record) (bool, error) {
 			return settle(r, store.Settlement{Owner: owner, End: store.DeadLetter, Retention: ms(9)})
-		}, now + keep},
+		}, now + retention},
 		rule.Consuming: {func(r *rule.Record) (bool, error) { return r.Renew(owner, now) }, now + lease + horizon},
 	} {
 		r := row(status, never)
@@ -145,7 +145,7 @@ func TestARepeatedStepGivesALostExpiryBack(t *testing.T) {
 		}
 	}
 	r := row(rule.Consuming, never)
-	if n, err := r.Draw(owner, now); n != now || err != nil || r.Expires != now+lease+horizon {
+	if n, err := r.NextFencingToken(owner, now); n != now || err != nil || r.Expires != now+lease+horizon {
 		t.Errorf("fence: got %d, %v and %+v, want the time and an expiry", n, err, r)
 	}
 }
@@ -164,16 +164,16 @@ func TestARecordShowsWhatAClaimWouldMeet(t *testing.T) {
 			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
 		"a released claim": {row(rule.Released, now+1), store.Record{
 			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
-		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(keep), ExpiresIn: ms(1)}},
-		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusDead, Retention: ms(keep), ExpiresIn: ms(keep)}},
+		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(retention), ExpiresIn: ms(1)}},
+		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusDead, Retention: ms(retention), ExpiresIn: ms(retention)}},
 	} {
 		c.want.Owner, c.want.Attempt, c.want.Runs, c.want.FencingToken = owner, 2, 1, 7
-		if got := c.row.Shown(now); got != c.want {
+		if got := c.row.View(now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 	corrupt := row("?", never)
-	if got, want := corrupt.Shown(now), (store.Record{Status: store.StatusCorrupt}); got != want {
+	if got, want := corrupt.View(now), (store.Record{Status: store.StatusCorrupt}); got != want {
 		t.Errorf("a word of nobody's: got %+v, want %+v", got, want)
 	}
 }

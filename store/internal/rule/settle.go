@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Settle answers s, which ends a claim.
+// Settle completes, releases or dead-letters the key, and writes the answer into the settlement.
 func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
 	s.Result, s.Err = 0, nil
 	switch s.End {
@@ -16,89 +16,89 @@ func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
 	case store.Release:
 		changed, s.Err = r.release(s.Owner, s.Ran, now)
 	case store.DeadLetter:
-		changed, s.Err = r.park(s.Owner, s.Retention, now)
+		changed, s.Err = r.deadLetter(s.Owner, s.Retention, now)
 	}
 	return changed
 }
 
-// complete records that the effect happened, whatever the record says. The longer
-// keep stays, and so does who completed first.
-func (r *Record) complete(t store.Owner, keep time.Duration, now int64) (found store.CompleteResult) {
-	ms := keep.Milliseconds()
+// complete marks the key as done, whoever owns it. If the key is done already, the record keeps its first owner and
+// the longer of the two retentions.
+func (r *Record) complete(t store.Owner, retention time.Duration, now int64) (found store.CompleteResult) {
+	ms := retention.Milliseconds()
 	switch {
 	case r.Absent(now):
-		r.begin()
+		r.reset()
 		found = store.Recreated
-	case !r.known():
-		r.begin()
+	case !r.hasKnownStatus():
+		r.reset()
 		found = store.Repaired
 	case r.Status == Consumed:
-		r.rearm(now)
+		r.restoreExpiry(now)
 		r.Retention, r.Expires = max(r.Retention, ms), max(r.Expires, now+ms)
 		if r.Owner == t {
 			return store.Completed
 		}
 		return store.CompletedByOther
-	case r.owned(t, now):
+	case r.ownedBy(t, now):
 		found = store.Completed
 	default:
 		found = store.Late
 	}
 	r.Retention = ms
-	r.become(Consumed, t, now)
+	r.transition(Consumed, t, now)
 	return found
 }
 
-// release gives the claim back. If the callback ran, that is on record; if not, the
-// attempt is given back, too. The error is [store.ErrNotOwner] or nil, as for every step that acts
-// for the owner.
+// release gives the claim back. If the handler ran, the run is counted; otherwise the attempt is taken back. The only
+// possible error is [store.ErrNotOwner].
 func (r *Record) release(t store.Owner, ran bool, now int64) (changed bool, err error) {
-	if !r.owned(t, now) {
-		return r.repeated(t, Released, now)
+	if !r.ownedBy(t, now) {
+		return r.acceptRepeat(t, Released, now)
 	}
 	if ran {
 		r.Runs++
 	} else {
 		r.Attempts = max(r.Attempts-1, 0)
 	}
-	r.become(Released, t, now)
+	r.transition(Released, t, now)
 	return true, nil
 }
 
-// park takes the key out of circulation.
-func (r *Record) park(t store.Owner, keep time.Duration, now int64) (changed bool, err error) {
-	if !r.owned(t, now) {
-		return r.repeated(t, Parked, now)
+// deadLetter marks the key as dead, so that claims for the same message are refused.
+func (r *Record) deadLetter(t store.Owner, retention time.Duration, now int64) (changed bool, err error) {
+	if !r.ownedBy(t, now) {
+		return r.acceptRepeat(t, Parked, now)
 	}
-	r.Retention = keep.Milliseconds()
-	r.become(Parked, t, now)
+	r.Retention = retention.Milliseconds()
+	r.transition(Parked, t, now)
 	return true, nil
 }
 
-// repeated accepts a step that t itself has made before.
-func (r *Record) repeated(t store.Owner, status string, now int64) (changed bool, err error) {
+// acceptRepeat accepts a release or dead letter that the same owner has made before, as after a lost reply. Any other
+// owner gets [store.ErrNotOwner].
+func (r *Record) acceptRepeat(t store.Owner, status string, now int64) (changed bool, err error) {
 	if r.Absent(now) || r.Status != status || r.Owner != t {
 		return false, store.ErrNotOwner
 	}
-	return r.rearm(now), nil
+	return r.restoreExpiry(now), nil
 }
 
-// Renew starts the stored lease anew.
+// Renew restarts the stored lease.
 func (r *Record) Renew(t store.Owner, now int64) (changed bool, err error) {
-	if !r.owned(t, now) {
+	if !r.ownedBy(t, now) {
 		return false, store.ErrNotOwner
 	}
-	r.become(Consuming, t, now)
+	r.transition(Consuming, t, now)
 	return true, nil
 }
 
-// Draw draws the next number for the owner. It is above every earlier one of the
-// row and not below the time.
-func (r *Record) Draw(t store.Owner, now int64) (fence int64, err error) {
-	if !r.owned(t, now) {
+// NextFencingToken gives the owner a new fencing token, which is higher than the record's earlier tokens and at least
+// the current time in milliseconds.
+func (r *Record) NextFencingToken(t store.Owner, now int64) (token int64, err error) {
+	if !r.ownedBy(t, now) {
 		return 0, store.ErrNotOwner
 	}
-	r.rearm(now)
+	r.restoreExpiry(now)
 	r.FencingToken = max(r.FencingToken+1, now)
 	return r.FencingToken, nil
 }

@@ -11,22 +11,22 @@ func (r *Record) InFlight(now int64) bool {
 	return !r.Absent(now) && r.Status == Consuming && r.leaseEnds() > now
 }
 
-// Known is for how long the record says done, 0 if it does not.
-func (r *Record) Known(now int64) time.Duration {
+// DoneFor returns how much longer the key stays done, or 0 if it is not done.
+func (r *Record) DoneFor(now int64) time.Duration {
 	if r.Status != Consumed || r.Absent(now) {
 		return 0
 	}
 	return time.Duration(min(r.Expires-now, r.Retention)) * time.Millisecond
 }
 
-// Shown is the record for people and tools to read; the caller adds the key. An
-// expiry that was lost shows as the one that the next step would give.
-func (r *Record) Shown(now int64) store.Record {
+// View returns the record as Get and Scan show it, without its key. If the record has lost its expiry, View shows the
+// expiry that the next write would set.
+func (r *Record) View(now int64) store.Record {
 	seen := *r
-	if !seen.known() {
+	if !seen.hasKnownStatus() {
 		return store.Record{Status: store.StatusCorrupt}
 	}
-	seen.rearm(now)
+	seen.restoreExpiry(now)
 	v := store.Record{
 		Status: seen.status(now), Owner: seen.Owner, Attempt: int(seen.Attempts), Runs: int(seen.Runs),
 		FencingToken: seen.FencingToken, ExpiresIn: time.Duration(seen.Expires-now) * time.Millisecond,

@@ -8,41 +8,41 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// node is a user that counts its pulses.
+// node identifies a sender of heartbeats.
 type node struct {
 	application string
-	token       store.Owner
+	id          store.Owner
 }
 
-// pulse is the latest of a node.
-type pulse struct {
+// heartbeat is the latest heartbeat number of a node, and when the store forgets the number.
+type heartbeat struct {
 	number  int64
 	expires int64
 }
 
-// Heartbeat returns one beat. It is useful only in tests, because this store loses no
-// records while the process runs.
+// Heartbeat returns one reply. It is useful only in tests, because this store loses no records while the process
+// runs.
 func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	if err := check(ctx, "pulse", p.Validate()); err != nil {
+	if err := check(ctx, "heartbeat", p.Validate()); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	for n, latest := range s.pulses {
+	for n, latest := range s.heartbeats {
 		if latest.expires <= now {
-			delete(s.pulses, n)
+			delete(s.heartbeats, n)
 		}
 	}
 	b := store.HeartbeatReply{Run: s.run, Time: time.UnixMilli(now), SinceLossSuspected: -1}
 	if p.LossSuspected {
-		s.doubts[p.Application] = now
+		s.suspectedLosses[p.Application] = now
 	}
-	if since, ok := s.doubts[p.Application]; ok {
+	if since, ok := s.suspectedLosses[p.Application]; ok {
 		b.SinceLossSuspected = time.Duration(now-since) * time.Millisecond
 	}
 	n := node{p.Application, p.Node}
-	b.Before = s.pulses[n].number
-	s.pulses[n] = pulse{p.Number, now + limits.HeartbeatRetention.Milliseconds()}
+	b.Before = s.heartbeats[n].number
+	s.heartbeats[n] = heartbeat{p.Number, now + limits.HeartbeatRetention.Milliseconds()}
 	return []store.HeartbeatReply{b}, nil
 }

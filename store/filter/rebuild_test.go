@@ -18,15 +18,15 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	const callers, replacements, most = 4, 5, 50 * time.Millisecond
 	const every = 50 * time.Millisecond // a caller may be held up for longer between adding a key and its commit
 	x := &table{}
-	k, err := filter.NewManager(x, 1000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
+	m, err := filter.NewManager(x, 1000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.Hurry(every)
+	m.Hurry(every)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running, calling sync.WaitGroup
 	running.Go(func() {
-		if err := k.Run(ctx); err != nil {
+		if err := m.Run(ctx); err != nil {
 			t.Error(err)
 		}
 	})
@@ -41,18 +41,18 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 					return
 				}
 				began := time.Now()
-				k.Seen(key(first + added[c]))
+				m.Seen(key(first + added[c]))
 				raise(&slowest[n], int64(time.Since(began)))
 				x.complete(first+added[c], 1)
-				if old := added[c] - 1000; old >= 0 && !k.Seen(key(first+old)) {
+				if old := added[c] - 1000; old >= 0 && !m.Seen(key(first+old)) {
 					t.Errorf("key %d of %d is called new", old, added[c])
 				}
 				time.Sleep(10 * time.Microsecond)
 			}
 		})
 	}
-	for planned := k.Stats().Planned; round.Load() < replacements; time.Sleep(time.Millisecond) {
-		if now := k.Stats().Planned; now != planned {
+	for planned := m.Stats().Planned; round.Load() < replacements; time.Sleep(time.Millisecond) {
+		if now := m.Stats().Planned; now != planned {
 			planned = now
 			round.Add(1)
 		}
@@ -62,7 +62,7 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	cancel()
 	running.Wait()
 	for c, n := range added {
-		if n := unseen(k, c<<24, n); n != 0 {
+		if n := unseen(m, c<<24, n); n != 0 {
 			t.Errorf("%d keys of caller %d are called new after %d replacements, want none", n, c, replacements)
 		}
 	}

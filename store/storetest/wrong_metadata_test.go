@@ -18,20 +18,20 @@ func post(all []posted, n store.Metadata) []posted {
 	return append(all, posted{n, time.Now()})
 }
 
-func (s *reference) PutMetadata(_ context.Context, notes []store.Metadata) error {
-	for _, n := range notes {
-		s.notes = s.post(s.notes, n)
+func (s *reference) PutMetadata(_ context.Context, entries []store.Metadata) error {
+	for _, n := range entries {
+		s.entries = s.post(s.entries, n)
 	}
 	return nil
 }
 
-func (s *reference) GetMetadata(_ context.Context, boards []string) (notes []store.Metadata, _ error) {
-	for _, p := range s.notes {
-		if p.Age = time.Since(p.at); p.Age < p.Retention && slices.Contains(boards, p.Group) {
-			notes = append(notes, p.Metadata)
+func (s *reference) GetMetadata(_ context.Context, groups []string) (entries []store.Metadata, _ error) {
+	for _, p := range s.entries {
+		if p.Age = time.Since(p.at); p.Age < p.Retention && slices.Contains(groups, p.Group) {
+			entries = append(entries, p.Metadata)
 		}
 	}
-	return notes, nil
+	return entries, nil
 }
 
 var wrongNotes = []wrong{{
@@ -39,11 +39,11 @@ var wrongNotes = []wrong{{
 	change: func(s *reference) {
 		s.post = func(all []posted, n store.Metadata) []posted { return append(all, posted{n, time.Now()}) }
 	},
-	caught: []string{"a note is read from its own board and replaces the one with its name"},
+	caught: []string{"a metadata entry is read from its own group and replaces the one with its name"},
 }, {
-	mistake: "keeps notes for ever",
+	mistake: "keeps metadata for ever",
 	change: func(s *reference) {
 		s.post = func(all []posted, n store.Metadata) []posted { n.Retention = store.MaxDuration; return post(all, n) }
 	},
-	caught: []string{"a note tells its age and expires by itself"},
+	caught: []string{"a metadata entry tells its age and expires by itself"},
 }}

@@ -12,7 +12,7 @@ func knowing(otherwise func(*record) time.Duration) func(*reference) {
 }
 
 var wrongKnows = []wrong{{
-	mistake: "calls what is parked done",
+	mistake: "calls what is dead-lettered done",
 	change: knowing(func(rec *record) time.Duration {
 		if rec.state == parked && !rec.expired() {
 			return time.Until(rec.expires)
@@ -20,7 +20,7 @@ var wrongKnows = []wrong{{
 		return know(rec)
 	}),
 	caught: []string{
-		"know tells which keys are done and for how long, each in its place",
+		"look-up tells which keys are done and for how long, each in its place",
 	},
 }, {
 	mistake: "keeps what is done for longer when somebody asks",
@@ -32,18 +32,18 @@ var wrongKnows = []wrong{{
 		return left
 	}),
 	caught: []string{
-		"know changes nothing",
+		"look-up changes nothing",
 	},
 }, {
 	mistake: "calls what has expired done",
 	change: knowing(func(rec *record) time.Duration {
 		if rec.state == done && rec.expired() {
-			return rec.keep
+			return rec.retention
 		}
 		return know(rec)
 	}),
 	caught: []string{
-		"know calls no expired key done",
+		"look-up calls no expired key done",
 	},
 }, {
 	mistake: "does not know for how long a key is done that has lost its expiry",
@@ -54,21 +54,21 @@ var wrongKnows = []wrong{{
 		return know(rec)
 	}),
 	caught: []string{
-		"know calls a done key that lost its expiry done for no longer than its keep",
+		"look-up calls a done key that lost its expiry done for no longer than its retention",
 	},
 }, {
 	mistake: "leaves an earlier answer beside an error",
 	change: func(s *reference) {
-		s.knowAll = func(questions []store.DoneQuery, answer func(*store.DoneQuery)) {
-			for i := range questions {
-				before := questions[i].ExpiresIn
-				if answer(&questions[i]); questions[i].Err != nil {
-					questions[i].ExpiresIn = before
+		s.knowAll = func(queries []store.DoneQuery, answer func(*store.DoneQuery)) {
+			for i := range queries {
+				before := queries[i].ExpiresIn
+				if answer(&queries[i]); queries[i].Err != nil {
+					queries[i].ExpiresIn = before
 				}
 			}
 		}
 	},
 	caught: []string{
-		"know refuses an invalid key alone and leaves no earlier answer beside an error",
+		"look-up refuses an invalid key alone and leaves no earlier answer beside an error",
 	},
 }}

@@ -7,7 +7,7 @@ import (
 )
 
 var wrongFences = []wrong{{
-	mistake: "draws fences from the clock alone",
+	mistake: "draws fencing tokens from the clock alone",
 	change: func(s *reference) {
 		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			rec.fence = 0
@@ -15,11 +15,11 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"fences of one owner rise, also when it claims again",
-		"fences rise over a release and over a take-over",
+		"fencing tokens of one owner rise, also when it claims again",
+		"fencing tokens rise over a release and over a take-over",
 	},
 }, {
-	mistake: "forgets the fence when the owner claims again",
+	mistake: "forgets the fencing token when the owner claims again",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.owned(r.Owner) {
@@ -29,10 +29,10 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"fences of one owner rise, also when it claims again",
+		"fencing tokens of one owner rise, also when it claims again",
 	},
 }, {
-	mistake: "forgets the fence when the owner changes",
+	mistake: "forgets the fencing token when the owner changes",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if !rec.owned(r.Owner) {
@@ -42,10 +42,10 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"fences rise over a release and over a take-over",
+		"fencing tokens rise over a release and over a take-over",
 	},
 }, {
-	mistake: "counts fences from one",
+	mistake: "counts fencing tokens from one",
 	change: func(s *reference) {
 		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			last := rec.fence
@@ -57,10 +57,10 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"fences rise although the record was forgotten",
+		"fencing tokens rise although the record was forgotten",
 	},
 }, {
-	mistake: "draws fences for anybody",
+	mistake: "draws fencing tokens for anybody",
 	change: func(s *reference) {
 		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			if rec.state == inFlight {
@@ -70,10 +70,10 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"only the owner draws a fence",
+		"only the owner gets a fencing token",
 	},
 }, {
-	mistake: "renews the lease when it draws a fence",
+	mistake: "renews the lease when it gets a fencing token",
 	change: func(s *reference) {
 		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			if rec.owned(t) {
@@ -83,10 +83,10 @@ var wrongFences = []wrong{{
 		}
 	},
 	caught: []string{
-		"drawing a fence does not move the lease",
+		"getting a fencing token does not move the lease",
 	},
 }, {
-	mistake: "gives a record that lost its expiry none when it draws a fence",
+	mistake: "gives a record that lost its expiry none when it gets a fencing token",
 	change: func(s *reference) {
 		s.fence = func(rec *record, t store.Owner) (int64, error) {
 			lost := rec.expires.IsZero()

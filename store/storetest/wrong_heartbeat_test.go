@@ -34,8 +34,8 @@ func (s *reference) doubt(name string, now bool) time.Duration {
 }
 
 func (s *reference) swap(name string, number int64) store.HeartbeatReply {
-	b := store.HeartbeatReply{Before: s.pulses[name], Run: "reference", Time: time.Now(), SinceLossSuspected: -1}
-	s.pulses[name] = number
+	b := store.HeartbeatReply{Before: s.monitors[name], Run: "reference", Time: time.Now(), SinceLossSuspected: -1}
+	s.monitors[name] = number
 	return b
 }
 
@@ -51,26 +51,26 @@ func beating(change func(*store.HeartbeatReply, store.Heartbeat)) func(*referenc
 }
 
 var wrongPulses = []wrong{{
-	mistake: "answers a pulse with its own number",
+	mistake: "answers a heartbeat with its own number",
 	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Before = p.Number }),
 	caught: []string{
-		"a pulse answers the number of the one before",
-		"every node of every application counts its pulses alone",
-		"a pulse is remembered for HeartbeatRetention",
-		"the same server answers pulses with the same run and counts what it evicts",
-		"a pulse tells the time of the store",
+		"a heartbeat answers the number of the one before",
+		"every node of every application counts its heartbeats alone",
+		"a heartbeat is remembered for an hour",
+		"the same server answers heartbeats with the same run and counts what it evicts",
+		"a heartbeat tells the time of the store",
 	},
 }, {
-	mistake: "counts the pulses instead of remembering their numbers",
+	mistake: "counts the heartbeats instead of remembering their numbers",
 	change: func(s *reference) {
 		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
-			p.Number = s.pulses[p.Application+" "+p.Node.String()] + 1
+			p.Number = s.monitors[p.Application+" "+p.Node.String()] + 1
 			return pulse(s, p)
 		}
 	},
 	caught: []string{
-		"a pulse answers the number of the one before",
-		"every node of every application counts its pulses alone",
+		"a heartbeat answers the number of the one before",
+		"every node of every application counts its heartbeats alone",
 	},
 }, {
 	mistake: "has the nodes of an application count together",
@@ -82,7 +82,7 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of every application counts its pulses alone",
+		"every node of every application counts its heartbeats alone",
 	},
 }, {
 	mistake: "has the applications of a node count together",
@@ -94,43 +94,43 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of every application counts its pulses alone",
+		"every node of every application counts its heartbeats alone",
 	},
 }, {
-	mistake: "forgets a pulse after a minute",
+	mistake: "forgets a heartbeat after a minute",
 	change: func(s *reference) {
 		var last time.Time
 		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			if time.Since(last) > time.Minute {
-				clear(s.pulses)
+				clear(s.monitors)
 			}
 			last = time.Now()
 			return pulse(s, p)
 		}
 	},
 	caught: []string{
-		"a pulse is remembered for HeartbeatRetention",
+		"a heartbeat is remembered for an hour",
 	},
 }, {
-	mistake: "names its run anew with each pulse",
+	mistake: "names its run anew with each heartbeat",
 	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.Run = store.NewOwner().String() }),
 	caught: []string{
-		"the same server answers pulses with the same run and counts what it evicts",
+		"the same server answers heartbeats with the same run and counts what it evicts",
 	},
 }, {
-	mistake: "tells how much was evicted since the pulse before",
+	mistake: "tells how much was evicted since the heartbeat before",
 	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Evicted = 10 - p.Number }),
 	caught: []string{
-		"the same server answers pulses with the same run and counts what it evicts",
+		"the same server answers heartbeats with the same run and counts what it evicts",
 	},
 }, {
 	mistake: "tells the time in units of its own",
 	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.Time = time.Unix(0, time.Now().UnixMilli()) }),
 	caught: []string{
-		"a pulse tells the time of the store",
+		"a heartbeat tells the time of the store",
 	},
 }, {
-	mistake: "tells of a doubt only who had it",
+	mistake: "tells of a suspected loss only who had it",
 	change: func(s *reference) {
 		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := pulse(s, p)
@@ -139,10 +139,10 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of an application is told since when its records are in doubt",
+		"every node of an application is told since when its records may be lost",
 	},
 }, {
-	mistake: "tells of a doubt whoever asks",
+	mistake: "tells of a suspected loss whoever asks",
 	change: func(s *reference) {
 		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := pulse(s, p)
@@ -151,16 +151,16 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of an application is told since when its records are in doubt",
+		"every node of an application is told since when its records may be lost",
 	},
 }, {
-	mistake: "doubts anew with each pulse",
+	mistake: "doubts anew with each heartbeat",
 	change:  beating(func(b *store.HeartbeatReply, _ store.Heartbeat) { b.SinceLossSuspected = min(b.SinceLossSuspected, 0) }),
 	caught: []string{
-		"every node of an application is told since when its records are in doubt",
+		"every node of an application is told since when its records may be lost",
 	},
 }, {
-	mistake: "remembers the first doubt only",
+	mistake: "remembers the first suspected loss only",
 	change: func(s *reference) {
 		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			_, known := s.doubts[p.Application]
@@ -169,6 +169,6 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"a later doubt takes the place of an earlier one",
+		"a later suspected loss takes the place of an earlier one",
 	},
 }}

@@ -17,22 +17,22 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if r.Absent(now) {
 		return store.Record{}, store.ErrNoRecord
 	}
-	return r.shown(now), nil
+	return r.view(now), nil
 }
 
 // LookUp tells which keys are done.
-func (s *Store) LookUp(ctx context.Context, questions []store.DoneQuery) {
+func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	for i := range questions {
-		q := &questions[i]
-		q.ExpiresIn, q.Err = 0, check(ctx, "know", q.Validate())
+	for i := range queries {
+		q := &queries[i]
+		q.ExpiresIn, q.Err = 0, check(ctx, "look up", q.Validate())
 		if q.Err != nil {
 			continue
 		}
 		if r := s.records.byKey[q.Key.Bounded()]; r != nil {
-			q.ExpiresIn = r.Known(now)
+			q.ExpiresIn = r.DoneFor(now)
 		}
 	}
 }
@@ -55,9 +55,9 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	return nil
 }
 
-// shown is the record as people see it.
-func (r *record) shown(now int64) store.Record {
-	v := r.Shown(now)
+// view returns the record with its key, as Get and Scan show it.
+func (r *record) view(now int64) store.Record {
+	v := r.View(now)
 	v.Key, v.Hashed = r.key.Unbounded()
 	return v
 }

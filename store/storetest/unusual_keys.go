@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// hostileKeys are keys that a store may garble when it shows them.
-func (x *trial) hostileKeys() []store.Key {
+// unusualKeys returns keys with separators, odd bytes and extreme lengths, which a store could garble in Get or Scan.
+func (x *tester) unusualKeys() []store.Key {
 	var keys []store.Key
 	longest := x.h.MaxPart
 	for _, part := range []string{
@@ -23,8 +23,8 @@ func (x *trial) hostileKeys() []store.Key {
 	return keys
 }
 
-// shown is the key that a record of k must show.
-func (x *trial) shown(k store.Key) (seen store.Key, hashed bool) {
+// displayedKey returns a key as Get and Scan must show it: with each part that is too long replaced by its digest.
+func (x *tester) displayedKey(k store.Key) (seen store.Key, hashed bool) {
 	seen, bounded := k, k.Bounded()
 	for part, digest := range map[*string]string{
 		&seen.Application: bounded.Application, &seen.Topic: bounded.Topic, &seen.Tag: bounded.Tag, &seen.ID: bounded.ID,

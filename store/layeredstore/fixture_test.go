@@ -31,9 +31,9 @@ func (x *index) Claim(ctx context.Context, claims []store.Claim) {
 	x.Store.Claim(ctx, claims)
 }
 
-func (x *index) LookUp(ctx context.Context, questions []store.DoneQuery) {
-	x.reads.Add(int64(len(questions)))
-	x.Store.LookUp(ctx, questions)
+func (x *index) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	x.reads.Add(int64(len(queries)))
+	x.Store.LookUp(ctx, queries)
 }
 
 func (x *index) Transact(ctx context.Context, r store.TxRequest,
@@ -67,20 +67,20 @@ type front struct {
 
 var errFront = &store.Error{Driver: "front", Op: "know", Class: store.NotApplied, Err: errors.New("down")}
 
-func (f *front) LookUp(ctx context.Context, questions []store.DoneQuery) {
-	f.asked.Add(int64(len(questions)))
+func (f *front) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	f.asked.Add(int64(len(queries)))
 	if f.silent {
 		<-ctx.Done()
 	}
 	if f.silent || f.fails != nil && f.fails() {
-		for i := range questions {
-			questions[i].ExpiresIn, questions[i].Err = time.Hour, errFront // an answer that must not count
+		for i := range queries {
+			queries[i].ExpiresIn, queries[i].Err = time.Hour, errFront // an answer that must not count
 		}
 		return
 	}
-	if f.cacheStore.LookUp(ctx, questions); f.forgets {
-		for i := range questions {
-			questions[i].ExpiresIn = 0
+	if f.cacheStore.LookUp(ctx, queries); f.forgets {
+		for i := range queries {
+			queries[i].ExpiresIn = 0
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 var wrongParks = []wrong{{
-	mistake: "lets copies move the end of parked",
+	mistake: "lets copies move the end of dead-lettered",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			v, err := claim(rec, r)
@@ -18,10 +18,10 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"a key that its owner parked is free again when its keep ends",
+		"a key that its owner dead-lettered is free again when its retention ends",
 	},
 }, {
-	mistake: "lets the owner of a parked key claim it",
+	mistake: "lets the owner of a dead-lettered key claim it",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == parked && rec.token == r.Owner {
@@ -31,32 +31,32 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"the owner parks its key for every token",
-		"a key that was parked for one message is granted to another, as the next attempt and with no run on record",
+		"the owner dead-letters its key for every owner ID",
+		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
 	},
 }, {
-	mistake: "refuses a repeated park",
+	mistake: "refuses a repeated dead letter",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, retention time.Duration) error {
 			if rec.state == parked {
 				return store.ErrNotOwner
 			}
-			return park(rec, t, keep)
+			return park(rec, t, retention)
 		}
 	},
 	caught: []string{
-		"a repeated park is accepted",
+		"a repeated dead letter is accepted",
 	},
 }, {
-	mistake: "parks for ever when the owner parks",
+	mistake: "dead-letters for ever when the owner dead-letters",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, retention time.Duration) error {
 			return park(rec, t, store.MaxDuration)
 		}
 	},
 	caught: []string{
-		"a key that its owner parked is free again when its keep ends",
-		"get shows what was parked and until when",
+		"a key that its owner dead-lettered is free again when its retention ends",
+		"get shows what was dead-lettered and until when",
 		"get finds no record where there is none, or only an expired one",
 		"get changes nothing",
 		"there is nothing to forget where there is no record, or only an expired one",
@@ -67,34 +67,34 @@ var wrongParks = []wrong{{
 		"a sweep removes no more than its limit and counts what it removed",
 	},
 }, {
-	mistake: "parks for anybody",
+	mistake: "dead-letters for anybody",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, retention time.Duration) error {
 			if rec.state == inFlight {
 				t = rec.token
 			}
-			return park(rec, t, keep)
+			return park(rec, t, retention)
 		}
 	},
 	caught: []string{
-		"a park by anyone but the owner changes nothing",
+		"a dead letter by anyone but the owner changes nothing",
 	},
 }, {
-	mistake: "parks what is done",
+	mistake: "dead-letters what is done",
 	change: func(s *reference) {
-		s.park = func(rec *record, t store.Owner, keep time.Duration) error {
+		s.park = func(rec *record, t store.Owner, retention time.Duration) error {
 			if rec.state == done {
-				rec.become(parked, keep)
+				rec.become(parked, retention)
 				return store.ErrNotOwner
 			}
-			return park(rec, t, keep)
+			return park(rec, t, retention)
 		}
 	},
 	caught: []string{
-		"a park by anyone but the owner changes nothing",
+		"a dead letter by anyone but the owner changes nothing",
 	},
 }, {
-	mistake: "releases parked keys to their owner",
+	mistake: "releases dead-lettered keys to their owner",
 	change: func(s *reference) {
 		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == parked && rec.token == t {
@@ -104,10 +104,10 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"a parked key is not its owner's any more",
+		"a dead-lettered key is not its owner's any more",
 	},
 }, {
-	mistake: "parks a key for every message",
+	mistake: "dead-letters a key for every message",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			if rec.state == parked {
@@ -117,11 +117,11 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"a key that was parked for one message is granted to another, as the next attempt and with no run on record",
-		"a parked key that lost its expiry stays parked and is given one",
+		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
+		"a dead-lettered key that lost its expiry stays dead-lettered and is given one",
 	},
 }, {
-	mistake: "holds the runs of a parked message against the next",
+	mistake: "holds the runs of a dead-lettered message against the next",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
 			before := rec.runs
@@ -133,6 +133,6 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"a key that was parked for one message is granted to another, as the next attempt and with no run on record",
+		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
 	},
 }}

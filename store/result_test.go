@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestEveryAnswerHasItsWord(t *testing.T) {
+func TestStringOfEveryEnum(t *testing.T) {
 	for _, c := range []struct {
 		answer fmt.Stringer
 		want   string

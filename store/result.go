@@ -9,7 +9,7 @@ import (
 // value that you do not know, as "deliver again".
 type State uint8
 
-// The states a claim can answer.
+// The states that a claim can answer.
 const (
 	Claimed      State = iota + 1 // the caller owns the key and may run it
 	Busy                          // another owner's lease is running
@@ -21,13 +21,13 @@ const (
 var stateNames = [...]string{"invalid", "claimed", "busy", "done", "dead-lettered", "corrupt"}
 
 // String is the state's name in lower case, "invalid" for the zero State.
-func (s State) String() string { return name(stateNames[:], uint8(s), "State") }
+func (s State) String() string { return enumName(stateNames[:], uint8(s), "State") }
 
 // ClaimResult is the answer to a claim, with its details.
 type ClaimResult struct {
 	State          State
-	LeaseLeft      time.Duration // Busy: the other owner's remaining lease, by the store's clock; see also Claim.NoTakeOver
-	Attempt        int           // Claimed: the number of this attempt; above 1, an earlier one may have run without completing
+	LeaseLeft      time.Duration // Busy: the other owner's remaining lease; see also Claim.NoTakeOver
+	Attempt        int           // Claimed: the number of this attempt; above 1, an earlier one may have run
 	Runs           int           // Claimed: how many earlier attempts were released after a run
 	ExpiryRestored bool          // the record had lost its expiry and was given a new one
 }
@@ -39,17 +39,19 @@ type CompleteResult uint8
 const (
 	Completed        CompleteResult = iota + 1 // the caller's own claim, or a repeat of the same complete
 	CompletedByOther                           // somebody else had completed the key
-	Late                                       // the claim had been released, parked or taken over meanwhile
+	Late                                       // the claim had been released, dead-lettered or taken over meanwhile
 	Recreated                                  // the record had gone
 	Repaired                                   // the record could not be read
 )
 
 var completionNames = [...]string{"invalid", "completed", "completed by other", "late", "recreated", "repaired"}
 
-// String is the completion's name in lower case, "invalid" for the zero value.
-func (c CompleteResult) String() string { return name(completionNames[:], uint8(c), "CompleteResult") }
+// String is the result's name in lower case, "invalid" for the zero value.
+func (c CompleteResult) String() string {
+	return enumName(completionNames[:], uint8(c), "CompleteResult")
+}
 
-func name(names []string, i uint8, kind string) string {
+func enumName(names []string, i uint8, kind string) string {
 	if int(i) < len(names) {
 		return names[i]
 	}

@@ -23,8 +23,8 @@ func (s *reference) Get(ctx context.Context, k store.Key) (r store.Record, err e
 	return r, err
 }
 
-func (s *reference) LookUp(ctx context.Context, questions []store.DoneQuery) {
-	s.knowAll(questions, func(q *store.DoneQuery) {
+func (s *reference) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	s.knowAll(queries, func(q *store.DoneQuery) {
 		q.ExpiresIn = 0
 		if q.Err = s.check(ctx, q.Validate()); q.Err != nil {
 			return
@@ -41,7 +41,7 @@ func know(rec *record) time.Duration {
 	case rec.state != done || rec.expired():
 		return 0
 	case rec.expires.IsZero():
-		return rec.keep
+		return rec.retention
 	}
 	return time.Until(rec.expires)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// doubt is when the index may have lost records last.
-type doubt struct{ latest atomic.Pointer[time.Time] }
+// suspectedLoss holds the latest time at which the index may have lost records.
+type suspectedLoss struct{ latest atomic.Pointer[time.Time] }
 
-func (d *doubt) note(at time.Time) {
+func (d *suspectedLoss) record(at time.Time) {
 	for {
 		known := d.latest.Load()
 		if known != nil && !known.Before(at) || d.latest.CompareAndSwap(known, &at) {
@@ -20,8 +20,8 @@ func (d *doubt) note(at time.Time) {
 	}
 }
 
-// within reports whether that was less than t ago.
-func (d *doubt) within(t time.Duration) bool {
+// within reports whether a loss was suspected less than the given duration ago.
+func (d *suspectedLoss) within(t time.Duration) bool {
 	at := d.latest.Load()
 	return at != nil && time.Since(*at) < t
 }
@@ -30,12 +30,12 @@ func (d *doubt) within(t time.Duration) bool {
 // records, Transact stops trusting the cache.
 func (s *Store) Heartbeat(ctx context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if h.LossSuspected {
-		s.recent.doubt.note(time.Now())
+		s.cache.loss.record(time.Now())
 	}
 	replies, err := s.index.Heartbeat(ctx, h)
 	for _, r := range replies {
 		if r.SinceLossSuspected >= 0 {
-			s.recent.doubt.note(time.Now().Add(-r.SinceLossSuspected))
+			s.cache.loss.record(time.Now().Add(-r.SinceLossSuspected))
 		}
 	}
 	return replies, err

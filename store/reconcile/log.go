@@ -8,25 +8,24 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// leave counts and logs a record that stays as it is.
-func (p *pass) leave(ctx context.Context, rec *store.Record, counter *int64, reason error) {
+// reportUnresolved counts and logs a key that the reconciler could neither complete nor retry.
+func (p *pass) reportUnresolved(ctx context.Context, rec *store.Record, counter *int64, reason error) {
 	*counter++
-	n := p.known.of(rec, p.options.Lease)
+	n := p.known.historyOf(rec, p.options.Lease)
 	age := time.Since(n.since)
 	p.stats.Oldest = max(p.stats.Oldest, age)
 	level := slog.LevelWarn
-	if n.told {
+	if n.warned {
 		level = slog.LevelDebug
 	}
-	n.told = true
-	p.options.Logger.LogAttrs(ctx, level, "reconcile: a key stays unfinished",
+	n.warned = true
+	p.options.Logger.LogAttrs(ctx, level, "reconcile: a key is still not done",
 		slog.String("key", rec.Key.String()), slog.Duration("age", age), slog.Int("attempts", rec.Attempt),
 		slog.Any("reason", reason))
 }
 
-// tell logs a pass that found something, an error that the pass before did not
-// have, and the end of errors.
-func (r *Reconciler) tell(ctx context.Context, before, s Stats) {
+// logPass logs the counts of a pass that found overdue claims. It also logs a new error, and the end of errors.
+func (r *Reconciler) logPass(ctx context.Context, before, s Stats) {
 	if s.Found > 0 {
 		level := slog.LevelInfo
 		if s.Unknown+s.GivenUp > 0 {
@@ -56,6 +55,6 @@ func (r *Reconciler) Gauges() []store.Gauge {
 	return []store.Gauge{
 		{Name: "reconcile_repaired_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
 		{Name: "reconcile_failures_total", Help: "Failures of the reconciler.", Value: float64(s.Failed)},
-		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest claim left unfinished.", Value: s.Oldest.Seconds()},
+		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest claim that is still not done.", Value: s.Oldest.Seconds()},
 	}
 }

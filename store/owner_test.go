@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestNewTokensAreNeverZeroOrEqual(t *testing.T) {
+func TestNewOwnersAreNeverZeroOrEqual(t *testing.T) {
 	seen := make(map[store.Owner]bool)
 	for range 1000 {
 		token := store.NewOwner()
@@ -18,7 +18,7 @@ func TestNewTokensAreNeverZeroOrEqual(t *testing.T) {
 	}
 }
 
-func TestAKeyIsParkedForOneMessageOrForAll(t *testing.T) {
+func TestAKeyIsDeadForOneMessageOrForAll(t *testing.T) {
 	a, again, b := store.NewOwner().For(1), store.NewOwner().For(1), store.NewOwner().For(2)
 	plain, other := store.NewOwner(), store.NewOwner().For(0)
 	for _, c := range []struct {
@@ -34,7 +34,7 @@ func TestAKeyIsParkedForOneMessageOrForAll(t *testing.T) {
 	}
 }
 
-func TestParseTokenRefusesWhatStringDoesNotWrite(t *testing.T) {
+func TestParseOwnerRefusesWhatStringDoesNotWrite(t *testing.T) {
 	good := strings.Repeat("0f", 16)
 	if token, err := store.ParseOwner(good); err != nil || token.String() != good {
 		t.Errorf("ParseOwner(%q): got %v, %v", good, token, err)
@@ -65,7 +65,7 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-func TestTokensOfOneNodeDifferAndNameIt(t *testing.T) {
+func TestOwnersOfOneNodeDifferAndNameIt(t *testing.T) {
 	t.Parallel()
 	first, seen := store.Owner{1, 2, 3, 0xff, 0xff, 0xff, 0xff, 0xfe}.For(7), map[store.Owner]bool{}
 	for _, n := range []uint64{0, 1, 2, 3, 1 << 32, 1<<40 - 1} {

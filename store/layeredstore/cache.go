@@ -1,0 +1,239 @@
+package layeredstore
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+)
+
+const (
+	lookUpTimeout = 100 * time.Millisecond // limits one lookup in the cache
+	minBypass     = 10 * time.Millisecond  // how long the cache is bypassed after a failure; doubles each time
+	maxBypass     = time.Second            // the longest that the cache is bypassed
+
+	maxWriteDelay = time.Second           // a done key reaches the cache within this time, or never
+	writeLinger   = 10 * time.Millisecond // how long writes to the cache are collected into one batch
+	maxQueued     = 4096                  // further writes are dropped while this many are queued
+)
+
+// cache wraps the store that caches done keys. It bypasses that store after failures, and writes to it in batches.
+type cache struct {
+	layer      store.Store
+	inspector  store.Inspector
+	index      store.Inspector
+	instant    bool // the layer answers from memory
+	retention  time.Duration
+	writeDelay time.Duration // maxWriteDelay, except in tests
+	sampler    sampler
+	loss       suspectedLoss
+
+	start       time.Time    // the origin of bypassUntil, which has to be a number to be atomic
+	bypassUntil atomic.Int64 // nanoseconds after start until which the cache is bypassed
+	bypass      atomic.Int64 // the length of the latest bypass; 0 if the cache has answered since
+
+	asked, known, failures atomic.Uint64 // for Stats
+
+	background batcher.Tasks
+	mu         sync.Mutex // guards the fields below
+	queued     []doneKey
+	flushing   bool // a goroutine is writing the queued keys
+}
+
+// doneKey is a key that the index has recorded as done, on its way to the cache.
+type doneKey struct {
+	key     store.Key
+	owner   store.Owner
+	since   time.Time // when the index recorded the key, or earlier
+	expires time.Time // when the index's record expires, or earlier; zero if not known yet
+}
+
+// doneWithUnknownExpiry is for a key that the index answered with Done. That answer does not include the expiry.
+func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{key: k, owner: t} }
+
+func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
+	_, instant := layer.(interface{ Instant() })
+	return &cache{layer: layer, inspector: inspector, index: index, instant: instant, retention: retention, writeDelay: maxWriteDelay, start: time.Now()}
+}
+
+// cacheKey returns the key under which the cache stores a key. Its application has a suffix, so that it never
+// collides with the records of a consumer that uses the same Redis. The key is bounded first, so that a key known
+// only by its digests gets the same cache key.
+func cacheKey(k store.Key) store.Key {
+	k = k.Bounded()
+	k.Application += "#recent"
+	return k
+}
+
+// lookUp asks the cache which keys are done, and returns how many are. A key that the cache cannot answer counts as
+// not done.
+func (r *cache) lookUp(ctx context.Context, queries []store.DoneQuery) (done int) {
+	if len(queries) == 0 || r.bypassed() {
+		return 0
+	}
+	asked := ctx
+	if !r.instant {
+		var cancel context.CancelFunc
+		asked, cancel = context.WithTimeout(ctx, lookUpTimeout)
+		defer cancel()
+	}
+	named := make([]store.DoneQuery, len(queries))
+	for i := range queries {
+		named[i].Key = cacheKey(queries[i].Key)
+	}
+	r.inspector.LookUp(asked, named)
+	failures := 0
+	for i := range named {
+		q := &queries[i]
+		if named[i].Err != nil {
+			if ctx.Err() == nil {
+				failures++
+			}
+			continue
+		}
+		q.ExpiresIn = named[i].ExpiresIn
+		if q.ExpiresIn > 0 {
+			done++
+		}
+		r.sampler.count(&q.Key, q.ExpiresIn > 0)
+	}
+	r.asked.Add(uint64(len(queries)))
+	r.known.Add(uint64(done))
+	switch {
+	case failures > 0:
+		r.failures.Add(uint64(failures))
+		r.backOff()
+	case r.bypass.Load() != 0:
+		r.bypass.Store(0)
+	}
+	return done
+}
+
+func (r *cache) bypassed() bool { return int64(time.Since(r.start)) < r.bypassUntil.Load() }
+
+// backOff bypasses the cache for a while after a failure. The first bypass is short, so that one slow answer costs
+// little.
+func (r *cache) backOff() {
+	until := r.bypassUntil.Load()
+	if now := int64(time.Since(r.start)); now >= until { // otherwise another failure has started a bypass already
+		pause := min(max(2*r.bypass.Load(), int64(minBypass)), int64(maxBypass))
+		if r.bypassUntil.CompareAndSwap(until, now+pause) {
+			r.bypass.Store(pause)
+		}
+	}
+}
+
+// add writes a done key to the cache: at once if the cache is in memory, otherwise in the background. It never
+// blocks.
+func (r *cache) add(n doneKey) {
+	if !r.sampler.shouldLookUp(&n.key) {
+		return
+	}
+	if r.instant && !n.expires.IsZero() {
+		r.write([]doneKey{n})
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.queued) >= maxQueued {
+		return
+	}
+	r.queued = append(r.queued, n)
+	if !r.flushing {
+		r.flushing = true
+		r.background.Go(r.flushLoop)
+	}
+}
+
+// flushLoop writes the queued keys to the cache in batches, until the queue is empty.
+func (r *cache) flushLoop() {
+	for {
+		time.Sleep(writeLinger)
+		r.mu.Lock()
+		all := r.queued
+		r.queued, r.flushing = nil, len(all) > 0
+		r.mu.Unlock()
+		if len(all) == 0 {
+			return
+		}
+		r.fillExpiries(all)
+		r.write(all)
+	}
+}
+
+// fillExpiries asks the index for the expiry of the keys that do not have one yet.
+func (r *cache) fillExpiries(all []doneKey) {
+	var queries []store.DoneQuery
+	for _, n := range all {
+		if n.expires.IsZero() {
+			queries = append(queries, store.DoneQuery{Key: n.key})
+		}
+	}
+	if len(queries) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), r.writeDelay/4)
+	defer cancel()
+	began := time.Now()
+	r.index.LookUp(ctx, queries)
+	for i := range all {
+		if n := &all[i]; n.expires.IsZero() {
+			n.since, n.expires = began, began.Add(queries[0].ExpiresIn) // ExpiresIn is 0 after an error, so the key is not cached
+			queries = queries[1:]
+		}
+	}
+}
+
+// write stores done keys in the cache, except those that have waited too long or expire soon. It ignores errors,
+// because a key that is missing from the cache only costs a statement in the index.
+func (r *cache) write(all []doneKey) {
+	settlements, sending := make([]store.Settlement, 0, len(all)), r.writeDelay/4
+	for _, n := range all {
+		// Use half of the record's remaining time, so that even a delayed cache entry expires before the record.
+		retention := min(r.retention, time.Until(n.expires)/2)
+		if time.Since(n.since) < r.writeDelay-sending && retention >= r.writeDelay {
+			settlements = append(settlements, store.Settlement{
+				Key: cacheKey(n.key), Owner: n.owner, End: store.Complete, Retention: retention,
+			})
+		}
+	}
+	if len(settlements) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), sending)
+	defer cancel()
+	r.layer.Settle(ctx, settlements)
+}
+
+// forget removes a key from the cache. It first waits until no process can still have a write of that key in flight.
+func (r *cache) forget(ctx context.Context, k store.Key) error {
+	late := time.NewTimer(r.writeDelay)
+	defer late.Stop()
+	select {
+	case <-late.C:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return r.inspector.Forget(ctx, cacheKey(k))
+}
+
+// noCache stands in for the cache when the Store has only a filter. It remembers nothing.
+type noCache struct {
+	store.Store
+	store.Inspector
+}
+
+func (noCache) Instant() {}
+
+func (noCache) Settle(context.Context, []store.Settlement) {}
+
+func (noCache) LookUp(_ context.Context, queries []store.DoneQuery) {
+	for i := range queries {
+		queries[i].ExpiresIn, queries[i].Err = 0, nil
+	}
+}
+
+func (noCache) Forget(context.Context, store.Key) error { return store.ErrNoRecord }

@@ -1,0 +1,54 @@
+package layeredstore
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	sampleEvery = 32 // one key in this many belongs to the sample
+	minHitRatio = 10 // lookups pay off while at least one in this many sampled keys is done
+	decideAfter = 64 // how many sampled keys are counted before lookups are turned off
+)
+
+// sampler turns lookups off while they rarely find a done key. It keeps looking up a sample of the keys, to notice
+// when lookups pay off again. The zero value looks up every key.
+type sampler struct {
+	sampled atomic.Bool // only keys of the sample are looked up
+
+	mu          sync.Mutex // guards the fields below
+	asked, done int        // sampled keys that were looked up, and found done, since the last decision
+}
+
+// inSample reports whether a key belongs to the sample. All processes choose the same keys, so that one process finds
+// the sampled keys that another has cached.
+func inSample(k *store.Key) bool {
+	h := uint32(2166136261) // FNV-1a
+	for i := range len(k.ID) {
+		h = (h ^ uint32(k.ID[i])) * 16777619
+	}
+	return (h^h>>16)%sampleEvery == 0
+}
+
+// shouldLookUp reports whether a key should be looked up.
+func (w *sampler) shouldLookUp(k *store.Key) bool { return !w.sampled.Load() || inSample(k) }
+
+// count records the result of a lookup. Only sampled keys count, because other keys may be missing from the cache
+// just because they were never written to it.
+func (w *sampler) count(k *store.Key, done bool) {
+	if !inSample(k) {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.asked++
+	if done {
+		w.done++
+	}
+	if pays := w.done*minHitRatio >= decideAfter; pays || w.asked == decideAfter {
+		w.sampled.Store(!pays)
+		w.asked, w.done = 0, 0
+	}
+}

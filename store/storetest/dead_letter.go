@@ -1,0 +1,93 @@
+package storetest
+
+import (
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var deadLetterCases = []Case{{
+	Name: "the owner dead-letters its key for every owner ID",
+	Why:  "a message that can never succeed would take up every retry",
+	run: func(x *tester) {
+		k, a := x.key("dead letter"), store.NewOwner()
+		x.wantClaimed(x.request(k, a))
+		x.deadLetter(k, a, long, nil)
+		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)
+		x.wantState(x.request(k, a), store.DeadLettered)
+	},
+}, {
+	Name: "a repeated dead letter is accepted",
+	Rule: 2,
+	Why:  "a dead letter whose reply was lost is repeated",
+	run: func(x *tester) {
+		k, a := x.key("dead letter twice"), store.NewOwner()
+		x.wantClaimed(x.request(k, a))
+		x.deadLetter(k, a, long, nil)
+		x.deadLetter(k, a, long, nil)
+		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)
+	},
+}, {
+	Name: "a key that its owner dead-lettered is free again when its retention ends",
+	Why:  "without an end, dead-lettered records fill the store and block keys whose problem is solved",
+	run: func(x *tester) {
+		k, a, retention := x.key("dead letter ends"), store.NewOwner(), 2*x.h.Unit
+		x.wantClaimed(x.request(k, a))
+		from := time.Now()
+		x.deadLetter(k, a, retention, nil)
+		x.wantClaimedAfter(store.DeadLettered, x.request(k, store.NewOwner()))
+		x.wantElapsed(from, retention)
+	},
+}, {
+	Name: "a dead letter by anyone but the owner changes nothing",
+	Rule: 5,
+	Why:  "an earlier owner would stop the key that another one is processing",
+	run: func(x *tester) {
+		k, a, b := x.key("dead letter refused"), store.NewOwner(), store.NewOwner()
+		x.deadLetter(k, a, long, store.ErrNotOwner)
+		x.wantClaimed(x.shortClaim(k, a))
+		x.takeOver(x.request(k, b))
+		x.deadLetter(k, a, long, store.ErrNotOwner)
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
+		x.complete(k, b, long, store.Completed)
+		x.deadLetter(k, b, long, store.ErrNotOwner)
+		x.wantState(x.request(k, store.NewOwner()), store.Done)
+	},
+}, {
+	Name: "a dead-lettered key is not its owner's any more",
+	Rule: 5,
+	Why:  "a later release would make the message run again",
+	run: func(x *tester) {
+		k, a := x.key("dead letter ended"), store.NewOwner()
+		x.wantClaimed(x.request(k, a))
+		x.deadLetter(k, a, long, nil)
+		x.release(k, a, true, store.ErrNotOwner)
+		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)
+	},
+}, {
+	Name: "a key that was dead-lettered for one message is granted to another, as the next attempt and " +
+		"with no run on record",
+	Why: "a dead letter that somebody sends again after fixing the problem would never run",
+	run: func(x *tester) {
+		k, a := x.key("sent again"), store.NewOwner().For(1)
+		x.wantClaimed(x.request(k, a))
+		x.release(k, a, true, nil)
+		b := store.NewOwner().For(1)
+		x.wantClaimed(x.request(k, b))
+		x.deadLetter(k, b, long, nil)
+		for _, copied := range []store.Owner{store.NewOwner().For(1), b} {
+			x.wantState(x.request(k, copied), store.DeadLettered)
+		}
+		c := store.NewOwner().For(2)
+		x.wantAttemptAndRuns(x.request(k, c), 3, 0)
+		x.wantState(x.request(k, store.NewOwner().For(1)), store.Busy)
+		x.release(k, c, true, nil)
+		x.wantAttemptAndRuns(x.request(k, store.NewOwner().For(2)), 4, 1)
+	},
+}}
+
+// claimAndDeadLetter claims a key and then dead-letters it as the same owner.
+func (x *tester) claimAndDeadLetter(k store.Key, a store.Owner, retention time.Duration) {
+	x.wantClaimed(x.request(k, a))
+	x.deadLetter(k, a, retention, nil)
+}

@@ -1,0 +1,95 @@
+package storetest
+
+import (
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var fencingTokenCases = []Case{{
+	Name: "fencing tokens of one owner rise, also when it claims again",
+	Why:  "a database that has seen a number refuses every lower one, even from the current owner",
+	run: func(x *tester) {
+		k, a := x.key("owner"), store.NewOwner()
+		x.wantClaimed(x.request(k, a))
+		var last int64
+		for range 10 {
+			last = x.wantHigherToken(k, a, last)
+		}
+		x.wantClaimed(x.request(k, a))
+		x.wantHigherToken(k, a, last)
+	},
+}, {
+	Name: "fencing tokens rise over a release and over a take-over",
+	Why:  "a database would accept the writes of an earlier owner",
+	run: func(x *tester) {
+		k, a, b, c := x.key("owners"), store.NewOwner(), store.NewOwner(), store.NewOwner()
+		x.wantClaimed(x.request(k, a))
+		last := x.wantHigherToken(k, a, 0)
+		last = x.wantHigherToken(k, a, last)
+		x.release(k, a, true, nil)
+		x.wantClaimed(x.shortClaim(k, b))
+		last = x.wantHigherToken(k, b, last)
+		x.takeOver(x.request(k, c))
+		x.wantHigherToken(k, c, last)
+	},
+}, {
+	Name: "fencing tokens rise although the record was forgotten",
+	Why:  "a database would refuse the writes of the only owner",
+	run: func(x *tester) {
+		k, a, b := x.key("forgotten"), store.NewOwner(), store.NewOwner()
+		r := x.request(k, a)
+		r.AttemptRetention = x.h.Unit
+		x.wantClaimed(r)
+		last := x.wantHigherToken(k, a, 0)
+		x.release(k, a, true, nil)
+		x.wait(2 * x.h.Unit)
+		x.wantClaimed(x.request(k, b))
+		x.wantHigherToken(k, b, last)
+	},
+}, {
+	Name: "only the owner gets a fencing token",
+	Rule: 5,
+	Why:  "an earlier owner would get a higher number than the current one",
+	run: func(x *tester) {
+		k, a, b := x.key("owner only"), store.NewOwner(), store.NewOwner()
+		x.wantNoFencingToken(k, a)
+		x.wantClaimed(x.request(k, a))
+		x.wantNoFencingToken(k, b)
+		x.release(k, a, true, nil)
+		x.wantNoFencingToken(k, a)
+		x.wantClaimed(x.request(k, b))
+		x.wantNoFencingToken(k, a)
+		x.complete(k, b, long, store.Completed)
+		x.wantNoFencingToken(k, b)
+	},
+}, {
+	Name: "getting a fencing token does not move the lease",
+	Why:  "a handler that hangs but asks for numbers would never lose its claim",
+	run: func(x *tester) {
+		k, a := x.key("lease"), store.NewOwner()
+		from := time.Now()
+		x.wantClaimed(x.request(k, a))
+		to := time.Now()
+		x.wait(x.h.Unit)
+		x.wantHigherToken(k, a, 0)
+		x.wantLeaseLeft(k, long, from, to)
+	},
+}}
+
+// wantHigherToken asks for a fencing token and checks that it is higher than the previous one.
+func (x *tester) wantHigherToken(k store.Key, t store.Owner, last int64) int64 {
+	n := x.fencingToken(k, t)
+	if n <= last {
+		x.failf("fencing token: got %d after %d, want a higher one", n, last)
+	}
+	return n
+}
+
+func (x *tester) wantNoFencingToken(k store.Key, t store.Owner) {
+	if x.err != nil {
+		return
+	}
+	_, err := x.one.FencingToken(x.ctx, k, t)
+	x.wantError("fencing token", err, store.ErrNotOwner)
+}

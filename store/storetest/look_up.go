@@ -1,0 +1,141 @@
+package storetest
+
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var lookUpCases = []Case{{
+	Name:  "look-up tells which keys are done and for how long, each in its place",
+	Why:   "a message would be skipped whose work is not done, or because of another message's answer",
+	needs: needInspector,
+	run: func(x *tester) {
+		running := x.key("running")
+		x.wantClaimed(x.request(running, store.NewOwner()))
+		all := []wantRecord{
+			x.makeDone(x.key("done")), {Record: store.Record{Key: running}}, x.makeDead(x.key("dead-lettered")),
+			{Record: store.Record{Key: x.key("absent")}}, x.makeDone(x.key("done, too")),
+		}
+		x.wait(x.h.Unit)
+		x.wantLookUps(all)
+	},
+}, {
+	Name:  "look-up changes nothing",
+	Why:   "asking would lengthen the life of a record",
+	needs: needInspector,
+	run: func(x *tester) {
+		all := []wantRecord{x.makeDone(x.key("done"))}
+		for range 3 {
+			x.wantLookUps(all)
+			x.wait(x.h.Unit)
+		}
+	},
+}, {
+	Name:  "look-up calls no expired key done",
+	Rule:  4,
+	Why:   "a key that may run again would be skipped",
+	needs: needInspector,
+	run: func(x *tester) {
+		for _, k := range x.makeExpired() {
+			x.wantNotDone(k)
+		}
+	},
+}, {
+	Name:  "look-up calls a done key that lost its expiry done for no longer than its retention",
+	Rule:  7,
+	Why:   "whoever remembers the answer would skip the key for ever, or run it again",
+	needs: needInspector | needPersist,
+	run: func(x *tester) {
+		k := x.makeDone(x.key("done")).Key
+		x.runHook("Persist", x.h.Persist, k)
+		if q := x.lookUp(store.DoneQuery{Key: k})[0]; x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long) {
+			x.failf("look-up: got %v, %v, want up to %v", q.ExpiresIn, q.Err, 3*long)
+		}
+	},
+}, {
+	Name:  "look-up tells keys apart byte for byte",
+	Rule:  8,
+	Why:   "a message would be skipped because a similar one is done",
+	needs: needInspector,
+	run: func(x *tester) {
+		k := x.makeDone(x.key("a")).Key
+		for _, change := range []func(*store.Key){
+			func(k *store.Key) { k.Application += "2" }, func(k *store.Key) { k.Topic = "refunds" },
+			func(k *store.Key) { k.Tag = "" }, func(k *store.Key) { k.ID = "A" }, func(k *store.Key) { k.ID = "a " },
+		} {
+			other := k
+			change(&other)
+			x.wantNotDone(other)
+		}
+		for _, k := range x.unusualKeys() {
+			if x.wantLookUps([]wantRecord{x.makeDone(k)}); x.err != nil {
+				x.failedAt(k)
+				return
+			}
+		}
+	},
+}, {
+	Name:  "look-up refuses an invalid key alone and leaves no earlier answer beside an error",
+	Rule:  9,
+	Why:   "a message would be skipped because of the answer to an earlier one",
+	needs: needInspector,
+	run: func(x *tester) {
+		done := x.makeDone(x.key("done")).Key
+		for what, k := range invalidKeys(done) {
+			got := x.lookUp(store.DoneQuery{Key: done}, store.DoneQuery{Key: k, ExpiresIn: long}, store.DoneQuery{Key: done})
+			x.wantError("look-up with "+what, got[1].Err, store.ErrInvalid)
+			if x.err == nil && (got[0].ExpiresIn <= 0 || got[1].ExpiresIn != 0 || got[2].ExpiresIn <= 0) {
+				x.failf("look-up with %s between two done keys: got %v, %v, %v", what, got[0].ExpiresIn, got[1].ExpiresIn, got[2].ExpiresIn)
+			}
+		}
+	},
+}, {
+	Name:  "a look-up whose context has ended is an error and no answer",
+	Rule:  9,
+	Why:   "a store that is down would look like one that knows nothing",
+	needs: needInspector,
+	run: func(x *tester) {
+		queries := []store.DoneQuery{{Key: x.makeDone(x.key("done")).Key}}
+		ctx, cancel := context.WithCancel(x.ctx)
+		cancel()
+		x.store.(store.Inspector).LookUp(ctx, queries)
+		if q := queries[0]; x.err == nil && (q.Err == nil || q.ExpiresIn != 0) {
+			x.failf("look-up with a context that has ended: got %v, %v, want an error alone", q.ExpiresIn, q.Err)
+		}
+	},
+}}
+
+func (x *tester) lookUp(queries ...store.DoneQuery) []store.DoneQuery {
+	if x.err == nil {
+		x.store.(store.Inspector).LookUp(x.ctx, queries)
+	}
+	return queries
+}
+
+// wantLookUps looks up all the records in one call, and expects exactly the done ones to be reported as done.
+func (x *tester) wantLookUps(all []wantRecord) {
+	queries := make([]store.DoneQuery, len(all))
+	for i, want := range all {
+		queries[i].Key = want.Key
+	}
+	sent := time.Now()
+	queries = x.lookUp(queries...)
+	for i, want := range all {
+		switch q := queries[i]; {
+		case x.err != nil || x.failed("look-up", q.Err):
+			return
+		case want.Status == store.StatusDone:
+			x.wantRemaining("look-up", q.ExpiresIn, want.ExpiresIn, want, sent)
+		case q.ExpiresIn != 0:
+			x.failf("look-up: got %v for a key that is %v, want 0", q.ExpiresIn, want.Status)
+		}
+	}
+}
+
+func (x *tester) wantNotDone(k store.Key) {
+	if q := x.lookUp(store.DoneQuery{Key: k})[0]; x.err == nil && (q.Err != nil || q.ExpiresIn != 0) {
+		x.failf("look-up: got %v, %v for key %.100q, want 0", q.ExpiresIn, q.Err, k)
+	}
+}

@@ -1,0 +1,209 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// long is a duration that does not end during a case. Cases use it for everything that must still hold at their next
+// step, so that a slow machine cannot fail a correct store.
+const long = 24 * time.Hour
+
+// tester runs the steps of one case against a store. After the first violation all further steps do nothing, so a
+// case needs no error handling. It is not safe for concurrent use; cases with goroutines call the store directly.
+type tester struct {
+	t     testing.TB
+	h     Harness
+	store store.Store
+	one   single.Caller // single-key calls to the same store
+	ctx   context.Context
+	app   string
+	err   error
+}
+
+func newTester(t testing.TB, h Harness, s store.Store) (*tester, context.CancelFunc) {
+	timeout := 2 * time.Minute
+	if h.FakeTime {
+		timeout = long
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	return &tester{t: t, h: h, store: s, one: single.Of(s), ctx: ctx, app: "storetest-" + store.NewOwner().String()}, cancel
+}
+
+func (x *tester) failf(format string, args ...any) {
+	if x.err == nil {
+		x.err = fmt.Errorf(format, args...)
+	}
+}
+
+// failedAt adds a key to the message of the violation that was just recorded.
+func (x *tester) failedAt(k store.Key) { x.err = fmt.Errorf("key %.200q: %w", k, x.err) }
+
+// failed records a step's error as a violation, and reports whether the case has failed by now.
+func (x *tester) failed(step string, err error) bool {
+	if err != nil {
+		x.failf("%s: got error %w", step, err)
+	}
+	return x.err != nil
+}
+
+func (x *tester) key(id string) store.Key {
+	return store.Key{Application: x.app, Topic: "orders", Tag: "paid", ID: id}
+}
+
+// request returns a claim whose lease and attempt retention outlast the case.
+func (x *tester) request(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: long, AttemptRetention: long}
+}
+
+// shortClaim returns a claim whose lease expires after one Harness.Unit, and whose record outlasts the case.
+func (x *tester) shortClaim(k store.Key, t store.Owner) store.Claim {
+	return store.Claim{Key: k, Owner: t, Lease: x.h.Unit, AttemptRetention: long}
+}
+
+// tolerance is the error that a measured duration may have, from rounding and the resolution of the server's clock.
+func (x *tester) tolerance() time.Duration { return x.h.Unit / 5 }
+
+// wait sleeps, unless the case has failed already.
+func (x *tester) wait(d time.Duration) {
+	if x.err == nil {
+		time.Sleep(d)
+	}
+}
+
+func (x *tester) claim(r store.Claim) store.ClaimResult {
+	if x.err != nil {
+		return store.ClaimResult{}
+	}
+	v, err := x.one.Claim(x.ctx, r)
+	x.failed("claim", err)
+	return v
+}
+
+// wantClaimed sends a claim and expects it to be granted.
+func (x *tester) wantClaimed(r store.Claim) { x.wantState(r, store.Claimed) }
+
+// wantAttempt sends a claim and expects it to be granted with the given attempt number.
+func (x *tester) wantAttempt(r store.Claim, want int) {
+	if v := x.wantState(r, store.Claimed); v.Attempt != want {
+		x.failf("claim: got attempt %d, want attempt %d", v.Attempt, want)
+	}
+}
+
+// wantState sends a claim and expects the given state as the answer.
+func (x *tester) wantState(r store.Claim, want store.State) store.ClaimResult {
+	v := x.claim(r)
+	if v.State != want {
+		x.failf("claim: got %v, want %v", v.State, want)
+	}
+	return v
+}
+
+// wantClaimRefused sends a claim and expects ErrNotOwner without a state.
+func (x *tester) wantClaimRefused(r store.Claim) {
+	if x.err != nil {
+		return
+	}
+	v, err := x.one.Claim(x.ctx, r)
+	x.wantError("claim", err, store.ErrNotOwner)
+	if v.State != 0 {
+		x.failf("claim: got %v beside an error, want no state", v.State)
+	}
+}
+
+// claimWhile repeats a claim as long as the store answers with the given state, and returns the first other answer.
+func (x *tester) claimWhile(r store.Claim, while store.State) store.ClaimResult {
+	limit := time.Now().Add(20*x.h.Unit + 10*time.Second)
+	for {
+		v := x.claim(r)
+		if x.err != nil || v.State != while {
+			return v
+		}
+		if time.Now().After(limit) {
+			x.failf("claim: still %v long after that must have ended", v.State)
+			return v
+		}
+		x.wait(x.h.Unit / 5)
+	}
+}
+
+// wantClaimedAfter repeats a claim until the key leaves the given state, and then expects the claim to be granted.
+// Cases use it to wait for the end of a lease or a retention.
+func (x *tester) wantClaimedAfter(while store.State, r store.Claim) {
+	if v := x.claimWhile(r, while); v.State != store.Claimed {
+		x.failf("claim after %v: got %v, want claimed", while, v.State)
+	}
+}
+
+// takeOver waits for the lease of another owner to end and claims the key.
+func (x *tester) takeOver(r store.Claim) { x.wantClaimedAfter(store.Busy, r) }
+
+func (x *tester) complete(k store.Key, t store.Owner, retention time.Duration, want store.CompleteResult) {
+	if x.err != nil {
+		return
+	}
+	got, err := x.one.Complete(x.ctx, k, t, retention)
+	if !x.failed("complete", err) && got != want {
+		x.failf("complete: got %v, want %v", got, want)
+	}
+}
+
+// completeAnyResult completes a key and accepts any result. Use it when an earlier retention may or may not have
+// ended, depending on the speed of the machine.
+func (x *tester) completeAnyResult(k store.Key, t store.Owner, retention time.Duration) {
+	if x.err == nil {
+		_, err := x.one.Complete(x.ctx, k, t, retention)
+		x.failed("second complete", err)
+	}
+}
+
+// release releases a claim and expects the given error, which may be nil.
+func (x *tester) release(k store.Key, t store.Owner, ran bool, want error) {
+	if x.err == nil {
+		x.wantError("release", x.one.Release(x.ctx, k, t, ran), want)
+	}
+}
+
+func (x *tester) deadLetter(k store.Key, t store.Owner, retention time.Duration, want error) {
+	if x.err == nil {
+		x.wantError("dead letter", x.one.DeadLetter(x.ctx, k, t, retention), want)
+	}
+}
+
+func (x *tester) renew(k store.Key, t store.Owner, want error) {
+	x.renewAll([]store.Renewal{{Key: k, Owner: t}}, want)
+}
+
+// renewAll renews several claims in one call and expects the given error, or nil, for each.
+func (x *tester) renewAll(renewals []store.Renewal, want ...error) {
+	if x.err != nil {
+		return
+	}
+	x.store.Renew(x.ctx, renewals)
+	for i, n := range renewals {
+		x.wantError(fmt.Sprintf("renew, claim %d of %d", i+1, len(renewals)), n.Err, want[i])
+	}
+}
+
+// fencingToken asks for a fencing token and expects no error.
+func (x *tester) fencingToken(k store.Key, t store.Owner) int64 {
+	if x.err != nil {
+		return 0
+	}
+	n, err := x.one.FencingToken(x.ctx, k, t)
+	x.failed("fencing token", err)
+	return n
+}
+
+// wantError records a violation unless the error matches the expected one by errors.Is. Both may be nil.
+func (x *tester) wantError(step string, err, want error) {
+	if !errors.Is(err, want) {
+		x.failf("%s: got error %v, want %v", step, err, want)
+	}
+}
