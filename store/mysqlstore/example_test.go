@@ -3,13 +3,13 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -62,22 +62,18 @@ func ExampleStore_Migrate() {
 	}
 
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
-	token := store.NewOwner()
-	claim := store.Claim{Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}
-	one := single.Of(records)
-	first, err := one.Claim(ctx, claim)
-	if err != nil {
+	owner := store.NewOwner()
+	claims := []store.Claim{{Key: key, Owner: owner, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}}
+	records.Claim(ctx, claims)
+	first := claims[0]
+	settlements := []store.Settlement{{Key: key, Owner: owner, End: store.Complete, Retention: 24 * time.Hour}}
+	records.Settle(ctx, settlements)
+	claims[0].Owner = store.NewOwner()
+	records.Claim(ctx, claims)
+	if err := errors.Join(first.Err, settlements[0].Err, claims[0].Err); err != nil {
 		log.Fatal(err)
 	}
-	if _, err := one.Complete(ctx, key, token, 24*time.Hour); err != nil {
-		log.Fatal(err)
-	}
-	claim.Owner = store.NewOwner()
-	again, err := one.Claim(ctx, claim)
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Printf("%v, attempt %d, then %v\n", first.State, first.Attempt, again.State)
+	fmt.Printf("%v, attempt %d, then %v\n", first.Result.State, first.Result.Attempt, claims[0].Result.State)
 	// Output: claimed, attempt 1, then done
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -42,12 +41,10 @@ func ExampleNewJavaCompatible() {
 	}
 	// The application is the name that the original is given: by custom, the consumer group.
 	key := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
-	token := store.NewOwner()
-	verdict, err := single.Of(records).Claim(context.Background(), store.Claim{
-		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
-	})
-	if err != nil || verdict.State != store.Claimed {
-		log.Fatal("the original has it, or has done it: ", verdict, err)
+	claims := []store.Claim{{Key: key, Owner: store.NewOwner(), Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}}
+	records.Claim(context.Background(), claims)
+	if c := claims[0]; c.Err != nil || c.Result.State != store.Claimed {
+		log.Fatal("the original has it, or has done it: ", c.Result, c.Err)
 	}
 	// Redis now has MSGDEDUP:order-consumer:TopicOrder:TagA:A1001 = CONSUMING.
 }
@@ -75,16 +72,15 @@ func ExampleStore_Claim() {
 		log.Fatal(err)
 	}
 	key := store.Key{Application: "shipping", Topic: "orders", Tag: "paid", ID: "order-17"}
-	token := store.NewOwner()
-	one := single.Of(records)
-	verdict, err := one.Claim(ctx, store.Claim{
-		Key: key, Owner: token, Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour,
-	})
-	if err != nil || verdict.State != store.Claimed {
-		log.Fatal("not ours to run: ", verdict, err)
+	claims := []store.Claim{{Key: key, Owner: store.NewOwner(), Lease: 30 * time.Second, AttemptRetention: 3 * time.Hour}}
+	records.Claim(ctx, claims)
+	if c := claims[0]; c.Err != nil || c.Result.State != store.Claimed {
+		log.Fatal("not ours to run: ", c.Result, c.Err)
 	}
 	fmt.Println("shipped order-17")
-	if _, err := one.Complete(ctx, key, token, 24*time.Hour); err != nil {
+	settlements := []store.Settlement{{Key: key, Owner: claims[0].Owner, End: store.Complete, Retention: 24 * time.Hour}}
+	records.Settle(ctx, settlements)
+	if err := settlements[0].Err; err != nil {
 		log.Fatal(err)
 	}
 }

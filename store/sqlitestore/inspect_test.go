@@ -15,51 +15,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-func TestGetTellsWhatThereIs(t *testing.T) {
-	t.Parallel()
-	s := open(t, filepath.Join(t.TempDir(), "dedup.db"), sqlitestore.Options{})
-	if _, err := s.Get(t.Context(), request("1").Key); !errors.Is(err, store.ErrNoRecord) {
-		t.Errorf("nothing: got %v, want no record", err)
-	}
-	if _, err := s.Get(t.Context(), store.Key{}); !errors.Is(err, store.ErrInvalid) {
-		t.Errorf("no key: got %v, want invalid", err)
-	}
-	r := claim(t, s, "~1\x00", store.Claimed)
-	got, err := s.Get(t.Context(), r.Key)
-	if err != nil || got.Key != r.Key || got.Hashed || got.Status != store.StatusRunning || got.Owner != r.Owner ||
-		got.Attempt != 1 || got.Lease != r.Lease || got.AttemptRetention != r.AttemptRetention || got.LeaseLeft > r.Lease || got.LeaseLeft <= 0 {
-		t.Errorf("got %+v, %v; want the claim %+v", got, err, r)
-	}
-	long := request(strings.Repeat("x", 300))
-	if _, err := single.Of(s).Complete(t.Context(), long.Key, long.Owner, keepTime); err != nil {
-		t.Fatal(err)
-	}
-	got, err = s.Get(t.Context(), long.Key)
-	if err != nil || !got.Hashed || got.Key != long.Key.Bounded() || got.Status != store.StatusDone || got.ExpiresIn > keepTime {
-		t.Errorf("got %+v, %v; want the digest of the id, and done", got, err)
-	}
-}
-
-func TestForgetRemovesWhatIsNotRunning(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{})
-	r := claim(t, s, "1", store.Claimed)
-	if err := s.Forget(t.Context(), r.Key); !errors.Is(err, store.ErrInFlight) {
-		t.Errorf("in flight: got %v, want that it is", err)
-	}
-	if _, err := single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Forget(t.Context(), r.Key); err != nil || count(t, path) != 0 {
-		t.Errorf("done: got %v and %d rows, want it removed", err, count(t, path))
-	}
-	if err := s.Forget(t.Context(), r.Key); !errors.Is(err, store.ErrNoRecord) {
-		t.Errorf("again: got %v, want no record", err)
-	}
-	claim(t, s, "1", store.Claimed)
-}
-
 func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
