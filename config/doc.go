@@ -52,11 +52,11 @@
 //	rocketmq.message_model                   clustering      broadcasting is refused
 //	rocketmq.consume_from                    last            first or last message of the topic: where a new group
 //	                                                         begins
-//	rocketmq.consume_message_batch_max_size  32              messages per batch, 1 to 1024
+//	rocketmq.consume_message_batch_max_size  1               messages per batch, 1 to 1024
 //	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is
 //	                                                         never larger
 //	rocketmq.consume_goroutines              20              batches that run at once per topic, 1 to 100000
-//	rocketmq.parallel                        4               messages of one batch that run at once, 1 to 1024
+//	rocketmq.parallel                        16              messages of one batch that run at once, 1 to 1024
 //	rocketmq.consume_timeout                 15m             after this time the client sends a running message back
 //	rocketmq.max_reconsume_times             16              retries before a message goes to the dead-letter queue; -1
 //	                                                         means 16
