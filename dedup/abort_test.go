@@ -12,7 +12,7 @@ import (
 )
 
 // wantFree checks that nothing ran under the key and that it can be claimed.
-func wantFree(t *testing.T, b *bench, k store.Key, attempt int) {
+func wantFree(t *testing.T, b *fixture, k store.Key, attempt int) {
 	t.Helper()
 	r := b.Deliver(context.Background(), dedup.Delivery{Key: k, Policy: short()}, succeed)
 	if r.Outcome != dedup.Ran || r.Attempt != attempt {
@@ -25,7 +25,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringTheClaim(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				slow := &lateReply{delay: 500 * time.Millisecond}
-				b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+				b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
 				if attempt > 1 {
 					want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
@@ -46,7 +46,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringTheClaim(t *testing.T) {
 
 func TestNothingStartsWhenTheCallerHasGoneDuringVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		leave := func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
 			cancel()
@@ -72,7 +72,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringVerification(t *testing.T) {
 
 func TestTheContextOfAHandlerEndsWithIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b")
 		var alone, together context.Context
 		b.Deliver(t.Context(), ds[0], func(ctx context.Context) error { alone = ctx; return errBoom })
@@ -88,7 +88,7 @@ func TestTheContextOfAHandlerEndsWithIt(t *testing.T) {
 func TestACallerThatGoesAwayEndsItsRepeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &silentClaims{on: true}
-		b := newBench(t, func(s store.Store) store.Store { silent.Store = s; return silent })
+		b := newFixture(t, func(s store.Store) store.Store { silent.Store = s; return silent })
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		p := short()

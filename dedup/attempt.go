@@ -19,7 +19,7 @@ type attempt struct {
 	message     uint64
 	redelivered bool
 	fallback    bool
-	properties  Properties
+	properties  properties
 	verifier    Verifier
 	machine     protocol.Machine
 	action      protocol.Action // the next step, as the state machine last returned it

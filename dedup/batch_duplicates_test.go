@@ -12,7 +12,7 @@ import (
 
 func TestMessagesWithOneKeyTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ds := ofKeys("fails", "other", "fails", "fails", "other", "busy", "busy")
 		for i := range ds { // another event of the order: its key is not the same
 			if i == 1 || i == 4 {
@@ -39,7 +39,7 @@ func TestMessagesWithOneKeyTakeTurns(t *testing.T) {
 
 func TestAMessageRunsAlthoughTheOneBeforeItWillNotBegin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), ofKeys("1", "1")
+		b, ds := newFixture(t, nil), ofKeys("1", "1")
 		results := deliverEach(t.Context(), b, ds, 1, func(_ context.Context, i int) error {
 			if i == 0 {
 				return dedup.NotStarted(errBoom)
@@ -52,7 +52,7 @@ func TestAMessageRunsAlthoughTheOneBeforeItWillNotBegin(t *testing.T) {
 
 func TestEveryKindOfDeliveryInABatchGetsOneResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), ofKeys("1", "1", "2", "3", "1", "4")
+		b, ds := newFixture(t, nil), ofKeys("1", "1", "2", "3", "1", "4")
 		ds[0].Err, ds[3].Redelivered = errBoom, true
 		ds[5].Tx = func(context.Context, *sql.Tx) error { return nil }
 		calls, told := make(chan []int, len(ds)), make([]dedup.Result, len(ds))

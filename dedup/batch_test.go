@@ -17,7 +17,7 @@ import (
 
 // batchOf returns deliveries of the keys, the last of which is asked about by
 // verify because an earlier attempt of it failed.
-func batchOf(t *testing.T, b *bench, p dedup.Policy, verify dedup.Verifier, ids ...string) []dedup.Delivery {
+func batchOf(t *testing.T, b *fixture, p dedup.Policy, verify dedup.Verifier, ids ...string) []dedup.Delivery {
 	t.Helper()
 	ds := make([]dedup.Delivery, len(ids))
 	for i, id := range ids {
@@ -61,7 +61,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 
 func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, func(s store.Store) store.Store { return noRenewals{s} })
+		b := newFixture(t, func(s store.Store) store.Store { return noRenewals{s} })
 		slow := func(context.Context, store.Key) (dedup.Finding, error) {
 			time.Sleep(2500 * time.Millisecond)
 			return dedup.NotHappened, nil
@@ -82,7 +82,7 @@ func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) 
 
 func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
@@ -96,7 +96,7 @@ func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 }
 
 func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
-	var b *bench
+	var b *fixture
 	var leaked context.Context
 	verify := func(ctx context.Context, k store.Key) (dedup.Finding, error) {
 		leaked = ctx
@@ -107,7 +107,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 		_, err := dedup.FencingToken(ctx)
 		return dedup.NotHappened, err
 	}
-	b = newBench(t, nil)
+	b = newFixture(t, nil)
 	ds := batchOf(t, b, short(), verify, "a", "b")
 	results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 		dedup.FromContext(leaked) // a Verifier's context may outlive it
@@ -118,7 +118,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 
 func TestAHandlerOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b")
 		deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			for _, d := range ds {
@@ -137,7 +137,7 @@ func TestAHandlerOfABatchCannotDeliverItsOwnKeys(t *testing.T) {
 
 func TestALostClaimCancelsTheHandlerOfItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ds := batchOf(t, b, short(), nil, "a", "b", "c")
 		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			if _, err := b.one.Complete(ctx, ds[1].Key, store.NewOwner(), time.Hour); err != nil {
@@ -156,7 +156,7 @@ func TestALostClaimCancelsTheHandlerOfItsBatch(t *testing.T) {
 	})
 }
 
-func TestABatchInAnOutageRunsUnprotected(t *testing.T) {
+func TestABatchInAnRunUnprotectedsUnprotected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		p := short()
@@ -177,7 +177,7 @@ func TestABatchInAnOutageRunsUnprotected(t *testing.T) {
 func TestAMessageThatWaitedTooLongForItsBatchDoesNotRunUnprotected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := &failsAtOnce{}
-		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
+		b := newFixture(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		p := dedup.Policy{MaxConsumeTime: time.Second, OnStoreDown: dedup.RunUnprotected}
 		ds := []dedup.Delivery{{Key: key("at once"), Policy: p}, {Key: key("b"), Policy: p}}
 		results := deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
@@ -197,7 +197,7 @@ func TestAMessageThatWaitedTooLongForItsBatchDoesNotRunUnprotected(t *testing.T)
 func TestAHugeBatchRunsOnceUnderAsManyLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowRenewals{delay: 100 * time.Millisecond}
-		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+		b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 		ds := make([]dedup.Delivery, 1024)
 		for i := range ds {
 			ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: short()}

@@ -22,7 +22,7 @@ func benchGuard(b testing.TB) *dedup.Guard {
 	return g
 }
 
-func TestADoneCopyAllocatesNothing(t *testing.T) {
+func TestADuplicateOfADoneKeyAllocatesNothing(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates by itself")
 	}
@@ -38,7 +38,7 @@ func TestADoneCopyAllocatesNothing(t *testing.T) {
 	}
 }
 
-func BenchmarkDoneCopy(b *testing.B) {
+func BenchmarkDuplicate(b *testing.B) {
 	g, k, ctx := benchGuard(b), key("1"), context.Background()
 	g.Do(ctx, k, dedup.Policy{}, succeed)
 	b.ReportAllocs()

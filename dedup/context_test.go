@@ -64,7 +64,7 @@ func TestAChildOfARunContextEndsWithIt(t *testing.T) {
 	})
 }
 
-func TestAWiderContextEndsWithTheFirstOfItsMembers(t *testing.T) {
+func TestABatchContextEndsWithTheFirstOfItsMembers(t *testing.T) {
 	before, after, wide := newRunContext(t.Context()), newRunContext(t.Context()), newRunContext(t.Context())
 	after.propagateTo(wide)
 	after.cancel(ErrMaxConsumeTime)

@@ -121,7 +121,8 @@ func (w *workers) work() {
 		g.isolate(w.ctx, r)
 		if r.action.Kind == protocol.Run {
 			ctx := g.observeRun(r)
-			protect(func() error { return w.batch.handle(ctx, r.index) }, func(err error) { g.handlerReturned(r, err, false) })
+			handler := func() error { return w.batch.handle(ctx, r.index) }
+			protect(handler, func(err error) { g.handlerReturned(r, err, false) })
 		}
 	}
 }

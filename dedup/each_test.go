@@ -36,7 +36,7 @@ func wantOutcomes(t *testing.T, results []dedup.Result, want ...dedup.Outcome) {
 
 func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		want(t, b.Deliver(t.Context(), ofKeys("done")[0], succeed), dedup.Ran, nil)
 		ds := ofKeys("done", "ok", "fails", "panics", "exits", "dead")
 		results := deliverEach(t.Context(), b, ds, 4, func(ctx context.Context, i int) error {
@@ -63,7 +63,7 @@ func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 
 func TestEachRunsUpToParallelAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		var mu sync.Mutex
 		running, most := 0, 0
 		began := time.Now()
@@ -86,7 +86,7 @@ func TestEachRunsUpToParallelAtOnce(t *testing.T) {
 
 func TestAMessageThatWaitedTooLongForItsTurnIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := ofKeys("slow", "late")
 		d[1].Policy.MaxConsumeTime = 5 * time.Second
 		results := deliverEach(t.Context(), b, d, 1, func(_ context.Context, i int) error {
@@ -104,7 +104,7 @@ func TestAMessageThatWaitedTooLongForItsTurnIsGivenBack(t *testing.T) {
 func TestABatchTakesOneCallForItsClaimsAndOneForItsEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := &countingBatches{}
-		b := newBench(t, func(s store.Store) store.Store { calls.Store = s.(*memstore.Store); return calls })
+		b := newFixture(t, func(s store.Store) store.Store { calls.Store = s.(*memstore.Store); return calls })
 		ds := ofKeys("1", "2", "3", "4")
 		fn := func(_ context.Context, i int) error {
 			if i == 3 {
@@ -123,7 +123,7 @@ func TestABatchTakesOneCallForItsClaimsAndOneForItsEnds(t *testing.T) {
 
 func TestACompleteBatchIsRecordedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		began := time.Now()
 		deliverEach(t.Context(), b, ofKeys("1", "2", "3"), 8, func(context.Context, int) error { return nil })
 		if took := time.Since(began); took != 0 {
@@ -134,7 +134,7 @@ func TestACompleteBatchIsRecordedAtOnce(t *testing.T) {
 
 func TestCallsForABatchHaveADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, func(s store.Store) store.Store { return timedBatches{s, t} })
+		b := newFixture(t, func(s store.Store) store.Store { return timedBatches{s, t} })
 		ctx, cancel := context.WithCancel(t.Context())
 		var started sync.WaitGroup
 		started.Add(2)
@@ -172,7 +172,7 @@ func (b timedBatches) Settle(ctx context.Context, settlements []store.Settlement
 
 func TestAMessageThatEndsLongBeforeItsBatchIsRecordedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := ofKeys("quick", "slow")
 		deliverEach(t.Context(), b, d, 2, func(ctx context.Context, i int) error {
 			if i == 1 {
@@ -187,7 +187,7 @@ func TestAMessageThatEndsLongBeforeItsBatchIsRecordedAtOnce(t *testing.T) {
 func TestABatchWhoseRepliesAreLostGoesOnOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := &countingBatches{lose: true}
-		b := newBench(t, func(s store.Store) store.Store { calls.Store = s.(*memstore.Store); return calls })
+		b := newFixture(t, func(s store.Store) store.Store { calls.Store = s.(*memstore.Store); return calls })
 		ds := ofKeys("1", "2", "3")
 		results := deliverEach(t.Context(), b, ds, 8, func(context.Context, int) error { return nil })
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Ran)

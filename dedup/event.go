@@ -25,14 +25,11 @@ type Event struct {
 	// although some of its messages were done. A deferred duplicate counts only when it is finally skipped.
 	Prevented bool
 
-	properties Properties
+	properties properties
 }
 
-// Properties are the properties or headers of a message.
-type Properties interface {
-	// GetProperty returns the value, or "" if there is none.
-	GetProperty(name string) string
-}
+// properties gives access to the properties or headers of a message.
+type properties = interface{ GetProperty(name string) string }
 
 // Property returns a property or header of the message, such as "traceparent", or "". Call it only while
 // the observer has the event.

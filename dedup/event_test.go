@@ -19,18 +19,18 @@ import (
 
 func TestAnEventTellsHowLongEachStepTook(t *testing.T) {
 	runFor := func(ctx context.Context) error { return holdFor(time.Second)(ctx) }
-	for name, deliver := range map[string]func(context.Context, *bench, []dedup.Delivery){
-		"alone": func(ctx context.Context, b *bench, ds []dedup.Delivery) { b.Deliver(ctx, ds[0], runFor) },
-		"each": func(ctx context.Context, b *bench, ds []dedup.Delivery) {
+	for name, deliver := range map[string]func(context.Context, *fixture, []dedup.Delivery){
+		"alone": func(ctx context.Context, b *fixture, ds []dedup.Delivery) { b.Deliver(ctx, ds[0], runFor) },
+		"each": func(ctx context.Context, b *fixture, ds []dedup.Delivery) {
 			deliverEach(ctx, b, ds, 8, func(ctx context.Context, _ int) error { return runFor(ctx) })
 		},
-		"together": func(ctx context.Context, b *bench, ds []dedup.Delivery) {
+		"together": func(ctx context.Context, b *fixture, ds []dedup.Delivery) {
 			deliverTogether(ctx, b, ds, func(ctx context.Context, _ []int) error { return runFor(ctx) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, func(s store.Store) store.Store { return unhurried{s.(*memstore.Store)} })
+				b := newFixture(t, func(s store.Store) store.Store { return unhurried{s.(*memstore.Store)} })
 				time.Sleep(time.Hour) // a clock that began long ago
 				deliver(t.Context(), b, ofKeys("1", "2"))
 				e := <-b.events
@@ -44,7 +44,7 @@ func TestAnEventTellsHowLongEachStepTook(t *testing.T) {
 
 func TestAnEventWithoutAClaimTookNoTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		time.Sleep(time.Hour)
 		d := dedup.Delivery{Policy: short(), Redelivered: true, Fallback: true}
 		b.Deliver(t.Context(), d, mustNotRun(t))
@@ -58,7 +58,7 @@ func TestAnEventWithoutAClaimTookNoTime(t *testing.T) {
 	})
 }
 
-func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
+func TestTheLogLevelFitsTheEvent(t *testing.T) {
 	for name, c := range map[string]struct {
 		result dedup.Result
 		line   string
@@ -69,7 +69,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), RetryAfter: time.Second},
 			"DEBUG deferred retry_after=1s error=…",
 		},
-		"parked":      {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered}, "WARN deferred error=… remedy=…"},
+		"dead":        {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered}, "WARN deferred error=… remedy=…"},
 		"corrupt":     {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, "ERROR deferred error=… remedy=…"},
 		"exhausted":   {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrExhausted}, "ERROR deferred error=…"},
 		"failed":      {dedup.Result{Outcome: dedup.Failed, Err: errBoom}, "WARN failed error=…"},
@@ -79,7 +79,7 @@ func TestTheLogIsAsLoudAsTheEvent(t *testing.T) {
 		"unrecorded": {
 			dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: errBoom}, "ERROR ran unrecorded=true error=…",
 		},
-		"rearmed": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped expiry_restored=true"},
+		"expiry restored": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped expiry_restored=true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

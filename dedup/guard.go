@@ -94,8 +94,8 @@ type Delivery struct {
 	Redelivered bool // the broker has delivered this message before; also passed on to the [Event]
 	Fallback    bool // the message has no business key, so Key is a default key; passed on to the [Event]
 
-	// Properties is optional. It returns the properties or headers of the message for [Event.Property].
-	Properties Properties
+	// Properties is optional. It returns a property or header of the message, or "", for [Event.Property].
+	Properties interface{ GetProperty(name string) string }
 
 	// Message is the same number for all deliveries of one sent message, such as a hash of its ID.
 	// MaxAttempts counts the runs of each message. After a dead letter, a new message with the same key

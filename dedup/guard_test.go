@@ -34,22 +34,22 @@ func fixedLease(lease time.Duration) dedup.Policy {
 	return dedup.Policy{Lease: lease, MaxConsumeTime: lease}
 }
 
-// bench is a guard on a fresh store, and the events that it reported.
-type bench struct {
+// fixture is a guard on a fresh store, and the events that it reported.
+type fixture struct {
 	*dedup.Guard
-	store   *memstore.Store
-	one     single.Caller // calls it for one key
-	events  chan dedup.Event
-	journal int // successes that are to be left at the end
+	store         *memstore.Store
+	one           single.Caller // calls it for one key
+	events        chan dedup.Event
+	pendingWrites int // successes that are to be left at the end
 }
 
-func newBench(t *testing.T, wrap func(store.Store) store.Store) *bench {
+func newFixture(t *testing.T, wrap func(store.Store) store.Store) *fixture {
 	t.Helper()
 	mem, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &bench{store: mem, one: single.Of(mem), events: make(chan dedup.Event, 5000)}
+	b := &fixture{store: mem, one: single.Of(mem), events: make(chan dedup.Event, 5000)}
 	var s store.Store = mem
 	if wrap != nil {
 		s = wrap(mem)
@@ -67,19 +67,19 @@ func newBench(t *testing.T, wrap func(store.Store) store.Store) *bench {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if s := b.Stats(); s != (dedup.Stats{PendingWrites: b.journal, Duplicates: s.Duplicates}) {
-			t.Errorf("gauges at the end: got %+v, want zero and %d in the journal", s, b.journal)
+		if s := b.Stats(); s != (dedup.Stats{PendingWrites: b.pendingWrites, Duplicates: s.Duplicates}) {
+			t.Errorf("gauges at the end: got %+v, want zero and %d in the write-back queue", s, b.pendingWrites)
 		}
 	})
 	return b
 }
 
 // endUnrecorded ends the guard with n successes that the store does not take.
-func (b *bench) endUnrecorded(t *testing.T, n int) {
+func (b *fixture) endUnrecorded(t *testing.T, n int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	b.journal = n
+	b.pendingWrites = n
 	if err := b.Flush(ctx); err == nil || !strings.Contains(err.Error(), strconv.Itoa(n)+" successes") {
 		t.Errorf("flush: got %v, want %d successes left", err, n)
 	}
@@ -102,9 +102,9 @@ func mustNotRun(t *testing.T) func(context.Context) error {
 	}
 }
 
-func TestACopyOfFinishedWorkIsSkippedUntilKeepEnds(t *testing.T) {
+func TestADuplicateOfDoneWorkIsSkippedUntilRetentionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Retention: time.Hour}}
 		first := b.Deliver(t.Context(), d, succeed)
 		want(t, first, dedup.Ran, nil)
@@ -118,9 +118,9 @@ func TestACopyOfFinishedWorkIsSkippedUntilKeepEnds(t *testing.T) {
 	})
 }
 
-func TestACopyOfRunningWorkIsDeferredWithTheRemainingLease(t *testing.T) {
+func TestADuplicateOfRunningWorkIsDeferredWithTheRemainingLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			time.Sleep(500 * time.Millisecond)
@@ -137,7 +137,7 @@ func TestACopyOfRunningWorkIsDeferredWithTheRemainingLease(t *testing.T) {
 
 func TestAFailedHandlerRunsAgainAtOnceAsTheNextAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		again := b.Deliver(t.Context(), d, func(ctx context.Context) error {
@@ -153,7 +153,7 @@ func TestAFailedHandlerRunsAgainAtOnceAsTheNextAttempt(t *testing.T) {
 
 func TestPanicsAndGoexitBecomeErrorsAndReleaseTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(context.Context) error { panic(errBoom) })
 		want(t, r, dedup.Failed, errBoom)
@@ -169,7 +169,7 @@ func TestPanicsAndGoexitBecomeErrorsAndReleaseTheKey(t *testing.T) {
 
 func TestAHandlerLongerThanItsLeaseIsRenewedAndRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			for range 19 {
@@ -185,9 +185,9 @@ func TestAHandlerLongerThanItsLeaseIsRenewedAndRunsOnce(t *testing.T) {
 	})
 }
 
-func TestMaxConsumeCancelsThenStopsRenewing(t *testing.T) {
+func TestMaxConsumeTimeCancelsThenStopsRenewing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			began := time.Now()
@@ -212,7 +212,7 @@ func TestMaxConsumeCancelsThenStopsRenewing(t *testing.T) {
 
 func TestALateFailureReleasesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, func(s store.Store) store.Store { return noRenewals{s} })
+		b := newFixture(t, func(s store.Store) store.Store { return noRenewals{s} })
 		d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 		taken := make(chan dedup.Result, 1)
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
@@ -238,7 +238,7 @@ func TestALateFailureReleasesNothing(t *testing.T) {
 
 func TestALostLeaseCancelsTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			// Somebody else completes the key: the next renewal finds out.
@@ -257,9 +257,9 @@ func TestALostLeaseCancelsTheHandler(t *testing.T) {
 	})
 }
 
-func TestPermanentParksTheKey(t *testing.T) {
+func TestPermanentMakesADeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(context.Context) error { return dedup.Permanent(errBoom) })
 		want(t, r, dedup.Failed, errBoom)
@@ -270,9 +270,9 @@ func TestPermanentParksTheKey(t *testing.T) {
 	})
 }
 
-func TestAKeyThatKeepsFailingIsParkedAfterMaxAttempts(t *testing.T) {
+func TestAKeyThatKeepsFailingIsDeadLetteredAfterMaxAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		p := short()
 		p.MaxAttempts = 2
 		d := dedup.Delivery{Key: key("1"), Policy: p}
@@ -285,7 +285,7 @@ func TestAKeyThatKeepsFailingIsParkedAfterMaxAttempts(t *testing.T) {
 func TestANewMessageRunsAlthoughOthersWithItsKeyFailedTooOften(t *testing.T) {
 	for most := 1; most <= 2; most++ {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, nil)
+			b := newFixture(t, nil)
 			p := short()
 			p.MaxAttempts = most
 			d := dedup.Delivery{Key: key("1"), Policy: p, Message: 1}
@@ -316,7 +316,7 @@ func TestTheVerifierIsAskedBeforeATakeOver(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, nil)
+				b := newFixture(t, nil)
 				p := short()
 				p.Verifier = func(_ context.Context, k store.Key) (dedup.Finding, error) {
 					time.Sleep(10 * time.Second) // longer than the lease
@@ -337,7 +337,7 @@ func TestTheVerifierIsAskedBeforeATakeOver(t *testing.T) {
 
 func TestADeferredTakeOverGivesItsAttemptBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		p := short()
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
@@ -352,7 +352,7 @@ func TestADeferredTakeOverGivesItsAttemptBack(t *testing.T) {
 
 func TestAHandlerCannotDeliverItsOwnKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			want(t, b.Deliver(ctx, d, mustNotRun(t)), dedup.Deferred, dedup.ErrNested)
@@ -368,7 +368,7 @@ func TestAHandlerCannotDeliverItsOwnKey(t *testing.T) {
 
 func TestSuccessIsRecordedAlthoughTheCallerIsShuttingDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(ctx, d, func(context.Context) error { cancel(); return nil }), dedup.Ran, nil)
@@ -379,7 +379,7 @@ func TestSuccessIsRecordedAlthoughTheCallerIsShuttingDown(t *testing.T) {
 
 func TestABatchRunsOnceForTheAcquiredMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		var ds []dedup.Delivery
 		for _, id := range []string{"a", "b", "c", "d"} {
 			ds = append(ds, dedup.Delivery{Key: key(id), Policy: short()})
@@ -412,7 +412,7 @@ type noRenewals struct{ store.Store }
 
 // Libraries for graphics and devices do so.
 func TestAHandlerMayLeaveItsThreadLocked(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, func(context.Context) error {
 		runtime.LockOSThread()
 		return nil

@@ -79,8 +79,9 @@ var permanentRefusals = []error{
 
 // waitLimit returns how long the delivery may wait in total after it was deferred with err; 0 means not at all.
 func (d *Delivery) waitLimit(err error) time.Duration {
+	permanent := slices.ContainsFunc(permanentRefusals, func(reason error) bool { return errors.Is(err, reason) })
 	switch {
-	case d.Err != nil, slices.ContainsFunc(permanentRefusals, func(reason error) bool { return errors.Is(err, reason) }):
+	case d.Err != nil, permanent:
 		return 0
 	case err == protocol.ErrGrace: // the state machine takes the key over when the grace period ends
 		return protocol.Never

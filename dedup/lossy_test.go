@@ -22,12 +22,12 @@ type lossy struct {
 	busy, busiest  int                 // calls at the same time, and the most of them
 	claims         map[store.Owner]int // by token
 	claimsOfBatch  []int               // how many went together
-	releasedTokens map[store.Owner]bool
+	releasedOwners map[store.Owner]bool
 }
 
-func newLossy(t *testing.T, f *storetest.Faults) (*bench, *lossy) {
-	l := &lossy{claims: map[store.Owner]int{}, releasedTokens: map[store.Owner]bool{}}
-	b := newBench(t, func(s store.Store) store.Store {
+func newLossy(t *testing.T, f *storetest.Faults) (*fixture, *lossy) {
+	l := &lossy{claims: map[store.Owner]int{}, releasedOwners: map[store.Owner]bool{}}
+	b := newFixture(t, func(s store.Store) store.Store {
 		l.Store, l.away = s.(*memstore.Store), (&storetest.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
 		}).Wrap(s)
@@ -71,7 +71,7 @@ func (l *lossy) Claim(ctx context.Context, claims []store.Claim) {
 	l.mu.Lock()
 	for _, c := range claims {
 		l.claims[c.Owner]++
-		if l.releasedTokens[c.Owner] {
+		if l.releasedOwners[c.Owner] {
 			panic("a released token is claimed with")
 		}
 	}
@@ -86,7 +86,7 @@ func (l *lossy) Settle(ctx context.Context, settlements []store.Settlement) {
 	l.mu.Lock()
 	for _, e := range settlements {
 		if e.End == store.Release {
-			l.releasedTokens[e.Owner] = true
+			l.releasedOwners[e.Owner] = true
 		}
 	}
 	l.mu.Unlock()

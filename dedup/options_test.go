@@ -54,7 +54,7 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most = store.MaxDuration
 		f := &storetest.Faults{}
-		b := newBench(t, func(s store.Store) store.Store { return f.Wrap(s) })
+		b := newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 		g, err := dedup.New(f.Wrap(b.store), dedup.Options{
 			CallTimeout: most, ClaimTimeout: most, SettleTimeout: most,
 		})
@@ -180,9 +180,9 @@ func TestObserversToldInOrderWithoutNils(t *testing.T) {
 
 func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var patience []time.Duration
-		b := newBench(t, nil)
-		g, err := dedup.New(patient{b.store, &patience}, dedup.Options{Linger: settings.MaxLinger})
+		var linger []time.Duration
+		b := newFixture(t, nil)
+		g, err := dedup.New(lingerRecorder{b.store, &linger}, dedup.Options{Linger: settings.MaxLinger})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,19 +190,19 @@ func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
 		want(t, g.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, func(ctx context.Context) error {
 			return g.Deliver(ctx, dedup.Delivery{Key: key("2"), Policy: p}, succeed).Err
 		}), dedup.Ran, nil)
-		if len(patience) != 2 || patience[0] != 0 || patience[1] != 5*time.Millisecond {
-			t.Errorf("claims may wait for %v, want none alone and a twentieth of the lease", patience)
+		if len(linger) != 2 || linger[0] != 0 || linger[1] != 5*time.Millisecond {
+			t.Errorf("claims may wait for %v, want none alone and a twentieth of the lease", linger)
 		}
 	})
 }
 
-// patient notes how long claims may wait.
-type patient struct {
+// lingerRecorder notes how long claims may wait.
+type lingerRecorder struct {
 	store.Store
 	claims *[]time.Duration
 }
 
-func (p patient) Claim(ctx context.Context, claims []store.Claim) {
+func (p lingerRecorder) Claim(ctx context.Context, claims []store.Claim) {
 	*p.claims = append(*p.claims, claims[0].Linger)
 	p.Store.Claim(ctx, claims)
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func newFlaky(t *testing.T) (*bench, *storetest.Faults) {
+func newFlaky(t *testing.T) (*fixture, *storetest.Faults) {
 	f := &storetest.Faults{Delay: time.Minute}
-	return newBench(t, func(s store.Store) store.Store { return f.Wrap(s) }), f
+	return newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) }), f
 }
 
 // down cuts every call from now on, up to a number that no test reaches.
@@ -40,7 +40,7 @@ func TestALostReplyOfAClaimIsRepeatedAndRunsNow(t *testing.T) {
 	})
 }
 
-func TestOutageRetryDefersWithinTheClaimTimeout(t *testing.T) {
+func TestRetryLaterDefersWithinTheClaimTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault                     storetest.Fault
 		atLeast, atMost, releases int // calls
@@ -77,7 +77,7 @@ func TestOutageRetryDefersWithinTheClaimTimeout(t *testing.T) {
 func TestAClaimThatMayHaveLandedIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &silentClaims{on: true}
-		b := newBench(t, func(s store.Store) store.Store { silent.Store = s; return silent })
+		b := newFixture(t, func(s store.Store) store.Store { silent.Store = s; return silent })
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, errBoom)
 		silent.on = false
@@ -92,7 +92,7 @@ func TestAClaimThatMayHaveLandedIsReleased(t *testing.T) {
 func TestAPermanentErrorIsNotRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}}
-		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
+		b := newFixture(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, mustNotRun(t))
 		want(t, r, dedup.Deferred, errBoom)
 		if broken.claims != 1 {
@@ -101,10 +101,10 @@ func TestAPermanentErrorIsNotRepeated(t *testing.T) {
 	})
 }
 
-func TestAnAnswerWithoutAVerdictNeverRuns(t *testing.T) {
+func TestAnAnswerWithoutAClaimResultNeverRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := &answering{} // answers the zero ClaimResult and no error
-		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
+		b := newFixture(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, mustNotRun(t))
 		if r.Outcome != dedup.Deferred || r.Err == nil {
 			t.Errorf("got %v, %v; want deferred with a reason", r.Outcome, r.Err)
@@ -112,7 +112,7 @@ func TestAnAnswerWithoutAVerdictNeverRuns(t *testing.T) {
 	})
 }
 
-func TestOutageRunRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
+func TestRunUnprotectedRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		down(f, storetest.CutBefore, storetest.Claim)
@@ -176,7 +176,7 @@ func TestALeaseThatCannotBeRenewedIsGivenUpInTime(t *testing.T) {
 func TestASlowGrantIsClaimedAgainBeforeItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &lateReply{delay: 900 * time.Millisecond, times: 2}
-		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+		b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 		p := dedup.Policy{Lease: time.Second, MaxConsumeTime: 20 * time.Second}
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
 		want(t, r, dedup.Ran, nil)
@@ -189,7 +189,7 @@ func TestASlowGrantIsClaimedAgainBeforeItRuns(t *testing.T) {
 func TestAStoreThatIsAlwaysTooLateDefersAndLeavesTheKeyFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &lateReply{delay: 900 * time.Millisecond, times: 1000}
-		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+		b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 		p := dedup.Policy{Lease: time.Second, MaxConsumeTime: 20 * time.Second}
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		if r := b.Deliver(t.Context(), d, mustNotRun(t)); r.Outcome != dedup.Deferred || r.Err == nil {
@@ -216,7 +216,7 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 				f := &storetest.Faults{}
 				f.Next(storetest.Claim, storetest.None)
 				down(f, storetest.CutBefore, storetest.Claim)
-				b := newBench(t, func(s store.Store) store.Store {
+				b := newFixture(t, func(s store.Store) store.Store {
 					slow.Store = s.(*memstore.Store)
 					return f.Wrap(slow)
 				})

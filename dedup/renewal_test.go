@@ -17,7 +17,7 @@ import (
 func TestRenewalsOfShortLeasesDoNotCutThoseOfLongOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowRenewals{delay: 200 * time.Millisecond}
-		b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+		b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 		brief := dedup.Policy{Lease: 300 * time.Millisecond, MaxConsumeTime: 20 * time.Second}
 		var others sync.WaitGroup
 		defer others.Wait()
@@ -39,7 +39,7 @@ func TestRenewalsOfShortLeasesDoNotCutThoseOfLongOnes(t *testing.T) {
 func TestARenewalThatAnswersTooLittleIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		terse := &terseRenewals{times: 3}
-		b := newBench(t, func(s store.Store) store.Store { terse.Store = s.(*memstore.Store); return terse })
+		b := newFixture(t, func(s store.Store) store.Store { terse.Store = s.(*memstore.Store); return terse })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, holdFor(10*time.Second))
 		if want(t, r, dedup.Ran, nil); r.Cancelled || terse.times != 0 {
 			t.Errorf("got %+v with %d bad answers left, want a lease that was kept", r, terse.times)
@@ -50,7 +50,7 @@ func TestARenewalThatAnswersTooLittleIsRepeated(t *testing.T) {
 func TestAnAnswerAboutTheLeaseAfterTheEndChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		deaf := &deafRenewals{delay: 5 * time.Second}
-		b := newBench(t, func(s store.Store) store.Store { deaf.Store = s.(*memstore.Store); return deaf })
+		b := newFixture(t, func(s store.Store) store.Store { deaf.Store = s.(*memstore.Store); return deaf })
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(t.Context(), d, holdFor(1500*time.Millisecond)), dedup.Ran, nil)
 		time.Sleep(10 * time.Second) // the renewal comes back
@@ -73,7 +73,7 @@ func TestARenewalThatFailsIsRepeatedATwelfthOfTheLeaseLater(t *testing.T) {
 func TestThousandsOfHandlersShareTheirRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counted := &slowRenewals{delay: time.Millisecond}
-		b := newBench(t, func(s store.Store) store.Store { counted.Store = s.(*memstore.Store); return counted })
+		b := newFixture(t, func(s store.Store) store.Store { counted.Store = s.(*memstore.Store); return counted })
 		var all sync.WaitGroup
 		for i := range 3000 {
 			all.Go(func() {

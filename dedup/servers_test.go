@@ -14,13 +14,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// servers are a store of several parts that answers pulses as it is told to.
+// servers are a store of several parts that answers heartbeats as it is told to.
 type servers struct {
 	*memstore.Store
 	mu    sync.Mutex // guards what follows
 	parts map[string]*server
 	doubt time.Time               // the latest, of all parts
-	mute  func(number int64) bool // the answer to a pulse is lost; nil: none is
+	mute  func(number int64) bool // the answer to a heartbeat is lost; nil: none is
 }
 
 type server struct {
@@ -69,7 +69,7 @@ func (s *servers) on(name string, do func(*server)) {
 	do(s.parts[name])
 }
 
-// fails has the answers be lost to the pulses that mute names.
+// fails has the answers be lost to the heartbeats that mute names.
 func (s *servers) fails(mute func(number int64) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +98,7 @@ func watching(t *testing.T, parts map[string]*server) *post {
 	p := &post{servers: &servers{Store: mem, parts: parts}}
 	p.Guard = watchedBy(t, p.servers, p, &p.log)
 	p.end = watch(t, p.Guard)
-	time.Sleep(100 * time.Millisecond) // so that nothing happens at the time of a pulse
+	time.Sleep(100 * time.Millisecond) // so that nothing happens at the time of a heartbeat
 	if got := p.after(3 * time.Second); len(got) != 0 || p.Healthy() != nil {
 		t.Fatalf("at the start: got %v and %v, want no loss", got, p.Healthy())
 	}
@@ -118,7 +118,7 @@ func one() map[string]*server { return map[string]*server{"": newServer("a")} }
 
 func two() map[string]*server { return map[string]*server{"0": newServer("a"), "8192": newServer("b")} }
 
-// less takes the latest n pulses from a server.
+// less takes the latest n heartbeats from a server.
 func less(s *server, n int64) {
 	for node := range s.numbers {
 		s.numbers[node] -= n

@@ -55,7 +55,7 @@ func TestASuccessIsOnlyRecordedByAValidAnswer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, func(s store.Store) store.Store { c.answer.Store = s; return &c.answer })
+				b := newFixture(t, func(s store.Store) store.Store { c.answer.Store = s; return &c.answer })
 				r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 				if r.Outcome != dedup.Ran || !r.Unrecorded || r.Err == nil || c.answer.calls < c.calls {
 					t.Errorf("got %+v after %d calls, want unrecorded after %d or more", r, c.answer.calls, c.calls)
@@ -66,10 +66,10 @@ func TestASuccessIsOnlyRecordedByAValidAnswer(t *testing.T) {
 	}
 }
 
-func TestASuccessIsRecordedOnceAWrongPermissionIsMended(t *testing.T) {
+func TestASuccessIsRecordedOnceAWrongPermissionIsFixed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mended := time.Now().Add(5 * time.Second)
-		b := newBench(t, func(s store.Store) store.Store { return noRights{s.(*memstore.Store), mended} })
+		b := newFixture(t, func(s store.Store) store.Store { return noRights{s.(*memstore.Store), mended} })
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		if want(t, r, dedup.Ran, nil); r.Unrecorded {
 			t.Errorf("got %+v, want recorded", r)
@@ -101,7 +101,7 @@ func TestAClaimThatCannotBeReleasedTellsHowLongItBlocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				silent := &silentClaims{}
-				b := newBench(t, func(s store.Store) store.Store { silent.Store = noReleases{s.(*memstore.Store)}; return silent })
+				b := newFixture(t, func(s store.Store) store.Store { silent.Store = noReleases{s.(*memstore.Store)}; return silent })
 				d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 				time.Sleep(d.Policy.Lease)

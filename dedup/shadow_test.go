@@ -17,7 +17,7 @@ import (
 
 // traffic delivers copies of keys until each is acknowledged, as a broker does, and
 // returns how many handlers succeeded. Some fail at first.
-func traffic(t *testing.T, b *bench, mode dedup.Mode, deliver deliverAll) (effects int) {
+func traffic(t *testing.T, b *fixture, mode dedup.Mode, deliver deliverAll) (effects int) {
 	t.Helper()
 	var succeeded atomic.Int32
 	var mu sync.Mutex
@@ -65,7 +65,7 @@ func TestShadowModeCountsWhatEnforceStops(t *testing.T) {
 			count := map[dedup.Mode]int64{}
 			for mode, effects := range map[dedup.Mode]int{dedup.Enforce: 9, dedup.Shadow: 36} {
 				synctest.Test(t, func(t *testing.T) {
-					b := newBench(t, nil)
+					b := newFixture(t, nil)
 					if got := traffic(t, b, mode, deliver); got != effects {
 						t.Errorf("%v: got %d effects of 4 copies of 9 keys, want %d", mode, got, effects)
 					}
@@ -97,9 +97,9 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 		p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, errBoom }
 		return dedup.Delivery{Key: key("1"), Policy: p}
 	}
-	t.Run("a parked key, and one that failed too often", func(t *testing.T) {
+	t.Run("a dead key, and one that failed too often", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b, d := newBench(t, nil), shadow()
+			b, d := newFixture(t, nil), shadow()
 			for range 3 {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 			}
@@ -109,7 +109,7 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 	})
 	t.Run("a handler over its limits", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, nil)
+			b := newFixture(t, nil)
 			want(t, b.Deliver(t.Context(), shadow(), func(ctx context.Context) error {
 				time.Sleep(time.Hour)
 				return ctx.Err()
@@ -118,13 +118,13 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 	})
 	t.Run("a store that is away", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b, began := newBench(t, func(s store.Store) store.Store { return broken{s} }), time.Now()
+			b, began := newFixture(t, func(s store.Store) store.Store { return broken{s} }), time.Now()
 			r := b.Deliver(t.Context(), shadow(), succeed)
 			if r.Outcome != dedup.Ran || !r.Unrecorded || time.Since(began) > time.Second {
 				t.Errorf("got %+v after %v, want that it ran at once", r, time.Since(began))
 			}
 			if b.Deliver(t.Context(), shadow(), succeed); b.Stats().Duplicates != 1 {
-				t.Errorf("got %d duplicates, want 1: the journal has the first success", b.Stats().Duplicates)
+				t.Errorf("got %d duplicates, want 1: the write-back queue has the first success", b.Stats().Duplicates)
 			}
 			b.endUnrecorded(t, 1)
 		})

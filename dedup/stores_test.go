@@ -121,13 +121,13 @@ func (s *deafRenewals) Renew(_ context.Context, renewals []store.Renewal) {
 	s.Store.Renew(context.Background(), renewals)
 }
 
-// answering answers every claim with verdict and err.
+// answering answers every claim with claimResult and err.
 type answering struct {
 	store.Store
-	verdict   store.ClaimResult
-	err       error
-	meanwhile func() // happens during a claim
-	claims    int
+	claimResult store.ClaimResult
+	err         error
+	meanwhile   func() // happens during a claim
+	claims      int
 }
 
 func (a *answering) Claim(_ context.Context, claims []store.Claim) {
@@ -135,7 +135,7 @@ func (a *answering) Claim(_ context.Context, claims []store.Claim) {
 	if a.meanwhile != nil {
 		a.meanwhile()
 	}
-	answer(claims, a.verdict, a.err)
+	answer(claims, a.claimResult, a.err)
 }
 
 // noReleases refuses every release for good.

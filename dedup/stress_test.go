@@ -20,7 +20,7 @@ import (
 // store with random faults. It watches what no delivery may ever see.
 type crowd struct {
 	t *testing.T
-	b *bench
+	b *fixture
 
 	mu    sync.Mutex // guards what follows
 	live  map[store.Key]context.Context
@@ -124,7 +124,7 @@ func TestRandomDeliveries(t *testing.T) {
 			chance := 0.1 + float64(seed%3)*0.08 // of each fault: leases are lost at the higher ones
 			f := &storetest.Faults{Seed: seed, Before: chance, After: chance, Lagging: chance, Delay: 5 * time.Second}
 			c := &crowd{t: t, live: map[store.Key]context.Context{}, ended: map[store.Key]bool{}}
-			c.b = newBench(t, func(s store.Store) store.Store { return f.Wrap(s) })
+			c.b = newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 			random := rand.New(rand.NewPCG(seed, 3))
 			policies := []dedup.Policy{
 				short(), {Lease: 300 * time.Millisecond, MaxConsumeTime: 10 * time.Second}, fixedLease(4 * time.Second),

@@ -122,8 +122,9 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
 	now := g.now()
 	r.action = r.machine.Step(protocol.Input{
-		Kind: protocol.Claimed, Now: now, Sent: now, Aborted: ctx.Err(), LossSuspected: g.mayHaveLost(&r.machine.Config),
-		ClaimResult: store.ClaimResult{State: store.Claimed, Attempt: number},
+		Kind: protocol.Claimed, Now: now, Sent: now, Aborted: ctx.Err(),
+		LossSuspected: g.mayHaveLost(&r.machine.Config),
+		ClaimResult:   store.ClaimResult{State: store.Claimed, Attempt: number},
 	})
 	r.claimTime = now - r.machine.Began
 	g.scheduler.add(ctx, r)

@@ -49,14 +49,14 @@ func (b *database) Transact(ctx context.Context, r store.TxRequest,
 
 // ledger is a guard on a database.
 type ledger struct {
-	*bench
+	*fixture
 	db *database
 }
 
 func newLedger(t *testing.T) *ledger {
 	t.Helper()
 	db := &database{}
-	return &ledger{newBench(t, func(s store.Store) store.Store {
+	return &ledger{newFixture(t, func(s store.Store) store.Store {
 		db.Store = s.(*memstore.Store)
 		return db
 	}), db}
@@ -68,7 +68,7 @@ func (l *ledger) deliver(t *testing.T, p dedup.Policy, fn func(context.Context) 
 		Tx: func(ctx context.Context, _ *sql.Tx) error { return fn(ctx) }}, nil)
 }
 
-func TestATransactionIsCommittedOnceAndItsCopiesAreSkipped(t *testing.T) {
+func TestATransactionIsCommittedOnceAndItsDuplicatesAreSkipped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
@@ -209,7 +209,7 @@ func TestATransactionAsksTheVerifierBeforeATakeOver(t *testing.T) {
 	}
 }
 
-func TestATransactionEndsWithMaxConsumeOrItsCaller(t *testing.T) {
+func TestATransactionEndsWithMaxConsumeTimeOrItsCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
@@ -234,7 +234,7 @@ func TestATransactionEndsWithMaxConsumeOrItsCaller(t *testing.T) {
 func TestWithoutTransactionsNothingRunsInOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		if b.Transacts() {
 			t.Error("the store in memory has no transactions")
 		}

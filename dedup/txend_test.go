@@ -56,7 +56,7 @@ func TestAHandlerLearnsHowItsTransactionEnded(t *testing.T) {
 
 func alreadyDone(context.Context) error { return dedup.AlreadyDone(errBoom) }
 
-func TestTheTokenOfATransactionIsThatOfItsRecord(t *testing.T) {
+func TestTheOwnerIDOfATransactionIsThatOfItsRecord(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)
@@ -80,7 +80,7 @@ func TestTheTokenOfATransactionIsThatOfItsRecord(t *testing.T) {
 }
 
 // Else whoever finds the record would believe that the transaction was committed.
-func TestTheTokenOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) {
+func TestTheOwnerIDOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(t)

@@ -131,7 +131,7 @@ func TestWhatLosesNothingIsNoLoss(t *testing.T) {
 		"replies that are lost": {one(), func(_ *testing.T, p *post) {
 			p.fails(func(number int64) bool { return number%3 > 0 })
 		}},
-		"a pulse that arrives late": {one(), func(_ *testing.T, p *post) {
+		"a heartbeat that arrives late": {one(), func(_ *testing.T, p *post) {
 			p.fails(func(int64) bool { return true })
 			p.second()
 			p.fails(nil)
@@ -192,7 +192,7 @@ func TestTwoNodesDoNotHideEachOthersLoss(t *testing.T) {
 		q.after(3 * time.Second)
 		p.on("", func(s *server) { less(s, 1) }) // each has sent two more before it is asked
 		if a, b := p.second(), q.take(); len(a) != 1 || len(b) != 1 || a[0].Missing != 1 || b[0].Missing != 1 {
-			t.Errorf("got %v and %v, want one pulse missed by each", a, b)
+			t.Errorf("got %v and %v, want one heartbeat missed by each", a, b)
 		}
 	})
 }
@@ -328,7 +328,7 @@ func TestAWatchSaysWhyItCannot(t *testing.T) {
 	}
 	bare := watchedBy(t, struct{ store.Store }{mem}, p, &p.log)
 	if err := bare.Watch(t.Context(), "billing"); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("without a pulse: got %v, want ErrUnsupported", err)
+		t.Errorf("without a heartbeat: got %v, want ErrUnsupported", err)
 	}
 	if err := watchedBy(t, mem, p, &p.log).Watch(t.Context(), ""); !errors.Is(err, store.ErrInvalid) {
 		t.Errorf("without an application: got %v, want ErrInvalid", err)

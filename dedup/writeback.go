@@ -33,7 +33,8 @@ func newWriteBack(g *Guard) *writeback.Queue {
 		Limit: g.options.MaxPendingWrites, CallTimeout: g.options.CallTimeout, Draining: g.draining,
 		OnCall: func(err error) { g.reachability.Observe(g.now(), settings.Lease, err) },
 		OnIdle: func(recorded, left int) {
-			g.logger.log(context.Background(), slog.LevelWarn, "dedup: recorded the successes that had waited for the store",
+			g.logger.log(context.Background(), slog.LevelWarn,
+				"dedup: recorded the successes that had waited for the store",
 				slog.Int("recorded", recorded), slog.Int("left", left))
 		},
 	})

@@ -20,10 +20,10 @@ var (
 
 // Message is a broker's message in broker-neutral terms.
 type Message struct {
-	Fields      key.Message      // what key functions see
-	Topic       string           // the topic that it was first sent to, without a namespace
-	Number      uint64           // the same for all deliveries of this message, and for no other message
-	Properties  dedup.Properties // for tracing
+	Fields      key.Message                                  // what key functions see
+	Topic       string                                       // the topic that it was first sent to, without a namespace
+	Number      uint64                                       // the same for all deliveries of this message, and for no other message
+	Properties  interface{ GetProperty(name string) string } // for tracing
 	Redelivered bool
 	Last        bool  // the broker has no retry left for it
 	Err         error // why it cannot run, such as a body that cannot be decompressed

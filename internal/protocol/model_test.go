@@ -153,6 +153,9 @@ func readSearch(t *testing.T, output string) checked {
 // findSpin skips the test loudly without spin.
 func findSpin(t *testing.T) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("the model takes too long for -short")
+	}
 	spin := os.Getenv("DEDUP_TEST_SPIN")
 	if spin == "" && os.Getenv("DEDUP_TEST_STRICT") == "1" {
 		t.Fatal("NO SPIN: DEDUP_TEST_SPIN is not set and DEDUP_TEST_STRICT=1; apt-get install spin, then scripts/test.sh")

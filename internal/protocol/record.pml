@@ -1,57 +1,57 @@
-/* The protocol of one record as a model for spin: the rules of a store (store/doc.go) under deliveries as the engine
- * makes them (machine.go). The simulation tries many orders of events of a large world, this all of a small one.
+/* A Spin model of one record: the store's rules (store/doc.go) together with the deliveries of the engine (machine.go).
+ * The simulation tries many event orders in a large system; this model tries all of them in a small one.
  *
- * An owner is one delivery of the key with its token. A call, once sent, is applied at any later moment and any number
- * of times, even when its owner is gone, or never; its answer may be lost. Leases, the memory of records and keeps end
- * at any moment, and so do owners.
+ * An owner is one delivery of the key, with its owner ID. A call that was sent may be applied at any later time, any
+ * number of times or never, even after its owner is gone, and its reply may be lost. Leases and retentions may end at
+ * any moment, and owners may crash.
  *
- * There is no time but its order. An owner counts its lease from when it sent the call, and so to an end no later than
- * the store's: both ends are one step here, and expired says that the owner has taken it.
+ * The model has no clock, only an order of events. An owner counts its lease from when it sent the call, so its lease
+ * never ends later than the store's. Both end in one step here, which sets the owner's flag "expired".
  *
- * The runs that MaxAttempts counts are left to the simulation: they take this to more states than a test has time for.
+ * MaxAttempts is left to the simulation, because counting runs per message would add too many states.
  *
  * model_test.go checks that the invariants hold, and that each MUTANT breaks the one it names. */
 
 #define OWNERS 3
-#define MOST   2                                /* attempts that the model goes through */
+#define MAX_ATTEMPTS 2                          /* attempts that the model goes through */
 #define NOBODY 255
 
-mtype = { absent, consuming, released, consumed, parked };            /* what a record says */
-mtype = { idle, claiming, verifying, running, ending, ended };        /* what an owner does */
-mtype = { silence, claimed, busy, done, poison, settled };            /* what it was answered */
-mtype = { nothing, completes, releases, gives_back, parks };          /* how it ends its claim */
+mtype = { absent, consuming, released, consumed, dead };            /* the state of the record */
+mtype = { idle, claiming, verifying, running, ending, ended };        /* the phase of an owner */
+mtype = { silence, claimed, busy, done, is_dead, settled };            /* the store's reply to an owner */
+mtype = { nothing, completes, releases, gives_back, dead_letters };          /* how an owner ends its claim */
 
 /* The invariants, by their names in DESIGN.md: variables, so that spin prints the name of a broken one. */
 hidden byte no_loss = 1, one_owner = 1, running_is_held = 1, unknown_is_no = 1;
 hidden byte late_is_harmless = 1, done_stays_done = 1, released_stays_released = 1, attempts_count = 1;
 #define holds(invariant, condition) assert(invariant && (condition))
 
-/* The record. A token is the number of its owner. */
+/* The record. An owner ID is the index of its owner. */
 mtype state = absent;
-byte token = NOBODY, attempt;
-bool lapsed;
+byte owner_id = NOBODY, attempt;
+bool lease_over;
 
 typedef Owner {
   mtype phase = idle;
-  mtype answer = silence;                       /* to the call that it waits for */
-  mtype end = nothing;                          /* sent, so that the call may arrive from now on */
-  bool renews;                                  /* the same */
-  bool expired;                                 /* its lease is over */
-  bool again;                                   /* its claim is a take-over */
-  bool bare;                                    /* it runs without a claim: OutageRun */
+  mtype answer = silence;                       /* the reply to the call that the owner waits for */
+  mtype end = nothing;                          /* the settling call that was sent and may arrive at any time */
+  bool renews;                                  /* a renewal was sent and may arrive at any time */
+  bool expired;                                 /* the owner knows that its lease is over */
+  bool took_over;                                   /* the claim took the key over from an earlier attempt */
+  bool unprotected;                                    /* the handler runs without a claim: RunUnprotected */
 }
 Owner owner[OWNERS];
 #define me         owner[i]
 #define occupied(o) (owner[o].phase == verifying || owner[o].phase == running)
-#define live(o)    (occupied(o) && !owner[o].expired && !owner[o].bare)
+#define live(o)    (occupied(o) && !owner[o].expired && !owner[o].unprotected)
 
-/* What really happens. No part of the protocol knows it. */
-bool effect;                                    /* a callback has succeeded */
-bool kept;                                      /* a complete was applied, and keep has not ended */
-byte grants, runs;                              /* attempts and callbacks within the record's memory */
-byte given = NOBODY;                            /* whose release the record remembers */
+/* The ground truth for the invariants. The protocol never reads these variables. */
+bool effect;                                    /* a handler has succeeded */
+bool retained;                                      /* a complete was applied, and its retention has not ended */
+byte grants, runs;                              /* attempts and handlers since the record was created */
+byte released_by = NOBODY;                            /* the owner whose release the record remembers */
 
-hidden byte o, holder;                          /* within a step only */
+hidden byte o, holder;                          /* temporary variables of a single step */
 
 /* ---- The store. Every rule is one step; i is the owner that calls. ---- */
 
@@ -59,18 +59,18 @@ hidden byte o, holder;                          /* within a step only */
 inline reply(to, text) {
   if
   :: me.phase == to && me.answer == silence ->
-    me.answer = text; me.expired = false; me.again = (text == claimed && attempt > 1)
+    me.answer = text; me.expired = false; me.took_over = (text == claimed && attempt > 1)
   :: true
   fi
 }
 
-inline become(s, t) { state = s; token = t; lapsed = false; given = NOBODY }
+inline become(s, t) { state = s; owner_id = t; lease_over = false; released_by = NOBODY }
 
 inline grant(n) {
-  holds(done_stays_done, !kept);
-  holds(released_stays_released, given != i);
-#ifdef MUTANT_TAKE_OVER_WITHOUT_TOKEN           /* breaks one_owner */
-  if :: n == 1 -> become(consuming, i) :: else -> become(consuming, token) fi;
+  holds(done_stays_done, !retained);
+  holds(released_stays_released, released_by != i);
+#ifdef MUTANT_TAKE_OVER_WITHOUT_OWNER_ID           /* breaks one_owner */
+  if :: n == 1 -> become(consuming, i) :: else -> become(consuming, owner_id) fi;
 #else
   become(consuming, i);
 #endif
@@ -83,7 +83,7 @@ inline grant(n) {
 
 inline take_over() {
   if
-  :: attempt >= MOST -> holds(attempts_count, grants >= MOST); reply(claiming, busy)
+  :: attempt >= MAX_ATTEMPTS -> holds(attempts_count, grants >= MAX_ATTEMPTS); reply(claiming, busy)
   :: else -> grant(attempt + 1)
   fi
 }
@@ -91,25 +91,25 @@ inline take_over() {
 inline claim() {
   if
   :: state == absent -> grant(1)
-  :: state == consuming && token == i -> lapsed = false; reply(claiming, claimed)
+  :: state == consuming && owner_id == i -> lease_over = false; reply(claiming, claimed)
 #ifdef MUTANT_LIVE_LEASE_IS_TAKEN_OVER          /* breaks one_owner */
-  :: state == consuming && token != i && !lapsed -> take_over()
+  :: state == consuming && owner_id != i && !lease_over -> take_over()
 #else
-  :: state == consuming && token != i && !lapsed -> reply(claiming, busy)
+  :: state == consuming && owner_id != i && !lease_over -> reply(claiming, busy)
 #endif
-  :: state == consuming && token != i && lapsed -> take_over()
-#ifdef MUTANT_RELEASED_COPY_IS_GRANTED          /* breaks released_stays_released */
+  :: state == consuming && owner_id != i && lease_over -> take_over()
+#ifdef MUTANT_RELEASED_CLAIM_IS_GRANTED          /* breaks released_stays_released */
   :: state == released -> take_over()
 #else
-  :: state == released && token == i -> skip             /* refused; nobody waits for it any more */
-  :: state == released && token != i -> take_over()
+  :: state == released && owner_id == i -> skip             /* a late duplicate of a released claim is refused */
+  :: state == released && owner_id != i -> take_over()
 #endif
 #ifdef MUTANT_DONE_IS_CLAIMED                   /* breaks done_stays_done */
   :: state == consumed -> grant(1)
 #else
   :: state == consumed -> reply(claiming, done)
 #endif
-  :: state == parked -> reply(claiming, poison)
+  :: state == dead -> reply(claiming, is_dead)
   fi
 }
 
@@ -118,58 +118,58 @@ inline renew() {
 #ifdef MUTANT_RENEWAL_BY_ANYBODY                /* breaks late_is_harmless */
   :: state == consuming -> become(consuming, i)
 #else
-  :: state == consuming && token == i -> lapsed = false
+  :: state == consuming && owner_id == i -> lease_over = false
 #endif
   :: else
   fi
 }
 
 inline complete() {
-  kept = true;
+  retained = true;
 #ifdef MUTANT_COMPLETE_IS_FENCED                /* breaks done_stays_done */
-  if :: state == consuming && token == i -> become(consumed, NOBODY); attempt = 0 :: else fi;
+  if :: state == consuming && owner_id == i -> become(consumed, NOBODY); attempt = 0 :: else fi;
 #else
   become(consumed, NOBODY); attempt = 0;
 #endif
   reply(ending, settled)
 }
 
-/* Not to be the owner is an answer as good as any: there is nothing left to release. */
+/* "Not the owner" also counts as a successful release, because no claim is left. */
 inline release() {
   if
 #ifdef MUTANT_RELEASE_IS_UNFENCED               /* breaks late_is_harmless */
   :: state == consuming ->
 #else
-  :: state == consuming && token == i ->
+  :: state == consuming && owner_id == i ->
 #endif
-    become(released, i); given = i;
+    become(released, i); released_by = i;
     if :: me.end == gives_back -> attempt--; grants-- :: else fi
 #ifdef MUTANT_RELEASE_SUBTRACTS_AGAIN           /* breaks attempts_count */
-  :: state == released && token == i && me.end == gives_back && attempt > 0 -> attempt--
+  :: state == released && owner_id == i && me.end == gives_back && attempt > 0 -> attempt--
 #endif
   :: else
   fi;
   reply(ending, settled)
 }
 
-inline park() {
-  if :: state == consuming && token == i -> become(parked, NOBODY) :: else fi;
+inline dead_letter() {
+  if :: state == consuming && owner_id == i -> become(dead, NOBODY) :: else fi;
   reply(ending, settled)
 }
 
 /* ---- The network: what was sent may arrive. ---- */
 
-#define remember_holder() holder = (state == consuming -> token : NOBODY)
+#define remember_holder() holder = (state == consuming -> owner_id : NOBODY)
 
 inline holder_is_undisturbed() {
   if
   :: holder != NOBODY && holder != i && live(holder) ->
-    holds(late_is_harmless, state == consuming && token == holder)
+    holds(late_is_harmless, state == consuming && owner_id == holder)
   :: else
   fi
 }
 
-proctype wire(byte i) {
+proctype network(byte i) {
 end:
   do
   :: atomic { me.phase != idle -> claim() }
@@ -177,7 +177,7 @@ end:
   :: atomic { me.end == completes -> holds(running_is_held, me.phase != running); complete() }
   :: atomic { me.end == releases || me.end == gives_back -> holds(running_is_held, me.phase != running);
       remember_holder(); release(); holder_is_undisturbed() }
-  :: atomic { me.end == parks -> remember_holder(); park(); holder_is_undisturbed() }
+  :: atomic { me.end == dead_letters -> remember_holder(); dead_letter(); holder_is_undisturbed() }
   od
 }
 
@@ -188,10 +188,10 @@ inline expire(t) { if :: live(t) || owner[t].answer == claimed -> owner[t].expir
 proctype clock() {
 end:
   do
-  :: atomic { state == consuming && !lapsed -> lapsed = true; expire(token) }
-  :: atomic { state != absent && (state != consuming || lapsed) ->    /* memory or keep, longer than any lease */
+  :: atomic { state == consuming && !lease_over -> lease_over = true; expire(owner_id) }
+  :: atomic { state != absent && (state != consuming || lease_over) ->    /* a retention ends; it is longer than any lease */
       for (o : 0 .. OWNERS - 1) { expire(o) }
-      become(absent, NOBODY); attempt = 0; kept = false; grants = 0; runs = 0 }
+      become(absent, NOBODY); attempt = 0; retained = false; grants = 0; runs = 0 }
   od
 }
 
@@ -201,11 +201,11 @@ inline start() {
   holds(unknown_is_no, me.answer == claimed);
   for (o : 0 .. OWNERS - 1) { holds(one_owner, o == i || !live(o)) }
   runs++;
-  holds(attempts_count, runs <= MOST);
-  me.phase = running; me.answer = silence; me.again = false
+  holds(attempts_count, runs <= MAX_ATTEMPTS);
+  me.phase = running; me.answer = silence; me.took_over = false
 }
 
-inline leave(p) { me.phase = p; me.answer = silence; me.expired = false; me.again = false; me.bare = false }
+inline leave(p) { me.phase = p; me.answer = silence; me.expired = false; me.took_over = false; me.unprotected = false }
 
 inline finish(e) { me.end = e; leave(ending) }
 
@@ -217,7 +217,7 @@ end:
   :: atomic { me.phase == idle -> me.phase = claiming }
 
   :: atomic { me.phase == claiming && me.answer == claimed && !me.expired -> start() }
-  :: atomic { me.phase == claiming && me.answer == claimed && !me.expired && me.again -> me.phase = verifying }
+  :: atomic { me.phase == claiming && me.answer == claimed && !me.expired && me.took_over -> me.phase = verifying }
 #ifdef MUTANT_LEASE_COUNTS_FROM_THE_ANSWER      /* breaks one_owner */
   :: atomic { me.phase == claiming && me.answer == claimed && me.expired -> me.expired = false; start() }
 #else
@@ -226,19 +226,19 @@ end:
 #ifdef MUTANT_SILENCE_IS_A_GRANT                /* breaks unknown_is_no */
   :: atomic { me.phase == claiming && me.answer == silence -> start() }
 #endif
-  :: atomic { me.phase == claiming && me.answer == silence -> me.bare = true; me.phase = running }
+  :: atomic { me.phase == claiming && me.answer == silence -> me.unprotected = true; me.phase = running }
   :: atomic { me.phase == claiming && (me.answer == silence || me.answer == claimed) -> finish(gives_back) }
   :: atomic { me.phase == claiming && me.answer == done -> acknowledge() }
-  :: atomic { me.phase == claiming && (me.answer == busy || me.answer == poison) -> leave(ended) }
+  :: atomic { me.phase == claiming && (me.answer == busy || me.answer == is_dead) -> leave(ended) }
 
   :: atomic { me.phase == verifying && effect -> finish(completes) }
   :: atomic { me.phase == verifying && !effect && !me.expired -> start() }
   :: atomic { me.phase == verifying -> finish(gives_back) }
 
-  :: atomic { occupied(i) && !me.bare && !me.renews -> me.renews = true }
+  :: atomic { occupied(i) && !me.unprotected && !me.renews -> me.renews = true }
   :: atomic { me.phase == running -> effect = true; finish(completes) }
   :: atomic { me.phase == running -> finish(releases) }
-  :: atomic { me.phase == running && !me.bare -> finish(parks) }
+  :: atomic { me.phase == running && !me.unprotected -> finish(dead_letters) }
 #ifdef MUTANT_RELEASE_BEFORE_RETURN             /* breaks running_is_held */
   :: atomic { me.phase == running -> me.end = releases }
 #endif
@@ -254,6 +254,6 @@ init {
   byte i;
   atomic {
     run clock();
-    for (i : 0 .. OWNERS - 1) { run wire(i); run deliver(i) }
+    for (i : 0 .. OWNERS - 1) { run network(i); run deliver(i) }
   }
 }

@@ -52,7 +52,7 @@ var (
 	ErrLeaseLost      = errors.New("dedup: lease lost")
 	ErrMaxConsumeTime = errors.New("dedup: max consume time exceeded")
 	ErrBusy           = errors.New("dedup: key is busy")
-	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may be coming back from an outage", ErrBusy)
+	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may return from an outage", ErrBusy)
 	ErrDeadLettered   = errors.New("dedup: the message is a dead letter")
 	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the " +
 		"dead-letter queue without a run")

@@ -23,18 +23,18 @@ func (d *simDelivery) excused() bool {
 // answer acknowledges the batch or sends all of it back, as the client does.
 func (b *simBatch) answer() {
 	s := b.p.s
-	if b.insists() {
+	if b.waitsOnLastDelivery() {
 		return
 	}
 	over := allOf(b.members, func(d *simDelivery) bool { return d.finished() || d.dead() })
 	if over && (s.plan.producer || len(b.members) == 1) {
 		for _, d := range b.members {
-			b.bury(d)
+			b.deadLetter(d)
 		}
 	}
 	if allOf(b.members, (*simDelivery).finished) {
 		for _, d := range b.members {
-			s.judge.acknowledges(d)
+			s.checker.acknowledges(d)
 			s.broker.acknowledge(d.message)
 		}
 		return
@@ -47,9 +47,9 @@ func (b *simBatch) answer() {
 	b.sendBack()
 }
 
-// insists keeps messages out of the dead letters: it publishes them again, or has
+// waitsOnLastDelivery keeps messages out of the dead letters: it publishes them again, or has
 // the batch delivered again here.
-func (b *simBatch) insists() bool {
+func (b *simBatch) waitsOnLastDelivery() bool {
 	s, waits := b.p.s, time.Duration(0)
 	for _, d := range b.members {
 		switch {
@@ -75,7 +75,7 @@ func (b *simBatch) keep(wait time.Duration) {
 		if d.machine.Result.Outcome != Failed || d.dead() {
 			messages = append(messages, d.message)
 		} else if b.p.s.broker.sendBack(d.message, 0) {
-			b.p.s.judge.buries(d)
+			b.p.s.checker.deadLetters(d)
 		}
 	}
 	b.p.consume(messages, wait)
@@ -90,10 +90,10 @@ func (b *simBatch) again(wait time.Duration) {
 	b.p.consume(messages, wait)
 }
 
-func (b *simBatch) bury(d *simDelivery) {
+func (b *simBatch) deadLetter(d *simDelivery) {
 	if d.dead() && !d.moved {
 		d.moved = true
-		b.p.s.judge.buries(d)
+		b.p.s.checker.deadLetters(d)
 	}
 }
 
@@ -106,7 +106,7 @@ func (b *simBatch) sendBack() {
 	}
 	for _, d := range b.members {
 		if s.broker.sendBack(d.message, level) {
-			s.judge.buries(d)
+			s.checker.deadLetters(d)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (p *simProcess) consume(messages []*simMessage, wait time.Duration) {
 		b.members = append(b.members, d)
 		p.soon(wait, d.start)
 	}
-	p.mishap()
+	p.injectFault()
 }
 
 // acquired lets a delivery run, or wait for the rest of its batch.
@@ -86,7 +86,7 @@ func (p *simProcess) call(members ...*simDelivery) {
 		err = errHandler
 	}
 	for _, d := range members {
-		s.judge.starts(d)
+		s.checker.starts(d)
 		d.handler = c
 		fatal = fatal || d.key.fatal
 		if d.key.poison {

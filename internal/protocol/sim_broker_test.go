@@ -104,7 +104,7 @@ func (b *simBroker) acknowledge(m *simMessage) {
 
 // sendBack makes a retry of m, or a dead letter. level 0 leaves the delay to the
 // broker.
-func (b *simBroker) sendBack(m *simMessage, level int) (buried bool) {
+func (b *simBroker) sendBack(m *simMessage, level int) (deadLettered bool) {
 	m.reconsumed++
 	if m.reconsumed > simMost {
 		b.open--

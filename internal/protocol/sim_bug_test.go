@@ -10,10 +10,10 @@ import (
 // simBug is a bug that is planted into a run. The simulation is worth what it
 // finds.
 type simBug struct {
-	takeOverWithoutToken  bool // the record keeps the token of the owner before
+	takeOverWithoutOwner  bool // the record keeps the token of the owner before
 	markBeforeRun         bool // a claim says done
 	refusedRelease        bool // who is told Busy releases the key
-	ownHorizon            bool // a lease is judged by the horizon of the judge
+	ownAttemptRetention   bool // a lease is judged by the attemptRetention of the checker
 	unfencedRelease       bool // a release asks for no token
 	releasedCopyRuns      bool // a late copy of a claim is granted after its release
 	releaseSubtractsAgain bool // a repeated release gives the attempt back twice
@@ -56,10 +56,10 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		name, breaks string
 		bug          simBug
 	}{
-		{"take-over without token", "one owner", simBug{takeOverWithoutToken: true}},
+		{"take-over without token", "one owner", simBug{takeOverWithoutOwner: true}},
 		{"mark before run", "no loss", simBug{markBeforeRun: true}},
 		{"release by a refused copy", "one owner", simBug{refusedRelease: true}},
-		{"judging by one's own horizon", "one owner", simBug{ownHorizon: true}},
+		{"judging by one's own attemptRetention", "one owner", simBug{ownAttemptRetention: true}},
 		{"unfenced release", "late is harmless", simBug{unfencedRelease: true}},
 		{"grant to a released copy", "released stays released", simBug{releasedCopyRuns: true}},
 		{"repeated release that subtracts again", "attempts count", simBug{releaseSubtractsAgain: true}},

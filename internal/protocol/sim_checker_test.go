@@ -41,7 +41,7 @@ func (j *simChecker) grants(k *simKey, token, attempt int, lease time.Duration) 
 // sent before the outage was meant for an earlier claim, and has been delayed in the network.
 func (j *simChecker) takesOver(d *simDelivery, before simRecord, sent time.Duration) {
 	st := &j.s.store
-	lapsed := before.expires - before.horizon - st.skew
+	lapsed := before.expires - before.attemptRetention - st.skew
 	inOutage := st.left > 0 && lapsed >= st.left && (st.down || lapsed <= st.returned)
 	if !j.remembers() || !inOutage || d.p.sawOutage != st.left || sent < st.left {
 		return
@@ -56,9 +56,9 @@ func (j *simChecker) takesOver(d *simDelivery, before simRecord, sent time.Durat
 // which both bring back what was counted before.
 func (j *simChecker) remembers() bool { return !j.s.plan.losses && !j.s.plan.jumps }
 
-// parks is asked before a message is parked because of its runs. Counts without a start
+// marksDead is asked before a message is parked because of its runs. Counts without a start
 // are those of crashes and of calls that were lost.
-func (j *simChecker) parks(d *simDelivery) {
+func (j *simChecker) marksDead(d *simDelivery) {
 	c := d.countOf()
 	if delete(c.open, d.counter); c.parked {
 		return
@@ -66,10 +66,10 @@ func (j *simChecker) parks(d *simDelivery) {
 	if began := c.begun + len(c.open) + c.late; began < d.key.most && j.remembers() {
 		j.broken("attempts count", "a message of key %d is parked after %d runs of %d", d.key.id, began, d.key.most)
 	}
-	j.s.tally["keys parked"]++
+	j.s.tally["keys marked dead"]++
 }
 
-// owned is told of a renewal, release or park by token that the store accepted,
+// owned is told of a renewal, release or markDead by token that the store accepted,
 // and of what the record was before.
 func (j *simChecker) owned(k *simKey, token int, before simRecord, leased time.Duration) {
 	if before.token != token && leased > 0 {
@@ -77,7 +77,7 @@ func (j *simChecker) owned(k *simKey, token int, before simRecord, leased time.D
 	}
 }
 
-// refuses is told of a renewal, release or park that the store refused.
+// refuses is told of a renewal, release or markDead that the store refused.
 func (j *simChecker) refuses(k *simKey, token int) {
 	if k.holder != 0 && k.holder == token && j.s.store.now() < k.heldUntil {
 		j.broken("one owner", "token %d is refused although it owns key %d", token, k.id)
@@ -94,7 +94,7 @@ func (j *simChecker) answers(d *simDelivery, in Input, a Action) {
 // acts is asked before an answer is followed.
 func (j *simChecker) acts(d *simDelivery, a Action) {
 	if a.Kind == DeadLetter && errors.Is(d.machine.Result.Err, ErrDeadLettered) && d.robbed == "" && a.After == 0 {
-		j.parks(d)
+		j.marksDead(d)
 	}
 	switch a.Kind {
 	case Run, Complete, Release, DeadLetter, WriteBack, End:
@@ -178,12 +178,12 @@ func (j *simChecker) acknowledges(d *simDelivery) {
 	}
 }
 
-// buries is told of a message that becomes a dead letter.
-func (j *simChecker) buries(d *simDelivery) {
-	j.s.tally["messages buried"]++
-	d.key.buried++
+// deadLetters is told of a message that becomes a dead letter.
+func (j *simChecker) deadLetters(d *simDelivery) {
+	j.s.tally["messages dead-lettered"]++
+	d.key.deadLettered++
 	if r := &d.machine.Result; r.Outcome == Deferred && !d.dead() && !d.moved {
-		j.broken("no loss", "a message of key %d is buried for %v", d.key.id, r.Err)
+		j.broken("no loss", "a message of key %d is dead-lettered for %v", d.key.id, r.Err)
 	}
 }
 
@@ -192,7 +192,7 @@ func (j *simChecker) atEnd() {
 		j.broken("every end", "%d messages are lost", j.s.broker.open)
 	}
 	for _, k := range j.s.keys {
-		if k.effects == 0 && k.buried == 0 {
+		if k.effects == 0 && k.deadLettered == 0 {
 			j.broken("no loss", "key %d never had an effect", k.id)
 		}
 	}

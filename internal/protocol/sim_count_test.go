@@ -27,7 +27,7 @@ func (d *simDelivery) countOf() *simCount {
 	}
 	c, now := d.key.counts[d.message.sent], d.p.s.store.now()
 	if c == nil || c.expires <= now {
-		c = &simCount{released: map[int]bool{}, open: map[int]bool{}, seen: map[int]bool{}, expires: now + simKeep}
+		c = &simCount{released: map[int]bool{}, open: map[int]bool{}, seen: map[int]bool{}, expires: now + simRetention}
 		d.key.counts[d.message.sent] = c
 	}
 	return c
@@ -65,12 +65,12 @@ func (d *simDelivery) sendCount(after time.Duration) {
 }
 
 // settleCount ends the claim of the record of the message, with that of the key.
-func (d *simDelivery) settleCount(parks, ran bool, token int) {
+func (d *simDelivery) settleCount(marksDead, ran bool, token int) {
 	c := d.countOf()
 	if token == 0 || c.token != token || c.released[token] || c.parked {
 		return
 	}
-	if c.parked = parks; parks {
+	if c.parked = marksDead; marksDead {
 		return
 	}
 	c.released[token] = true

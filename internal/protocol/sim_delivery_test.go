@@ -43,7 +43,7 @@ func (p *simProcess) newDelivery(b *simBatch, m *simMessage) *simDelivery {
 
 func (d *simDelivery) start() {
 	d.key.deliveries = append(d.key.deliveries, d)
-	d.newToken()
+	d.newOwner()
 	d.p.s.tally["deliveries"]++
 	if d.p.leaving != nil {
 		d.step(Input{Kind: Aborted, Err: d.p.leaving})
@@ -52,7 +52,7 @@ func (d *simDelivery) start() {
 	d.step(Input{Kind: Start})
 }
 
-func (d *simDelivery) newToken() {
+func (d *simDelivery) newOwner() {
 	d.p.s.tokens++
 	d.token, d.robbed = d.p.s.tokens, ""
 }
@@ -95,7 +95,7 @@ func (d *simDelivery) next(in Input) Action {
 	in.Now, in.Jitter, in.Aborted = d.p.clock(), s.rng.Float64(), d.p.leaving
 	in.Turn = in.Turn || in.Kind == RunCounted && d.alone
 	if in.StoreDown = d.p.failing; in.Kind == Settled {
-		in.StoreDown = d.p.journal.stuck
+		in.StoreDown = d.p.writeBack.stuck
 	}
 	if in.Kind == Claimed {
 		if in.Err != nil && in.Aborted == nil && s.store.down {
@@ -108,17 +108,17 @@ func (d *simDelivery) next(in Input) Action {
 		s.note("process %d, key %d, token %d: input %d %v %v: phase %d, action %d",
 			d.p.id, d.key.id, d.token, in.Kind, in.ClaimResult.State, in.Err, d.machine.phase, a.Kind)
 	}
-	s.judge.answers(d, in, a)
+	s.checker.answers(d, in, a)
 	return a
 }
 
 func (d *simDelivery) perform(a Action) {
 	s := d.p.s
-	s.judge.acts(d, a)
+	s.checker.acts(d, a)
 	switch a.Kind {
 	case Claim:
 		if a.NewOwner {
-			d.newToken()
+			d.newOwner()
 		}
 		d.sendClaim(a.After)
 	case WaitForStore:
@@ -156,7 +156,7 @@ func (d *simDelivery) perform(a Action) {
 		}
 		d.sendEnd(a)
 	case WriteBack:
-		d.p.journal.remember(d, a.After)
+		d.p.writeBack.remember(d, a.After)
 	case End:
 		d.end()
 	default:
@@ -190,7 +190,7 @@ func (d *simDelivery) end() {
 		next := New(d.machine.Config)
 		next.GraceEnds = d.machine.GraceEnds
 		d.machine = next
-		d.newToken()
+		d.newOwner()
 		d.feed(d.p.s.upTo(500*time.Millisecond), Input{Kind: Start})
 		return
 	}
@@ -209,7 +209,7 @@ func (d *simDelivery) hold(limit time.Duration) {
 		d.counted = true
 		d.p.held++
 		d.p.failing = true
-		s.tally["deliveries held"]++
+		s.tally["waits for the store"]++
 	}
 	wait := s.upTo(500*time.Millisecond) * time.Duration(d.p.held)
 	if !s.bug.neverResumed {

@@ -60,19 +60,19 @@ func (p *pair) step(t *testing.T) {
 	switch s.rng.IntN(10) {
 	case 0:
 		got = s.store.complete(p.key, n)
-		want, wantErr = p.shipped.Complete(ctx, k, token, simKeep)
+		want, wantErr = p.shipped.Complete(ctx, k, token, simRetention)
 	case 1:
-		gotErr, wantErr = s.store.park(p.key, n), p.shipped.DeadLetter(ctx, k, token, simKeep)
+		gotErr, wantErr = s.store.markDead(p.key, n), p.shipped.DeadLetter(ctx, k, token, simRetention)
 	case 2, 3:
 		gotErr, wantErr = s.store.release(p.key, n, ran), p.shipped.Release(ctx, k, token, ran)
 	case 4, 5:
 		gotErr, wantErr = s.store.renew(p.key, n), p.shipped.Renew(ctx, k, token)
 	default:
-		lease, horizon := s.between(time.Second, 5*time.Second), s.between(time.Second, time.Hour)
-		c := simClaim{n, n % 3, lease.Truncate(time.Millisecond), horizon.Truncate(time.Millisecond), s.chance(30)}
+		lease, attemptRetention := s.between(time.Second, 5*time.Second), s.between(time.Second, time.Hour)
+		c := simClaim{n, n % 3, lease.Truncate(time.Millisecond), attemptRetention.Truncate(time.Millisecond), s.chance(30)}
 		got, gotErr = s.store.claim(p.key, c)
 		want, wantErr = p.shipped.Claim(ctx, store.Claim{
-			Key: k, Owner: token, Lease: c.lease, AttemptRetention: c.horizon, NoTakeOver: c.noTakeOver,
+			Key: k, Owner: token, Lease: c.lease, AttemptRetention: c.attemptRetention, NoTakeOver: c.noTakeOver,
 		})
 	}
 	if got != want || gotErr != wantErr {

@@ -13,17 +13,17 @@ type simKey struct {
 	fatal    bool // its handler ends the process
 	verified bool // it has a Verifier
 
-	effects    int               // handlers that succeeded
-	buried     int               // copies that became dead letters
-	deliveries []*simDelivery    // that have not ended
-	doneUntil  time.Duration     // by the store's clock, what completes were promised
-	attempts   int               // grants that were not given back, within the record's memory
-	counts     map[int]*simCount // by message
-	bare       bool              // it has run without a claim
-	given      int               // the token of the last release, 0 if anything came after it
-	holder     int               // the token that was granted last, 0 if its claim has ended
-	heldUntil  time.Duration     // the end of its lease by the store's clock
-	excuse     string            // why it may run again although it was done
+	effects      int               // handlers that succeeded
+	deadLettered int               // copies that became dead letters
+	deliveries   []*simDelivery    // that have not ended
+	doneUntil    time.Duration     // by the store's clock, what completes were promised
+	attempts     int               // grants that were not given back, within the record's memory
+	counts       map[int]*simCount // by message
+	bare         bool              // it has run without a claim
+	given        int               // the token of the last release, 0 if anything came after it
+	holder       int               // the token that was granted last, 0 if its claim has ended
+	heldUntil    time.Duration     // the end of its lease by the store's clock
+	excuse       string            // why it may run again although it was done
 }
 
 // forgotten says that the record's memory is over.
@@ -36,9 +36,9 @@ func (k *simKey) completed(until time.Duration) {
 	k.doneUntil, k.excuse = max(k.doneUntil, until), ""
 }
 
-// rob marks whoever runs in the shelter of the record: under its claim, or
+// loseRecord marks whoever runs in the shelter of the record: under its claim, or
 // because done keeps others away. Once it is lost others may run as well.
-func (k *simKey) rob(why string) {
+func (k *simKey) loseRecord(why string) {
 	for _, d := range k.deliveries {
 		if k.record.state == 'D' || k.record.state == 'P' && k.record.token == d.token {
 			d.robbed = why
@@ -46,12 +46,12 @@ func (k *simKey) rob(why string) {
 	}
 }
 
-// simDisaster is what a store does that breaks its own promises. Each relaxes
+// simDataLoss is what a store does that breaks its own promises. Each relaxes
 // the invariants that it must, for the keys that it meets, and no other.
-type simDisaster struct{ s *sim }
+type simDataLoss struct{ s *sim }
 
 // strike lets one happen, if this seed has it.
-func (x simDisaster) strike() {
+func (x simDataLoss) strike() {
 	s := x.s
 	switch s.rng.IntN(3) {
 	case 0:
@@ -72,13 +72,13 @@ func (x simDisaster) strike() {
 }
 
 // lose puts an earlier record, or none, in the place of the record.
-func (x simDisaster) lose(k *simKey, r simRecord, why string) {
+func (x simDataLoss) lose(k *simKey, r simRecord, why string) {
 	if k.record == r {
 		return
 	}
 	x.s.note("key %d: %s: %c becomes %c", k.id, why, k.record.state|' ', r.state|' ')
 	x.s.tally["records lost"]++
-	k.rob(why)
+	k.loseRecord(why)
 	switch {
 	case r.state == 'D':
 		k.doneUntil = min(k.doneUntil, r.expires)
@@ -92,9 +92,9 @@ func (x simDisaster) lose(k *simKey, r simRecord, why string) {
 
 // jump sets the store's clock forward or back. Back, it takes nothing away: a
 // record that then has too long to live gets a new expiry when it is met.
-func (x simDisaster) jump() {
+func (x simDataLoss) jump() {
 	s := x.s
-	by := s.between(-2*simKeep, 2*simKeep)
+	by := s.between(-2*simRetention, 2*simRetention)
 	if s.chance(50) {
 		by = s.between(-2*s.plan.lease, 2*s.plan.lease)
 	}
@@ -106,7 +106,7 @@ func (x simDisaster) jump() {
 			k.doneUntil, k.excuse = 0, "jump"
 		}
 		if over || by > 0 && s.store.leased(&k.record) > 0 {
-			k.rob("jump")
+			k.loseRecord("jump")
 		}
 	}
 	s.store.skew += by

@@ -13,14 +13,14 @@ type simProcess struct {
 	epoch time.Duration
 	terms Config
 
-	life    int           // a crash begins another one
-	down    bool          // between two lives
-	wakes   time.Duration // paused until then
-	leaving error         // it drains: the context of its deliveries has ended
-	held    int           // deliveries that wait for the store
-	failing bool          // the last claim of a held one has failed
-	batches []*simBatch
-	journal simWriteBack
+	life      int           // a crash begins another one
+	down      bool          // between two lives
+	wakes     time.Duration // paused until then
+	leaving   error         // it drains: the context of its deliveries has ended
+	held      int           // deliveries that wait for the store
+	failing   bool          // the last claim of a held one has failed
+	batches   []*simBatch
+	writeBack simWriteBack
 
 	reach     *Reachability
 	sawOutage time.Duration // when the latest outage began in which one of its claims failed
@@ -30,9 +30,9 @@ var errDraining = errors.New("draining")
 
 func (s *sim) newProcess(id int) *simProcess {
 	p := &simProcess{s: s, id: id, epoch: s.upTo(time.Hour), reach: new(Reachability)}
-	p.journal = simWriteBack{p: p, room: 1 + s.rng.IntN(3), entries: map[*simKey]*simEntry{}}
+	p.writeBack = simWriteBack{p: p, room: 1 + s.rng.IntN(3), entries: map[*simKey]*simEntry{}}
 	p.terms = Config{
-		Lease: s.plan.lease, MaxConsumeTime: 20 * time.Second, Retention: simKeep, AttemptRetention: s.plan.horizon,
+		Lease: s.plan.lease, MaxConsumeTime: 20 * time.Second, Retention: simRetention, AttemptRetention: s.plan.attemptRetention,
 		ClaimTimeout: s.between(time.Second, 4*time.Second), SettleTimeout: 20 * time.Second, RecordWait: 30 * time.Second,
 	}
 	if !s.bug.takeOverAtOnce && (s.plan.outages || s.chance(50)) { // a store in memory needs none
@@ -80,8 +80,8 @@ func (p *simProcess) pause() {
 	p.s.note("process %d pauses for %v", p.id, d)
 }
 
-// mishap is what may befall a process after it has got a batch.
-func (p *simProcess) mishap() {
+// injectFault is what may befall a process after it has got a batch.
+func (p *simProcess) injectFault() {
 	s := p.s
 	switch {
 	case !s.faults:
@@ -127,7 +127,7 @@ func (p *simProcess) drain() {
 	p.leaving = context.Canceled
 	for _, b := range p.batches {
 		for _, d := range b.members {
-			p.soon(0, func() { d.redeem(Input{Err: errDraining}) })
+			p.soon(0, func() { d.awaitWriteBack(Input{Err: errDraining}) })
 		}
 	}
 	p.drained()
@@ -144,7 +144,7 @@ func (p *simProcess) drained() {
 // newLife forgets what a process knew.
 func (p *simProcess) newLife() {
 	p.life++
-	p.leaving, p.held, p.failing, p.journal.stuck = nil, 0, false, false
+	p.leaving, p.held, p.failing, p.writeBack.stuck = nil, 0, false, false
 	p.reach, p.sawOutage = &Reachability{lastSuccess: p.clock()}, 0
-	clear(p.journal.entries)
+	clear(p.writeBack.entries)
 }

@@ -17,9 +17,13 @@ import (
 )
 
 // simSeeds is how many seeds TestRandomSchedules runs: those of DEDUP_TEST_SEEDS,
-// else as many as the gate has time for.
+// else 2,000, or 100 with -short.
 func simSeeds(t *testing.T) uint64 {
-	text := cmp.Or(os.Getenv("DEDUP_TEST_SEEDS"), "2000")
+	text := os.Getenv("DEDUP_TEST_SEEDS")
+	if text == "" && testing.Short() {
+		return 100
+	}
+	text = cmp.Or(text, "2000")
 	seeds, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || seeds == 0 {
 		t.Fatalf("DEDUP_TEST_SEEDS is %q, want a number of seeds", text)
@@ -46,8 +50,8 @@ func TestRandomSchedules(t *testing.T) {
 // simMustHappen is what the seeds have to bring about, among it every reason for
 // which an invariant is relaxed.
 var simMustHappen = []string{
-	"crashes", "pauses", "drains", "deliveries held", "successes journaled", "take-overs after an outage",
-	"keys parked", "messages buried",
+	"crashes", "pauses", "drains", "waits for the store", "successes written back", "take-overs after an outage",
+	"keys marked dead", "messages dead-lettered",
 	"records lost", "clock jumps",
 	"overlap by cancelled", "overlap by unprotected", "overlap by pause",
 	"overlap by loss", "overlap by failover", "overlap by jump",

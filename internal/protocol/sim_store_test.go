@@ -7,7 +7,7 @@ import (
 )
 
 // simStore keeps the records by the table of the contract, with a clock that
-// can jump. What it does to a record it tells the judge.
+// can jump. What it does to a record it tells the checker.
 type simStore struct {
 	s    *sim
 	skew time.Duration // of its clock
@@ -18,21 +18,21 @@ type simStore struct {
 
 // simRecord is the record of a key. Its expiry is all it knows of time.
 type simRecord struct {
-	state                byte // 0 absent, P in flight, R released, D done, X parked
-	token                int
-	message              int // that claimed or parked
-	attempt, runs        int
-	lease, horizon, keep time.Duration
-	expires              time.Duration
+	state                         byte // 0 absent, P in flight, R released, D done, X parked
+	token                         int
+	message                       int // that claimed or parked
+	attempt, runs                 int
+	lease, attemptRetention, keep time.Duration
+	expires                       time.Duration
 }
 
 // life is how long the record lives when it has just been written.
 func (r *simRecord) life() time.Duration {
 	switch r.state {
 	case 'P':
-		return r.lease + r.horizon
+		return r.lease + r.attemptRetention
 	case 'R':
-		return r.horizon
+		return r.attemptRetention
 	}
 	return r.keep
 }
@@ -44,12 +44,12 @@ func (st *simStore) leased(r *simRecord) time.Duration {
 	if r.state != 'P' {
 		return 0
 	}
-	return max(0, r.expires-r.horizon-st.now())
+	return max(0, r.expires-r.attemptRetention-st.now())
 }
 
 // meet returns the record as a call finds it: absent after its time, and with a
 // new expiry when it has lost its own, here because the clock was set back.
-func (st *simStore) meet(k *simKey) (r *simRecord, rearmed bool) {
+func (st *simStore) meet(k *simKey) (r *simRecord, expiryRestored bool) {
 	r = &k.record
 	if r.state != 0 && r.expires <= st.now() {
 		if r.state == 'D' {
@@ -73,22 +73,22 @@ func (st *simStore) write(k *simKey, r simRecord) {
 }
 
 type simClaim struct {
-	token, message int
-	lease, horizon time.Duration
-	noTakeOver     bool
+	token, message          int
+	lease, attemptRetention time.Duration
+	noTakeOver              bool
 }
 
 func (st *simStore) claim(k *simKey, c simClaim) (store.ClaimResult, error) {
-	r, rearmed := st.meet(k)
+	r, expiryRestored := st.meet(k)
 	left := st.leased(r)
-	if st.s.bug.ownHorizon && r.state == 'P' {
-		left = max(0, r.expires-st.now()-c.horizon)
+	if st.s.bug.ownAttemptRetention && r.state == 'P' {
+		left = max(0, r.expires-st.now()-c.attemptRetention)
 	}
 	switch {
 	case r.state == 'D':
-		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed}, nil
+		return store.ClaimResult{State: store.Done, ExpiryRestored: expiryRestored}, nil
 	case r.state == 'X' && (r.message == 0 || r.message == c.message):
-		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: rearmed}, nil
+		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: expiryRestored}, nil
 	case r.state == 'X':
 		r.runs = 0
 	case r.state == 'R' && r.token == c.token && !st.s.bug.releasedCopyRuns:
@@ -96,22 +96,22 @@ func (st *simStore) claim(k *simKey, c simClaim) (store.ClaimResult, error) {
 	case r.state == 'P' && r.token == c.token:
 		return st.grant(k, c, r.attempt), nil
 	case r.state == 'P' && (left > 0 || c.noTakeOver):
-		return store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: rearmed}, nil
+		return store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: expiryRestored}, nil
 	}
 	return st.grant(k, c, r.attempt+1), nil
 }
 
 func (st *simStore) grant(k *simKey, c simClaim, attempt int) store.ClaimResult {
-	st.s.judge.grants(k, c.token, attempt, c.lease)
+	st.s.checker.grants(k, c.token, attempt, c.lease)
 	r := simRecord{
 		state: 'P', token: c.token, message: c.message, attempt: attempt, runs: k.record.runs,
-		lease: c.lease, horizon: c.horizon,
+		lease: c.lease, attemptRetention: c.attemptRetention,
 	}
-	if st.s.bug.takeOverWithoutToken && attempt > 1 {
+	if st.s.bug.takeOverWithoutOwner && attempt > 1 {
 		r.token = k.record.token
 	}
 	if st.s.bug.markBeforeRun {
-		r.state, r.keep, k.holder = 'D', simKeep, 0
+		r.state, r.keep, k.holder = 'D', simRetention, 0
 	}
 	st.write(k, r)
 	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: r.runs}
@@ -125,7 +125,7 @@ func (st *simStore) own(k *simKey, token int, to byte, act func(simRecord)) erro
 	case r.state == 'P' && r.token == token, unfenced:
 		before, leased := *r, st.leased(r)
 		act(*r)
-		st.s.judge.owned(k, token, before, leased)
+		st.s.checker.owned(k, token, before, leased)
 		return nil
 	case r.state != 0 && r.state == to && r.token == token:
 		if to == 'R' && st.s.bug.releaseSubtractsAgain {
@@ -133,7 +133,7 @@ func (st *simStore) own(k *simKey, token int, to byte, act func(simRecord)) erro
 		}
 		return nil
 	}
-	st.s.judge.refuses(k, token)
+	st.s.checker.refuses(k, token)
 	return store.ErrNotOwner
 }
 
@@ -158,9 +158,9 @@ func (st *simStore) release(k *simKey, token int, ran bool) error {
 	})
 }
 
-func (st *simStore) park(k *simKey, token int) error {
+func (st *simStore) markDead(k *simKey, token int) error {
 	return st.own(k, token, 'X', func(r simRecord) {
-		r.state, r.keep = 'X', simKeep
+		r.state, r.keep = 'X', simRetention
 		st.write(k, r)
 		k.holder = 0
 	})
@@ -168,7 +168,7 @@ func (st *simStore) park(k *simKey, token int) error {
 
 func (st *simStore) complete(k *simKey, token int) store.CompleteResult {
 	r, _ := st.meet(k)
-	found, keep := store.Late, simKeep
+	found, keep := store.Late, simRetention
 	switch {
 	case r.state == 0:
 		found = store.Recreated

@@ -9,7 +9,7 @@ import (
 // The simulation drives the shipped step function by a seeded scheduler in one
 // goroutine, between a fake broker and a fake store. Processes crash, pause and
 // drain; calls are lost, late or without an answer; the store is away, loses
-// records or sets its clock. The judge knows what really happens and holds it
+// records or sets its clock. The checker knows what really happens and holds it
 // against the invariants of DESIGN.md. One seed is one run, byte for byte.
 //
 //	sim_clock_test.go     time and chance
@@ -28,22 +28,22 @@ import (
 //	sim_bug_test.go       bugs that it must find
 
 const (
-	simKeep  = 24 * time.Hour
-	simGrace = 5 * time.Second
-	simStorm = 5 * time.Minute // how long there are faults
-	simEnd   = 12 * time.Hour  // when every message must have ended
+	simRetention = 24 * time.Hour
+	simGrace     = 5 * time.Second
+	simStorm     = 5 * time.Minute // how long there are faults
+	simEnd       = 12 * time.Hour  // when every message must have ended
 )
 
 // simPlan is what a seed has. What it lacks relaxes no invariant.
 type simPlan struct {
-	lease, horizon time.Duration // of most processes
-	mixed          bool          // processes have settings of their own
-	pauses         bool          // for longer than a lease
-	losses         bool          // of records
-	jumps          bool          // of the store's clock
-	outages        bool
-	producer       bool // the adapter can publish
-	batch          int  // the most messages of a batch
+	lease, attemptRetention time.Duration // of most processes
+	mixed                   bool          // processes have settings of their own
+	pauses                  bool          // for longer than a lease
+	losses                  bool          // of records
+	jumps                   bool          // of the store's clock
+	outages                 bool
+	producer                bool // the adapter can publish
+	batch                   int  // the most messages of a batch
 }
 
 type sim struct {
@@ -53,7 +53,7 @@ type sim struct {
 	faults    bool
 	store     simStore
 	broker    simBroker
-	judge     simChecker
+	checker   simChecker
 	processes []*simProcess
 	keys      []*simKey
 	tokens    int
@@ -67,10 +67,10 @@ type simTally map[string]int
 // newSim prepares the run of a seed. The log is optional.
 func newSim(seed uint64, bug simBug, log *bytes.Buffer) *sim {
 	s := &sim{simClock: simClock{rng: rand.New(rand.NewPCG(seed, 1)), log: log}, bug: bug, faults: true, tally: simTally{}}
-	s.broker.s, s.judge.s = s, s
+	s.broker.s, s.checker.s = s, s
 	s.store = simStore{s: s, skew: 1000 * time.Hour} // it shows none of the others' time
 	s.plan = simPlan{
-		lease: 3 * time.Second, horizon: 20 * time.Minute,
+		lease: 3 * time.Second, attemptRetention: 20 * time.Minute,
 		mixed: s.chance(40), pauses: s.chance(40), losses: s.chance(30), jumps: s.chance(30),
 		outages: s.chance(40), producer: s.chance(50), batch: 1 + s.rng.IntN(4),
 	}
@@ -103,7 +103,7 @@ func (s *sim) run() {
 		}
 	}
 	for range 30 {
-		s.after(s.upTo(simStorm), simDisaster{s}.strike)
+		s.after(s.upTo(simStorm), simDataLoss{s}.strike)
 	}
 	if s.plan.outages {
 		for range 1 + s.rng.IntN(3) {
@@ -114,13 +114,13 @@ func (s *sim) run() {
 	for len(s.queue) > 0 && s.violation == "" {
 		do := s.next()
 		if s.now > simEnd || s.events > 200_000 {
-			s.judge.broken("every end", "%d messages are open", s.broker.open)
+			s.checker.broken("every end", "%d messages are open", s.broker.open)
 			return
 		}
 		do()
 	}
 	if s.violation == "" {
-		s.judge.atEnd()
+		s.checker.atEnd()
 	}
 }
 

@@ -16,12 +16,12 @@ const simCallTimeout = time.Second
 
 func (d *simDelivery) sendClaim(after time.Duration) {
 	c, sent := d.claim(), d.p.s.now+after
-	unrecorded := d.p.journal.entries[d.key] != nil
+	unrecorded := d.p.writeBack.entries[d.key] != nil
 	if unrecorded && d.machine.Config.RunUnprotected {
 		d.feed(after, Input{Kind: Claimed, ClaimResult: store.ClaimResult{State: store.Done}})
 		return
 	}
-	if (unrecorded || d.p.journal.full()) && !d.machine.Config.RunUnprotected {
+	if (unrecorded || d.p.writeBack.full()) && !d.machine.Config.RunUnprotected {
 		d.feed(after, Input{Kind: Claimed, Err: errCut})
 		return
 	}
@@ -29,7 +29,7 @@ func (d *simDelivery) sendClaim(after time.Duration) {
 		before := d.key.record
 		in.ClaimResult, in.Err = d.p.s.store.claim(d.key, c)
 		if in.ClaimResult.State == store.Claimed && before.state == 'P' && before.token != c.token {
-			d.p.s.judge.takesOver(d, before, sent)
+			d.p.s.checker.takesOver(d, before, sent)
 		}
 		if in.ClaimResult.State == store.Claimed && d.token == c.token {
 			d.robbed = ""
@@ -62,7 +62,7 @@ func (d *simDelivery) sendEnd(a Action) {
 		case Complete:
 			in.CompleteResult = st.complete(d.key, token)
 		case DeadLetter:
-			in.Err = st.park(d.key, token)
+			in.Err = st.markDead(d.key, token)
 		default:
 			in.Err = st.release(d.key, token, ran)
 		}
@@ -95,7 +95,7 @@ func (d *simDelivery) send(wait time.Duration, kind InputKind, apply func(*Input
 			d.feed(simCallTimeout, in)
 		case 4: // applied, but answered with what cannot be understood
 			s.after(s.upTo(20*time.Millisecond), func() { apply(&Input{}) })
-			d.feed(s.upTo(100*time.Millisecond), d.nonsense(in))
+			d.feed(s.upTo(100*time.Millisecond), d.invalidReply(in))
 		default:
 			slow := 20 * time.Millisecond
 			if fault == 5 {
@@ -109,8 +109,8 @@ func (d *simDelivery) send(wait time.Duration, kind InputKind, apply func(*Input
 	})
 }
 
-// nonsense is an answer that says nothing, or that the record is corrupt.
-func (d *simDelivery) nonsense(in Input) Input {
+// invalidReply is an answer that says nothing, or that the record is corrupt.
+func (d *simDelivery) invalidReply(in Input) Input {
 	switch {
 	case in.Kind == Renewed:
 		in.Err = errTimeout

@@ -20,7 +20,7 @@ func (j *simWriteBack) full() bool { return len(j.entries) >= j.room }
 
 // remember has the success of d recorded and lets d wait for that.
 func (j *simWriteBack) remember(d *simDelivery, limit time.Duration) {
-	j.p.s.tally["successes journaled"]++
+	j.p.s.tally["successes written back"]++
 	if j.full() && d.machine.Result.Unprotected {
 		d.step(Input{Kind: WrittenBack, Err: d.machine.Result.Err})
 		return
@@ -32,7 +32,7 @@ func (j *simWriteBack) remember(d *simDelivery, limit time.Duration) {
 		j.try(d.key, e)
 	}
 	e.waiting = append(e.waiting, d)
-	j.p.soon(limit, func() { d.redeem(Input{Err: errTimeout}) })
+	j.p.soon(limit, func() { d.awaitWriteBack(Input{Err: errTimeout}) })
 }
 
 // try records one success, again and again.
@@ -51,13 +51,13 @@ func (j *simWriteBack) try(k *simKey, e *simEntry) {
 		j.stuck = false
 		delete(j.entries, k)
 		for _, d := range e.waiting {
-			d.redeem(Input{CompleteResult: completion})
+			d.awaitWriteBack(Input{CompleteResult: completion})
 		}
 	})
 }
 
-// redeem ends the wait of d for the journal, unless it has ended.
-func (d *simDelivery) redeem(in Input) {
+// awaitWriteBack ends the wait of d for the write-back queue, unless it has ended.
+func (d *simDelivery) awaitWriteBack(in Input) {
 	if d.machine.phase == writingBack {
 		in.Kind = WrittenBack
 		d.step(in)

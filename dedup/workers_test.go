@@ -13,7 +13,7 @@ import (
 )
 
 // quickly makes the guard expect quick handlers.
-func quickly(t *testing.T, b *bench) {
+func quickly(t *testing.T, b *fixture) {
 	t.Helper()
 	results := deliverEach(t.Context(), b, ofKeys("q1", "q2"), 2, func(context.Context, int) error { return nil })
 	wantOutcomes(t, results, dedup.Ran, dedup.Ran)
@@ -21,7 +21,7 @@ func quickly(t *testing.T, b *bench) {
 
 func TestASlowBatchAfterAQuickOneStillRunsInParallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		quickly(t, b)
 		began := time.Now()
 		deliverEach(t.Context(), b, ofKeys("1", "2", "3", "4", "5", "6"), 6, func(context.Context, int) error {
@@ -36,7 +36,7 @@ func TestASlowBatchAfterAQuickOneStillRunsInParallel(t *testing.T) {
 
 func TestHandlersOfABatchMayWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		quickly(t, b)
 		var all sync.WaitGroup
 		all.Add(4)
@@ -51,7 +51,7 @@ func TestHandlersOfABatchMayWaitForEachOther(t *testing.T) {
 
 func TestAHandlerThatExitsItsGoroutineStopsNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		quickly(t, b)
 		began := time.Now()
 		results := deliverEach(t.Context(), b, ofKeys("1", "2", "3"), 1, func(_ context.Context, i int) error {

@@ -13,31 +13,31 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func TestEveryVerdictHasItsOutcome(t *testing.T) {
+func TestEveryClaimResultHasItsOutcome(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		verdict store.ClaimResult
-		outcome dedup.Outcome
-		err     error
+		name        string
+		claimResult store.ClaimResult
+		outcome     dedup.Outcome
+		err         error
 	}{
 		{"busy", store.ClaimResult{State: store.Busy, LeaseLeft: time.Minute, ExpiryRestored: true}, dedup.Deferred, dedup.ErrBusy},
 		{"done", store.ClaimResult{State: store.Done, ExpiryRestored: true}, dedup.Skipped, nil},
-		{"parked", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, dedup.Deferred, dedup.ErrDeadLettered},
+		{"dead", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, dedup.Deferred, dedup.ErrDeadLettered},
 		{"corrupt", store.ClaimResult{State: store.Corrupt}, dedup.Deferred, dedup.ErrCorrupt},
 		{"claimed", store.ClaimResult{State: store.Claimed, Attempt: 1, ExpiryRestored: true}, dedup.Ran, nil},
 		{"unheard of", store.ClaimResult{State: 77}, dedup.Deferred, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, func(s store.Store) store.Store { return &answering{Store: s, verdict: c.verdict} })
+				b := newFixture(t, func(s store.Store) store.Store { return &answering{Store: s, claimResult: c.claimResult} })
 				ran := false
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
 				r := b.Deliver(t.Context(), d, func(context.Context) error { ran = true; return nil })
 				if r.Outcome != c.outcome || c.err != nil && !errors.Is(r.Err, c.err) || ran != (c.outcome == dedup.Ran) {
 					t.Errorf("got %v, %v, ran: %t; want %v, %v", r.Outcome, r.Err, ran, c.outcome, c.err)
 				}
-				if r.ExpiryRestored != c.verdict.ExpiryRestored || r.RetryAfter != c.verdict.LeaseLeft || r.Attempt != c.verdict.Attempt {
-					t.Errorf("got %+v, want what the verdict said: %+v", r, c.verdict)
+				if r.ExpiryRestored != c.claimResult.ExpiryRestored || r.RetryAfter != c.claimResult.LeaseLeft || r.Attempt != c.claimResult.Attempt {
+					t.Errorf("got %+v, want what the claimResult said: %+v", r, c.claimResult)
 				}
 			})
 		})
@@ -49,7 +49,7 @@ func TestAGrantWithMoreThanAThirdOfTheLeaseLeftRuns(t *testing.T) {
 		t.Run(delay.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				slow := &lateReply{delay: delay, times: 1}
-				b := newBench(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
+				b := newFixture(t, func(s store.Store) store.Store { slow.Store = s.(*memstore.Store); return slow })
 				p := dedup.Policy{Lease: 900 * time.Millisecond, MaxConsumeTime: time.Minute}
 				want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed), dedup.Ran, nil)
 				if slow.claims != claims {
@@ -64,7 +64,7 @@ func TestACallerThatHasGoneRunsNothingUnprotected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}, meanwhile: cancel}
-		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
+		b := newFixture(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		p := short()
 		p.OnStoreDown = dedup.RunUnprotected
 		want(t, b.Deliver(ctx, dedup.Delivery{Key: key("1"), Policy: p}, mustNotRun(t)), dedup.Deferred, errBoom)
@@ -105,7 +105,7 @@ func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 	}
 }
 
-func TestAParkIsRepeatedUntilTheStoreIsBack(t *testing.T) {
+func TestADeadLetterCallIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		f.Next(storetest.DeadLetter, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
@@ -121,7 +121,7 @@ func TestAParkIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 
 func TestAHandlerIsAnOrphanOnlyAfterItsGrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			<-ctx.Done()

@@ -25,7 +25,7 @@ var losses = map[string]*storetest.Faults{
 	"black hole":   {Lagging: 1, Delay: 100 * time.Hour},
 }
 
-func TestAHeldMessageRunsWithinTwoSecondsOfTheStoresReturn(t *testing.T) {
+func TestAWaitingMessageRunsWithinTwoSecondsOfTheStoresReturn(t *testing.T) {
 	for name, f := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -49,7 +49,7 @@ func TestAHeldMessageRunsWithinTwoSecondsOfTheStoresReturn(t *testing.T) {
 	}
 }
 
-func TestAMessageIsHeldUpToTheLimit(t *testing.T) {
+func TestAMessageWaitsForTheStoreUpToTheLimit(t *testing.T) {
 	for name, f := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestAMessageIsHeldUpToTheLimit(t *testing.T) {
 	}
 }
 
-func TestEveryTurnHasANewToken(t *testing.T) {
+func TestEveryTurnHasANewOwnerID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.goAway(30 * time.Second)
@@ -113,7 +113,7 @@ func TestAbandonedClaimsBurnNoAttempt(t *testing.T) {
 	})
 }
 
-func TestThousandsOfHeldMessagesDoNotOverrunTheStore(t *testing.T) {
+func TestThousandsOfWaitingMessagesDoNotOverrunTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["black hole"])
 		l.set(true)
@@ -156,7 +156,7 @@ func TestThousandsOfHeldMessagesDoNotOverrunTheStore(t *testing.T) {
 	})
 }
 
-func TestAMessageThatComesDuringAnOutageIsHeldAfterOneCall(t *testing.T) {
+func TestAMessageThatComesDuringAnOutageWaitsAfterOneCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.goAway(20 * time.Second)
@@ -196,7 +196,7 @@ func TestADrainEndsAllWaitingForTheStore(t *testing.T) {
 	})
 }
 
-func TestAHeldMessageWhoseCallerGoesAwayIsDeferred(t *testing.T) {
+func TestAWaitingMessageWhoseCallerGoesAwayIsDeferred(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.goAway(time.Minute)
@@ -213,10 +213,10 @@ func TestAHeldMessageWhoseCallerGoesAwayIsDeferred(t *testing.T) {
 	})
 }
 
-func TestHoldingIsLoggedWhenItBeginsAndWhenItEnds(t *testing.T) {
+func TestWaitingForTheStoreIsLoggedWhenItBeginsAndWhenItEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		l := &halfLost{Store: newBench(t, nil).store}
+		l := &halfLost{Store: newFixture(t, nil).store}
 		g, err := dedup.New(l, dedup.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		if err != nil {
 			t.Fatal(err)
@@ -235,10 +235,10 @@ func TestHoldingIsLoggedWhenItBeginsAndWhenItEnds(t *testing.T) {
 	})
 }
 
-func TestAnErrorThatWaitingCannotMendIsNotHeld(t *testing.T) {
+func TestAnErrorThatWaitingCannotFixIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := &answering{err: &store.Error{Class: store.NotRetryable, Err: errBoom}}
-		b := newBench(t, func(s store.Store) store.Store { broken.Store = s; return broken })
+		b := newFixture(t, func(s store.Store) store.Store { broken.Store = s; return broken })
 		began := time.Now()
 		want(t, b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, mustNotRun(t)), dedup.Deferred, errBoom)
 		if took := time.Since(began); took > time.Second || broken.claims != 1 {
@@ -288,14 +288,14 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 
 func TestADeadOwnersKeyIsTakenOverAfterOneGracePeriodAtMost(t *testing.T) {
 	for name, c := range map[string]struct {
-		meanwhile func(b *bench, l *lossy) // called each second
+		meanwhile func(b *fixture, l *lossy) // called each second
 		want      time.Duration
 	}{
-		"the store has been answering": {func(b *bench, _ *lossy) {
+		"the store has been answering": {func(b *fixture, _ *lossy) {
 			b.Deliver(context.Background(), dedup.Delivery{Key: key(time.Now().String())}, succeed)
 		}, 0},
-		"the consumer was idle": {func(*bench, *lossy) {}, 5 * time.Second},
-		"other calls keep failing": {func(b *bench, l *lossy) {
+		"the consumer was idle": {func(*fixture, *lossy) {}, 5 * time.Second},
+		"other calls keep failing": {func(b *fixture, l *lossy) {
 			l.goAway(time.Millisecond)
 			b.Deliver(context.Background(), dedup.Delivery{Key: key(time.Now().String())}, succeed)
 		}, 5 * time.Second},

@@ -84,11 +84,11 @@ func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
 					want(t, r, dedup.Deferred, dedup.ErrUnrecorded)
 				}
 				if b.Stats().PendingWrites != 1 || len(l.claims) != calls {
-					t.Errorf("got %d in the journal, %d claims for a copy; want 1 and none", b.Stats().PendingWrites, len(l.claims)-calls)
+					t.Errorf("got %d in the write-back queue, %d claims for a copy; want 1 and none", b.Stats().PendingWrites, len(l.claims)-calls)
 				}
 				time.Sleep(2 * time.Minute)
 				if v, err := b.one.Claim(t.Context(), claimOf(d)); err != nil || v.State != store.Done || b.Stats().PendingWrites != 0 {
-					t.Errorf("afterwards: got %v, %v, %+v; want done and an empty journal", v.State, err, b.Stats())
+					t.Errorf("afterwards: got %v, %v, %+v; want done and an empty write-back queue", v.State, err, b.Stats())
 				}
 			})
 		})
@@ -156,7 +156,7 @@ func TestThousandsOfSuccessesAreRecordedInFewCalls(t *testing.T) {
 		ready.Done()
 		time.Sleep(10 * time.Second)
 		if got := b.Stats().PendingWrites; got != n {
-			t.Errorf("journal: got %d, want all %d", got, n)
+			t.Errorf("write-back queue: got %d, want all %d", got, n)
 		}
 		l.set(true)
 		time.Sleep(time.Minute)
@@ -168,7 +168,7 @@ func TestThousandsOfSuccessesAreRecordedInFewCalls(t *testing.T) {
 		l.set(false)
 		time.Sleep(2 * time.Second)
 		if got := b.Stats().PendingWrites; got != 0 || l.asked > 20 {
-			t.Errorf("got %d in the journal after two seconds and %d calls, want none after a few", got, l.asked)
+			t.Errorf("got %d in the write-back queue after two seconds and %d calls, want none after a few", got, l.asked)
 		}
 		all.Wait()
 	})
@@ -194,14 +194,14 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 			t.Errorf("took %v, want one hold limit for all", took)
 		}
 		if got := b.Stats().PendingWrites; got != len(ds) {
-			t.Errorf("journal: got %d, want %d", got, len(ds))
+			t.Errorf("write-back queue: got %d, want %d", got, len(ds))
 		}
 		l.set(false)
 		time.Sleep(time.Second)
 	})
 }
 
-func TestAFullJournalStopsClaiming(t *testing.T) {
+func TestAFullWriteBackQueueStopsClaiming(t *testing.T) {
 	for name, c := range map[string]struct {
 		outage dedup.StoreDownAction
 		want   dedup.Outcome
@@ -256,7 +256,7 @@ func TestAFullJournalStopsClaiming(t *testing.T) {
 	}
 }
 
-func TestUnprotectedSuccessesFindNoRoomInAFullJournal(t *testing.T) {
+func TestUnprotectedSuccessesFindNoRoomInAFullWriteBackQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		g, err := dedup.New(struct{ store.Store }{l}, dedup.Options{MaxPendingWrites: 2, Logger: slog.New(slog.DiscardHandler)})
@@ -271,11 +271,11 @@ func TestUnprotectedSuccessesFindNoRoomInAFullJournal(t *testing.T) {
 			}
 		}
 		if got := g.Stats().PendingWrites; got != 2 {
-			t.Errorf("journal: got %d, want its limit", got)
+			t.Errorf("write-back queue: got %d, want its limit", got)
 		}
 		l.set(false)
 		time.Sleep(time.Second)
-		b.journal = 0
+		b.pendingWrites = 0
 	})
 }
 
@@ -311,13 +311,13 @@ func TestAFlushReportsWhatIsLeft(t *testing.T) {
 		b.endUnrecorded(t, 2) // once more is no mistake
 		b.Deliver(t.Context(), dedup.Delivery{Key: key("3"), Policy: p}, succeed)
 		if got := b.Stats().PendingWrites; got != 2 {
-			t.Errorf("journal: got %d, want no more than before", got)
+			t.Errorf("write-back queue: got %d, want no more than before", got)
 		}
 	})
 }
 
 func TestAFlushOfNothingIsNoError(t *testing.T) {
-	if err := newBench(t, nil).Flush(t.Context()); err != nil {
+	if err := newFixture(t, nil).Flush(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

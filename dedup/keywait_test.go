@@ -23,7 +23,7 @@ func waiting(id string) dedup.Delivery {
 	return dedup.Delivery{Key: key(id), Policy: p}
 }
 
-func TestACopyWaitsForTheFirstAndIsSkipped(t *testing.T) {
+func TestADuplicateWaitsForTheFirstAndIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		go func() { want(t, b.Deliver(t.Context(), waiting("1"), holdFor(2*time.Second)), dedup.Ran, nil) }()
@@ -48,10 +48,10 @@ func TestACopyWaitsForTheFirstAndIsSkipped(t *testing.T) {
 	})
 }
 
-func TestAfterAFailureOneCopyRunsAtATime(t *testing.T) {
+func TestAfterAFailureOneDuplicateRunsAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tokens := &tokensOf{}
-		b := newBench(t, func(s store.Store) store.Store { tokens.Store = s; return tokens })
+		tokens := &ownersOf{}
+		b := newFixture(t, func(s store.Store) store.Store { tokens.Store = s; return tokens })
 		var runs, live atomic.Int32
 		var all sync.WaitGroup
 		outcomes := make(chan dedup.Outcome, 10)
@@ -96,7 +96,7 @@ func TestAfterAFailureOneCopyRunsAtATime(t *testing.T) {
 	})
 }
 
-func TestACopyThatHasWaitedLongEnoughAsksTheStore(t *testing.T) {
+func TestADuplicateThatHasWaitedLongEnoughAsksTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
 		var first sync.WaitGroup
@@ -112,7 +112,7 @@ func TestACopyThatHasWaitedLongEnoughAsksTheStore(t *testing.T) {
 	})
 }
 
-func TestACopyWaitsForAnotherProcess(t *testing.T) {
+func TestADuplicateWaitsForAnotherProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
 		if _, err := b.one.Claim(t.Context(), claimOf(waiting("1"))); err != nil {
@@ -156,13 +156,13 @@ func TestAHandlerCannotWaitForItself(t *testing.T) {
 }
 
 func TestBatchesWithCommonKeysDoNotWaitForEachOther(t *testing.T) {
-	for name, deliver := range map[string]func(*bench, []dedup.Delivery) []dedup.Result{
-		"each": func(b *bench, ds []dedup.Delivery) []dedup.Result {
+	for name, deliver := range map[string]func(*fixture, []dedup.Delivery) []dedup.Result{
+		"each": func(b *fixture, ds []dedup.Delivery) []dedup.Result {
 			return deliverEach(context.Background(), b, ds, 1, func(ctx context.Context, i int) error {
 				return runsKey(ctx, ds[i].Key)
 			})
 		},
-		"together": func(b *bench, ds []dedup.Delivery) []dedup.Result {
+		"together": func(b *fixture, ds []dedup.Delivery) []dedup.Result {
 			return deliverTogether(context.Background(), b, ds, func(ctx context.Context, acquired []int) error {
 				if len(acquired) == 1 {
 					return runsKey(ctx, ds[acquired[0]].Key)
@@ -215,7 +215,7 @@ func runsKey(ctx context.Context, k store.Key) error {
 	return holdFor(time.Second)(ctx)
 }
 
-func TestACopyInABatchRunsAfterTheFirstHasFailed(t *testing.T) {
+func TestADuplicateInABatchRunsAfterTheFirstHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
 		ds := []dedup.Delivery{waiting("1"), waiting("2"), waiting("3")}
@@ -252,7 +252,7 @@ func TestACopyInABatchRunsAfterTheFirstHasFailed(t *testing.T) {
 	})
 }
 
-func TestCopiesThatWaitEndWithADrainOrTheirCaller(t *testing.T) {
+func TestDuplicatesThatWaitEndWithADrainOrTheirCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
 		var first, copies sync.WaitGroup
@@ -297,14 +297,14 @@ func TestTheNextLeadsWhenTheCallerOfTheFirstGoesAway(t *testing.T) {
 	})
 }
 
-// tokensOf notes the tokens of claims.
-type tokensOf struct {
+// ownersOf notes the tokens of claims.
+type ownersOf struct {
 	store.Store
 	mu      sync.Mutex
 	claimed []store.Owner // guarded by mu
 }
 
-func (s *tokensOf) Claim(ctx context.Context, claims []store.Claim) {
+func (s *ownersOf) Claim(ctx context.Context, claims []store.Claim) {
 	s.mu.Lock()
 	for _, c := range claims {
 		s.claimed = append(s.claimed, c.Owner)
@@ -315,7 +315,7 @@ func (s *tokensOf) Claim(ctx context.Context, claims []store.Claim) {
 
 func TestAMessageWithoutRetriesWaitsForWhateverHoldsItUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short(), MaxWait: time.Minute}
 		asked := 0
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {

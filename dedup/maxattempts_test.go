@@ -78,11 +78,11 @@ func limited(n int, most int) (ds []dedup.Delivery) {
 	return ds
 }
 
-func TestNeighboursOfWhatKillsTheProcessAreNotParkedUnrun(t *testing.T) {
+func TestNeighboursOfWhatKillsTheProcessAreNotDeadLetteredUnrun(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newBench(t, nil), limited(8, 2)
+				b, ds := newFixture(t, nil), limited(8, 2)
 				for n := range 5 {
 					abandon(t, b.store, ds, n == 3)
 				}
@@ -112,7 +112,7 @@ func TestRetriesAfterAFailureOrAFirstCrashRunSideBySide(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newBench(t, nil), limited(8, 5)
+				b, ds := newFixture(t, nil), limited(8, 5)
 				deliver(t.Context(), b.Guard, ds[:4], func(string) error { return errBoom })
 				abandon(t, b.store, ds[4:], false)
 				began := time.Now()
@@ -149,11 +149,11 @@ func (d dying) Settle(ctx context.Context, settlements []store.Settlement) {
 	d.Store.Settle(ctx, settlements)
 }
 
-func TestWhatKillsTheProcessIsParkedAfterItHasRunThatOften(t *testing.T) {
+func TestWhatKillsTheProcessIsDeadLetteredAfterItHasRunThatOften(t *testing.T) {
 	for most := 1; most <= 3; most++ {
 		synctest.Test(t, func(t *testing.T) {
 			var dead atomic.Bool
-			b := newBench(t, func(s store.Store) store.Store { return dying{s, &dead} })
+			b := newFixture(t, func(s store.Store) store.Store { return dying{s, &dead} })
 			d, runs := limited(1, most)[0], 0
 			for d.Message = 1; ; time.Sleep(time.Minute) {
 				dead.Store(false)
@@ -174,9 +174,9 @@ func TestWhatKillsTheProcessIsParkedAfterItHasRunThatOften(t *testing.T) {
 	}
 }
 
-func TestWhatIsSentAnewAfterParkingRuns(t *testing.T) {
+func TestWhatIsSentAgainAfterADeadLetterRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := limited(1, 2)[0]
 		for _, c := range []struct {
 			message uint64
@@ -198,7 +198,7 @@ func TestWhatCouldNotStartCountsAsNoAttempt(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newBench(t, nil), limited(3, 1)
+				b, ds := newFixture(t, nil), limited(3, 1)
 				abandon(t, b.store, ds[:1], false) // a suspect, whose start is on record before it is known that there is none
 				for range 5 {
 					for _, r := range deliver(t.Context(), b.Guard, ds, func(string) error { return dedup.NotStarted(errBoom) }) {
@@ -215,7 +215,7 @@ func TestWhatCouldNotStartCountsAsNoAttempt(t *testing.T) {
 
 func TestASuspectMayDeliverAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), limited(2, 3)
+		b, ds := newFixture(t, nil), limited(2, 3)
 		abandon(t, b.store, ds, true)
 		want(t, b.Deliver(t.Context(), ds[0], func(ctx context.Context) error {
 			return b.Deliver(ctx, ds[1], succeed).Err
@@ -225,7 +225,7 @@ func TestASuspectMayDeliverAnother(t *testing.T) {
 
 func TestASuspectThatGoesOnForEverHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), limited(2, 3)
+		b, ds := newFixture(t, nil), limited(2, 3)
 		abandon(t, b.store, ds, true)
 		over := make(chan struct{})
 		var first sync.WaitGroup
@@ -248,17 +248,17 @@ func sent(message uint64, most int) dedup.Delivery {
 
 func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 	for most := 1; most <= 3; most++ {
-		for name, before := range map[string]func(*bench, dedup.Delivery){
-			"it was busy before": func(b *bench, corrected dedup.Delivery) {
+		for name, before := range map[string]func(*fixture, dedup.Delivery){
+			"it was busy before": func(b *fixture, corrected dedup.Delivery) {
 				b.Deliver(t.Context(), sent(1, most), func(ctx context.Context) error {
 					want(t, b.Deliver(context.WithoutCancel(t.Context()), corrected, mustNotRun(t)), dedup.Deferred, dedup.ErrBusy)
 					return errBoom
 				})
 			},
-			"a process has died before": func(b *bench, _ dedup.Delivery) {
+			"a process has died before": func(b *fixture, _ dedup.Delivery) {
 				abandon(t, b.store, []dedup.Delivery{sent(1, most)}, false)
 			},
-			"others were given up before": func(b *bench, _ dedup.Delivery) {
+			"others were given up before": func(b *fixture, _ dedup.Delivery) {
 				want(t, b.Deliver(t.Context(), sent(3, most), func(context.Context) error {
 					return dedup.Permanent(errBoom)
 				}), dedup.Failed, errBoom)
@@ -267,7 +267,7 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(name, most), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					b, wrong, corrected := newBench(t, nil), sent(1, most), sent(2, most)
+					b, wrong, corrected := newFixture(t, nil), sent(1, most), sent(2, most)
 					before(b, corrected)
 					for r := (dedup.Result{}); r.Outcome != dedup.Deferred; {
 						r = b.Deliver(t.Context(), wrong, fail)
@@ -286,9 +286,9 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dead atomic.Bool
-		b := newBench(t, func(s store.Store) store.Store { return dying{s, &dead} })
-		runs, parked := map[uint64]int{}, map[uint64]bool{}
-		for n := uint64(0); n < 100 && len(parked) < 2; n++ {
+		b := newFixture(t, func(s store.Store) store.Store { return dying{s, &dead} })
+		runs, deadLetters := map[uint64]int{}, map[uint64]bool{}
+		for n := uint64(0); n < 100 && len(deadLetters) < 2; n++ {
 			d := sent(1+n%2, 3)
 			r := b.Deliver(t.Context(), d, func(context.Context) error {
 				runs[d.Message]++
@@ -297,19 +297,19 @@ func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
 			})
 			dead.Store(false)
 			if errors.Is(r.Err, dedup.ErrDeadLettered) {
-				parked[d.Message] = true
+				deadLetters[d.Message] = true
 			}
 			time.Sleep(time.Minute)
 		}
-		if len(parked) != 2 || runs[1]+runs[2] > 9 {
-			t.Errorf("got %v runs and parked %v, want both parked after four each and the first", runs, parked)
+		if len(deadLetters) != 2 || runs[1]+runs[2] > 9 {
+			t.Errorf("got %v runs and dead %v, want both dead after four each and the first", runs, deadLetters)
 		}
 	})
 }
 
 func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, d := newBench(t, nil), sent(1, 2)
+		b, d := newFixture(t, nil), sent(1, 2)
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		for range 5 {
 			ctx, stop := context.WithCancel(t.Context())
@@ -352,7 +352,7 @@ func TestACountThatIsNotGivenBackCountsOnce(t *testing.T) {
 
 func TestWhoWaitsForItsTurnIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), limited(4, 2)
+		b, ds := newFixture(t, nil), limited(4, 2)
 		abandon(t, b.store, ds, true)
 		deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
 			for i, d := range ds {
@@ -368,7 +368,7 @@ func TestWhoWaitsForItsTurnIsNotCounted(t *testing.T) {
 	})
 }
 
-func (b *bench) wantCounts(t *testing.T, d dedup.Delivery, want int) {
+func (b *fixture) wantCounts(t *testing.T, d dedup.Delivery, want int) {
 	t.Helper()
 	if got := b.counts(t, d); got != want {
 		t.Errorf("%d runs are on record, want %d", got, want)
@@ -376,7 +376,7 @@ func (b *bench) wantCounts(t *testing.T, d dedup.Delivery, want int) {
 }
 
 // counts is how many runs of the message of d are on record.
-func (b *bench) counts(t *testing.T, d dedup.Delivery) int {
+func (b *fixture) counts(t *testing.T, d dedup.Delivery) int {
 	r, err := b.store.Get(t.Context(), d.Key.OfMessage(d.Message))
 	if err != nil {
 		t.Error(err)
@@ -386,7 +386,7 @@ func (b *bench) counts(t *testing.T, d dedup.Delivery) int {
 
 func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), limited(3, 1)
+		b, ds := newFixture(t, nil), limited(3, 1)
 		run := func(ctx context.Context, _ int) error { return holdFor(8 * time.Second)(ctx) } // of 20 for all
 		results := deliverEach(t.Context(), b, ds, 1, run)
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Failed)
@@ -396,7 +396,7 @@ func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
 
 func TestAFailureOfAWholeBatchCountsForNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newBench(t, nil), limited(3, 1)
+		b, ds := newFixture(t, nil), limited(3, 1)
 		wantOutcomes(t, deliverTogether(t.Context(), b, ds, func(context.Context, []int) error { return errBoom }),
 			dedup.Failed, dedup.Failed, dedup.Failed)
 		for _, d := range ds {
@@ -424,7 +424,7 @@ func (h *halfSettled) Settle(ctx context.Context, settlements []store.Settlement
 func TestACountIsGivenBackAlthoughItsNodeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &halfSettled{}
-		b, d := newBench(t, func(s store.Store) store.Store { h.Store = s.(*memstore.Store); return h }), sent(1, 1)
+		b, d := newFixture(t, func(s store.Store) store.Store { h.Store = s.(*memstore.Store); return h }), sent(1, 1)
 		want(t, b.Deliver(t.Context(), sent(2, 1), fail), dedup.Failed, errBoom)
 		want(t, b.Deliver(t.Context(), d, func(context.Context) error { return dedup.NotStarted(errBoom) }), dedup.Deferred, errBoom)
 		b.wantCounts(t, d, 0)
@@ -469,7 +469,7 @@ func (g *goneWhenCounted) Renew(ctx context.Context, renewals []store.Renewal) {
 func TestACountIsGivenBackWhenItsLeaseIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &goneWhenCounted{}
-		b := newBench(t, func(s store.Store) store.Store { g.Store = s.(*memstore.Store); return g })
+		b := newFixture(t, func(s store.Store) store.Store { g.Store = s.(*memstore.Store); return g })
 		d := sent(1, 1)
 		d.Policy.Lease = 2 * time.Second
 		abandon(t, b.store, []dedup.Delivery{d}, false)
@@ -495,7 +495,7 @@ func (y stolenWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
 func TestACountIsGivenBackWhenAnotherConsumerHasFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := sent(1, 2)
-		b := newBench(t, func(s store.Store) store.Store { return stolenWhenCounted{s.(*memstore.Store), d.Key} })
+		b := newFixture(t, func(s store.Store) store.Store { return stolenWhenCounted{s.(*memstore.Store), d.Key} })
 		abandon(t, b.store, []dedup.Delivery{d}, false)
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrLeaseLost)
 		b.wantCounts(t, d, 0)

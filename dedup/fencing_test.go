@@ -13,9 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func TestFencesRiseFromOwnerToOwner(t *testing.T) {
+func TestFencingTokensRiseFromOwnerToOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, nil)
+		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		var last int64
 		for range 3 {
@@ -35,7 +35,7 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 	})
 }
 
-func TestAFenceIsDrawnOnceForAllWhoAsk(t *testing.T) {
+func TestAFencingTokenIsFetchedOnceForAllWhoAsk(t *testing.T) {
 	t.Parallel() // in real time: a bubble's clock stands still while goroutines wait for a mutex
 	b, f := newFlaky(t)
 	f.Delay = 20 * time.Millisecond
@@ -66,7 +66,7 @@ func TestAFenceIsDrawnOnceForAllWhoAsk(t *testing.T) {
 	}
 }
 
-func TestAFenceThatCannotBeDrawnIsNone(t *testing.T) {
+func TestAFencingTokenThatCannotBeFetchedIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		f.Next(storetest.FencingToken, storetest.CutBefore)

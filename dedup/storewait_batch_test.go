@@ -13,12 +13,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-func TestABatchIsHeldTogether(t *testing.T) {
-	for name, deliver := range map[string]func(*bench, []dedup.Delivery) []dedup.Result{
-		"each": func(b *bench, ds []dedup.Delivery) []dedup.Result {
+func TestABatchWaitsForTheStoreTogether(t *testing.T) {
+	for name, deliver := range map[string]func(*fixture, []dedup.Delivery) []dedup.Result{
+		"each": func(b *fixture, ds []dedup.Delivery) []dedup.Result {
 			return deliverEach(context.Background(), b, ds, 4, func(context.Context, int) error { return nil })
 		},
-		"together": func(b *bench, ds []dedup.Delivery) []dedup.Result {
+		"together": func(b *fixture, ds []dedup.Delivery) []dedup.Result {
 			return deliverTogether(context.Background(), b, ds, func(context.Context, []int) error { return nil })
 		},
 	} {
@@ -81,10 +81,10 @@ func TestABatchThatIsNoCallTakesItsTurnsOneByOne(t *testing.T) {
 	})
 }
 
-func TestHeldMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
+func TestWaitingMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &halfLost{}
-		b := newBench(t, func(s store.Store) store.Store { l.Store = s.(*memstore.Store); return l })
+		b := newFixture(t, func(s store.Store) store.Store { l.Store = s.(*memstore.Store); return l })
 		time.AfterFunc(30*time.Second, func() { l.back.Store(true) })
 		impatient := dedup.Policy{OnStoreDown: dedup.RetryLater}
 		ds := []dedup.Delivery{{Key: key("lost")}, {Key: key("1")}, {Key: key("2"), Policy: impatient}}
@@ -103,16 +103,16 @@ func TestHeldMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
 	})
 }
 
-func TestWhatIsGrantedInAHeldBatchIsNotLostAgain(t *testing.T) {
+func TestWhatIsGrantedInAWaitingBatchIsNotLostAgain(t *testing.T) {
 	const back, later = 20 * time.Second, 80 * time.Second
 	for name, c := range map[string]struct {
 		first   time.Duration // when the message that is back first runs
-		deliver func(b *bench, ds []dedup.Delivery, ran func(i int)) []dedup.Result
+		deliver func(b *fixture, ds []dedup.Delivery, ran func(i int)) []dedup.Result
 	}{
-		"each": {back, func(b *bench, ds []dedup.Delivery, ran func(int)) []dedup.Result {
+		"each": {back, func(b *fixture, ds []dedup.Delivery, ran func(int)) []dedup.Result {
 			return deliverEach(context.Background(), b, ds, 4, func(_ context.Context, i int) error { ran(i); return nil })
 		}},
-		"together": {later, func(b *bench, ds []dedup.Delivery, ran func(int)) []dedup.Result {
+		"together": {later, func(b *fixture, ds []dedup.Delivery, ran func(int)) []dedup.Result {
 			return deliverTogether(context.Background(), b, ds, func(_ context.Context, acquired []int) error {
 				for _, i := range acquired {
 					ran(i)
@@ -124,7 +124,7 @@ func TestWhatIsGrantedInAHeldBatchIsNotLostAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := &halfLost{}
-				b := newBench(t, func(s store.Store) store.Store { l.Store = s.(*memstore.Store); return l })
+				b := newFixture(t, func(s store.Store) store.Store { l.Store = s.(*memstore.Store); return l })
 				time.AfterFunc(back, func() { l.back.Store(true) })
 				time.AfterFunc(later, func() { l.later.Store(true) })
 				began := time.Now()

@@ -48,7 +48,7 @@ func TestAnOutageIsLoggedNowAndThenAndObservedEveryTime(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out bytes.Buffer
 				events := 0
-				down := refusing{newBench(t, nil).store, &store.Error{Driver: "x", Op: "claim", Class: store.NotRetryable, Err: errBoom}}
+				down := refusing{newFixture(t, nil).store, &store.Error{Driver: "x", Op: "claim", Class: store.NotRetryable, Err: errBoom}}
 				g, err := dedup.New(down, dedup.Options{
 					Logger:   slog.New(slog.NewTextHandler(&out, nil)),
 					Observer: dedup.ObserverFunc(func(context.Context, dedup.Event) { events++ }),
@@ -86,7 +86,7 @@ func TestOnlyLinesAboutTheStoreAloneAreSuppressed(t *testing.T) {
 	}{
 		"the same class":       {[]dedup.Result{{Err: failed(store.MaybeApplied)}, {Err: failed(store.MaybeApplied)}}, 1},
 		"two classes":          {[]dedup.Result{{Err: failed(store.MaybeApplied)}, {Err: failed(store.NotApplied)}}, 2},
-		"parked":               {twice(dedup.Result{Err: dedup.ErrDeadLettered}), 2},
+		"dead":                 {twice(dedup.Result{Err: dedup.ErrDeadLettered}), 2},
 		"corrupt":              {twice(dedup.Result{Err: dedup.ErrCorrupt}), 2},
 		"on its last":          {twice(dedup.Result{Err: fmt.Errorf("%w: %w", dedup.ErrExhausted, failed(store.MaybeApplied))}), 2},
 		"the handler's":        {twice(dedup.Result{Outcome: dedup.Failed, Err: failed(store.MaybeApplied)}), 2},
@@ -118,7 +118,7 @@ func TestOnlyLinesAboutTheStoreAloneAreSuppressed(t *testing.T) {
 func TestAStoreThatIsTooLateIsOneOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		slow := &lateReply{Store: newBench(t, nil).store, delay: 900 * time.Millisecond, times: 1000}
+		slow := &lateReply{Store: newFixture(t, nil).store, delay: 900 * time.Millisecond, times: 1000}
 		g, err := dedup.New(slow, dedup.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		if err != nil {
 			t.Fatal(err)

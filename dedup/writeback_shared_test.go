@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func TestTheJournalForgetsWhatTheStoreWould(t *testing.T) {
+func TestTheWriteBackQueueForgetsWhatTheStoreWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.set(true)
@@ -22,7 +22,7 @@ func TestTheJournalForgetsWhatTheStoreWould(t *testing.T) {
 	})
 }
 
-func TestASuccessThatMeetsOthersInTheJournalJoinsThem(t *testing.T) {
+func TestASuccessThatMeetsOthersInTheWriteBackQueueJoinsThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		var both sync.WaitGroup
@@ -32,13 +32,13 @@ func TestASuccessThatMeetsOthersInTheJournalJoinsThem(t *testing.T) {
 		time.AfterFunc(500*time.Millisecond, func() { l.goAway(time.Minute) })
 		time.Sleep(10*time.Second + 100*time.Millisecond)
 		if got := b.Stats().PendingWrites; got != 2 {
-			t.Errorf("journal: got %d, want 2: it is known that the store is away", got)
+			t.Errorf("write-back queue: got %d, want 2: it is known that the store is away", got)
 		}
 		both.Wait()
 	})
 }
 
-func TestTwoSuccessesOfOneKeyAreOneInTheJournal(t *testing.T) {
+func TestTwoSuccessesOfOneKeyAreOneInTheWriteBackQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		l.goAway(time.Minute)
@@ -49,7 +49,7 @@ func TestTwoSuccessesOfOneKeyAreOneInTheJournal(t *testing.T) {
 		}
 		both.Wait()
 		if got := b.Stats().PendingWrites; got != 1 {
-			t.Errorf("journal: got %d, want 1", got)
+			t.Errorf("write-back queue: got %d, want 1", got)
 		}
 		time.Sleep(time.Minute)
 	})
@@ -86,7 +86,7 @@ func TestAFlushDoesNotWaitForTheNextTry(t *testing.T) {
 	})
 }
 
-func TestAPanicOfTheStoreLeavesASuccessInTheJournal(t *testing.T) {
+func TestAPanicOfTheStoreLeavesASuccessInTheWriteBackQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
