@@ -119,7 +119,11 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 }
 
 func TestRandomDeliveries(t *testing.T) {
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if testing.Short() {
+		seeds = 3
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			chance := 0.1 + float64(seed%3)*0.08 // of each fault: leases are lost at the higher ones
 			f := &storetest.Faults{Seed: seed, Before: chance, After: chance, Lagging: chance, Delay: 5 * time.Second}

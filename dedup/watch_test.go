@@ -232,7 +232,7 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				p.second()
 				var asked atomic.Int32
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
-				d.Policy.Retention, d.Policy.AttemptRetention = 4*time.Hour, time.Hour
+				d.Policy.Retention, d.Policy.AttemptRetention = 4*time.Minute, time.Minute
 				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 					asked.Add(1)
 					return dedup.Happened, nil
@@ -241,7 +241,7 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				if c.asked {
 					outcome, questions = dedup.Skipped, 3
 				}
-				p.after(4*time.Hour - 2*time.Second)
+				p.after(4*time.Minute - 2*time.Second)
 				want(t, p.deliver(t, d), outcome, nil)
 				batch := []dedup.Delivery{ofKey("2", d), ofKey("3", d)}
 				for _, r := range deliverTogether(t.Context(), p, batch, func(context.Context, []int) error { return nil }) {
