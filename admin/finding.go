@@ -66,7 +66,7 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 func (s *Stats) Findings() []Finding {
 	all := []Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
-			"start a consumer; in Go code run l.Watch(ctx) beside it")}
+			"start a consumer; in Go code use l.Run, or run l.Watch beside it")}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
 		all = append(all, diag.Found("filter", "%.0f %% full", 100*fill).
 			If(fill >= settings.FilterAlarm, diag.Warning,

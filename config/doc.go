@@ -65,7 +65,7 @@
 //
 //	kafka.brokers             required         list of host:port; leave out the section rocketmq then
 //	kafka.group               required         consumer group
-//	kafka.consume_from        last             first or last record of the topic: where a new group begins
+//	kafka.consume_from        first            first or last record of the topic: where a new group begins
 //	kafka.order               key              which records keep their order: key, those with the same Kafka key;
 //	                                           partition, all of a partition; none
 //	kafka.parallel            32               records that run at once, 1 to 10000

@@ -13,9 +13,11 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // unstarted are the options of a consumer that never connects.
@@ -144,6 +146,42 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 			eventually(t, "it is a dead letter", func() bool { return s.dead() == 1 })
 			if got := runs.Load(); got != c.runs {
 				t.Errorf("got %d runs, want %d", got, c.runs)
+			}
+		})
+	}
+}
+
+func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	for name, ownStart := range map[string]bool{"Run": false, "the consumer's own Start": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			skipRacyClient(t, "Shutdown")
+			broker, group := rmqtest.Start(t), store.NewOwner().String()
+			order := primitive.NewMessage("orders", []byte("A1")).WithKeys([]string{"A1"}).WithTag("已支付")
+			records, err := memstore.New(memstore.Options{})
+			err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", order, order))
+			l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.Keys(), Guard: quiet()})
+			if err := errors.Join(err, errNew); err != nil {
+				t.Fatal(err)
+			}
+			first := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
+			c := newPushConsumer(t, append(l.ConsumerOptions([]string{broker.NameServer()}), first)...)
+			if err := c.Subscribe("orders", listener.Tags("已支付"), l.Each(succeed)); err != nil {
+				t.Fatal(err)
+			}
+			started := make(chan error, 1)
+			go func() {
+				if ownStart {
+					started <- c.Start()
+				} else {
+					started <- l.Run(context.Background(), c)
+				}
+			}()
+			eventually(t, "the duplicate is skipped", func() bool { return l.Stats().Duplicates == 1 })
+			if err := errors.Join(l.Shutdown(t.Context(), c), <-started); err != nil {
+				t.Error(err)
 			}
 		})
 	}

@@ -1,22 +1,14 @@
-// Package listener makes the callbacks of a RocketMQ push consumer run once per
-// business key. Use this when you consume with rocketmq-client-go/v2; for other
-// consumers package dedup has the engine alone.
+// Package listener makes the handlers of a RocketMQ push consumer run once per business key. Use this when you
+// consume with rocketmq-client-go/v2; for other clients, package dedup has the engine alone.
 //
-// Start with [NewDedupConcurrentListener], then wrap an existing callback with
-// [DedupConcurrentListener.Wrap] or write a [Handler] per message and use
-// [DedupConcurrentListener.Each]:
+// Start with [NewDedupConcurrentListener]. A whole consumer, with errors left out:
 //
-//	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-//		Topics: []listener.Topic{{
-//			Name: "orders", Key: key.JSON("order.no"), MissingKey: key.MissingDeadLetter,
-//		}},
-//	})
-//	…
-//	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers))
-//	…
+//	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
+//	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers)...)
 //	err = l.Subscribe(c, "orders", consumer.MessageSelector{}, charge)
-//	…
-//	err = c.Start()
+//	err = l.Run(ctx, c)
+//
+// In an existing consumer, wrap your callback with [DedupConcurrentListener.Wrap] instead of calling Subscribe.
 //
 // Messages with the same business key are duplicates. Order A-1 with the tag created
 // and order A-1 with the tag paid are two pieces of work, unless [Topic].KeyWithoutTag
@@ -24,7 +16,7 @@
 // order that the producer sends again; see Options.MissingKey.
 //
 // A duplicate of a finished message is acknowledged without a call. A duplicate of a
-// running message comes again when the lease of the running one is over. A callback that
+// running message comes again when the lease of the running one is over. A handler that
 // fails, panics or crashes runs again.
 //
 // While the store is down, messages wait up to 100 s, or as long as the consumer's
@@ -38,6 +30,6 @@
 // Test your handler with package listener/listenertest: it sends duplicates and crashes
 // the consumer at every point.
 //
-// A callback that failed half way runs again from the start. Orderly and broadcasting
+// A handler that failed half way runs again from the start. Orderly and broadcasting
 // consumers are not supported.
 package listener

@@ -30,7 +30,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 		"consumer group is empty", "store is nil", "MaxReconsumeTimes is -2",
 		"ConsumeTimeout is -1ns", "BatchSize is 2000", "Parallel is -1", "LastWait is -1ns", "DelayLevels[0] is 0s",
 		"Options.Policy: store: invalid argument: Policy.Lease", "Topics[0].Name is empty",
-		"Topics[1] (a): store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
+		"Topics[1] (a): Policy: store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not say %q:\n%v", part, err)
@@ -68,7 +68,7 @@ func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
 		Policy: dedup.Policy{MaxConsumeTime: time.Minute}, // each is sound alone
 		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
-	if err == nil || !strings.Contains(err.Error(), "(slow): store: invalid argument: Policy.Lease is ") {
+	if err == nil || !strings.Contains(err.Error(), "(slow): Policy: store: invalid argument: Policy.Lease is ") {
 		t.Errorf("got %v, want the contradiction: every message of the topic would be deferred", err)
 	}
 	_, err = listener.NewDedupConcurrentListener("g", mem, listener.Options{

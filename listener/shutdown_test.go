@@ -94,7 +94,7 @@ func TestShutdownOutOfTimeCancelsWhatStillRuns(t *testing.T) {
 		c := &stopper{err: errBoom}
 		err := r.Shutdown(ctx, c)
 		if !errors.Is(err, dedup.ErrDraining) || !errors.Is(err, errBoom) ||
-			!strings.Contains(err.Error(), "1 callbacks") {
+			!strings.Contains(err.Error(), "1 handlers") {
 			t.Errorf("got %v, want one callback left and the consumer's error", err)
 		}
 		if got := <-cause; got != dedup.ErrDraining {

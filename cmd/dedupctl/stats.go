@@ -38,7 +38,7 @@ func printStats(w io.Writer, s *admin.Stats) {
 	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Prevented)
 	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
 	if len(s.Topics) == 0 {
-		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must run l.Watch(ctx) for that.")
+		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must use l.Run or l.Watch for that.")
 		return
 	}
 	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tPREVENTED\tDEFERRED\tFAILED\tRAN LAST MINUTE")

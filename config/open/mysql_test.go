@@ -12,7 +12,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -109,46 +108,6 @@ func TestRecordsOfTheJavaOriginalAreInItsTable(t *testing.T) {
 			t.Errorf("got the status %q, want CONSUMED", status)
 		}
 	})
-}
-
-func TestExpiredRecordsAreSweptUntilTheStoreIsClosed(t *testing.T) {
-	t.Parallel()
-	onSQLServers(t, func(t *testing.T, c config.Config) {
-		db := tables(t, c)
-		rows := func() (n int) {
-			must(t, db.QueryRow("SELECT COUNT(*) FROM "+c.Store.MySQL.Table+" WHERE id = 'expired'").Scan(&n))
-			return n
-		}
-		c.Store.Sweep.Enabled = false
-		leaveExpired(t, c)
-		if n := rows(); n != 1 {
-			t.Fatalf("without a sweep: got %d rows, want 1", n)
-		}
-		c.Store.Sweep = config.Sweep{Enabled: true, Every: 10 * time.Millisecond, Batch: 10, Share: 1}
-		s, closeStore, err := open.Store(t.Context(), c)
-		must(t, err)
-		for began := time.Now(); rows() > 0 && time.Since(began) < ample; {
-			time.Sleep(5 * time.Millisecond)
-		}
-		if n := rows(); n != 0 {
-			t.Errorf("got %d rows, want the expired one swept", n)
-		}
-		must(t, closeStore())
-		if _, err := s.(store.Sweeper).Sweep(t.Context(), 1); err == nil {
-			t.Error("the closed store still sweeps")
-		}
-	})
-}
-
-// leaveExpired leaves one record that has expired.
-func leaveExpired(t *testing.T, c config.Config) {
-	t.Helper()
-	s, closeStore, err := open.Store(t.Context(), c)
-	must(t, err)
-	k := store.Key{Application: "app", Topic: "orders", ID: "expired"}
-	_, err = single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Millisecond)
-	must(t, err)
-	must(t, closeStore())
 }
 
 func TestAConsumerWithItsRecordsInADatabase(t *testing.T) {

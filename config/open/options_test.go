@@ -36,10 +36,10 @@ func unusual() config.Config {
 	c.RocketMQ.ConsumeTimeout = 77 * time.Second
 	c.RocketMQ.MaxReconsumeTimes = 9
 	c.RocketMQ.DelayLevels = []time.Duration{time.Second, time.Minute, time.Hour}
-	c.Defaults = config.Policy{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4}
+	c.Defaults = config.Policy{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4, BusyWait: time.Second}
 	c.Topics = []config.Topic{
 		{Name: "orders", Key: "keys", Tags: "paid || refunded"},
-		{Name: "refunds", Policy: config.Policy{Lease: 40 * time.Second, MaxAttempts: -1, OnStoreDown: "run"}},
+		{Name: "refunds", Policy: config.Policy{Lease: 40 * time.Second, MaxAttempts: -1, BusyWait: -1, OnStoreDown: "run"}},
 	}
 	return c
 }
@@ -72,7 +72,6 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 			"MaxReconsumeTimes":          l.MaxReconsumeTimes,
 			"ConsumeTimeout":             l.ConsumeTimeout,
 			"ConsumeMessageBatchMaxSize": l.BatchSize,
-			"ConsumerModel":              consumer.Clustering,
 			"FromWhere":                  consumer.ConsumeFromFirstOffset,
 			"ConsumeGoroutineNums":       c.RocketMQ.ConsumeGoroutines,
 			"ConsumeOrderly":             false,
@@ -117,7 +116,7 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []dedup.Policy{
-		{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4},
+		{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4, BusyWait: time.Second},
 		{Lease: 40 * time.Second, MaxConsumeTime: time.Minute, OnStoreDown: dedup.RunUnprotected}, // no limit
 	}
 	for i, topic := range l.Topics {
@@ -232,26 +231,6 @@ func TestANameServerThatCannotBeLookedUpIsNamed(t *testing.T) {
 	}
 }
 
-func TestAGuardOverMySQLHasTheTimeThatALockedRowTakes(t *testing.T) {
-	t.Parallel()
-	c := configured()
-	for kind, want := range map[string]time.Duration{"mysql": 3 * time.Second, "redis": 0} {
-		c.Store.Type = kind
-		o, err := open.ListenerOptions(c, open.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if o.Guard.CallTimeout != want || o.Guard.ClaimTimeout != 2*want {
-			t.Errorf("%s: got %v and %v, want %v and twice that", kind, o.Guard.CallTimeout, o.Guard.ClaimTimeout, want)
-		}
-	}
-	c.Store.Type = "mysql"
-	o, err := open.ListenerOptions(c, open.Options{Guard: dedup.Options{CallTimeout: time.Second, ClaimTimeout: time.Minute}})
-	if err != nil || o.Guard.CallTimeout != time.Second || o.Guard.ClaimTimeout != time.Minute {
-		t.Errorf("got %v and %v, %v, want what the program says", o.Guard.CallTimeout, o.Guard.ClaimTimeout, err)
-	}
-}
-
 func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
@@ -277,5 +256,17 @@ func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 		if d.Key.String() != row.want || errors.Is(err, listener.ErrKey) != (row.name == "no key") {
 			t.Errorf("%s: got %v, %v, want %s", row.name, d.Key, err, row.want)
 		}
+	}
+}
+
+func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
+	t.Parallel()
+	c := configured()
+	c.DrainTimeout, c.Store.Watch = time.Minute, false
+	c.Store.Sweep = config.Sweep{Every: time.Hour, Batch: 7, Share: 1}
+	o, err := open.ListenerOptions(c, open.Options{})
+	must(t, err)
+	if !o.NoWatch || !o.NoSweep || o.DrainTimeout != time.Minute || o.Sweep.Every != time.Hour || o.Sweep.Batch != 7 {
+		t.Errorf("got %+v, want the settings of the file", o)
 	}
 }

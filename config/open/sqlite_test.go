@@ -41,33 +41,6 @@ func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	must(t, closeStore())
 }
 
-func TestExpiredRecordsInAFileAreSwept(t *testing.T) {
-	t.Parallel()
-	c := atFile(t)
-	c.Store.Sweep.Enabled = false
-	leaveExpired(t, c)
-	db, err := sql.Open("sqlite", c.Store.SQLite.File)
-	must(t, err)
-	defer db.Close()
-	rows := func() (n int) {
-		must(t, db.QueryRow("SELECT COUNT(*) FROM dedup_record").Scan(&n))
-		return n
-	}
-	if n := rows(); n != 1 {
-		t.Fatalf("without a sweep: got %d rows, want 1", n)
-	}
-	c.Store.Sweep = config.Sweep{Enabled: true, Every: 10 * time.Millisecond, Batch: 10, Share: 1}
-	_, closeStore, err := open.Store(t.Context(), c)
-	must(t, err)
-	for began := time.Now(); rows() > 0 && time.Since(began) < ample; {
-		time.Sleep(5 * time.Millisecond)
-	}
-	if n := rows(); n != 0 {
-		t.Errorf("got %d rows, want the expired one swept", n)
-	}
-	must(t, closeStore())
-}
-
 func TestFilesThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	nowhere := atFile(t)

@@ -9,17 +9,32 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// outageScenarios cut the consumer off from its store.
+// outageScenarios test what the consumer writes to its store, and cut it off from that store.
 func outageScenarios() []scenario {
 	return []scenario{
+		{name: "duplicates are counted for dedupctl", run: duplicatesAreCounted},
 		{name: "no message is acknowledged before its record", run: recordComesFirst},
 		{name: "a finished key does not run again after an outage", run: ownerRecordsAfterOutage},
 		{name: "shadow mode does not wait for a silent store", run: shadowSkipsSilentStore},
 	}
+}
+
+// duplicatesAreCounted checks that Run alone saves the counts that dedupctl stats shows.
+func duplicatesAreCounted(f *Fixture) {
+	f.Create(Orders, 1)
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("order", 1)...)
+	f.SendOrders("order", 1)
+	f.Await("a prevented duplicate in the reports", func() bool {
+		reports, err := report.Read(f.Context(), f.Store.(store.Monitor))
+		f.Must(err)
+		return len(reports) == 1 && reports[0].Topics[f.Name(Orders)].Prevented == 1
+	})
 }
 
 // recordComesFirst checks that a message is not acknowledged before its record is written. It stops a consumer while

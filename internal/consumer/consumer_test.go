@@ -1,0 +1,187 @@
+package consumer_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+// message is the message of an imaginary broker. Its business key is in keys.
+type message struct {
+	id, topic, keys string
+	last            bool
+}
+
+var broker = consumer.Broker[message]{
+	Name:       "test",
+	DefaultKey: key.MessageID(),
+	FitPolicy:  dedup.Policy.WithDefaults,
+	Decode: func(m message, to *consumer.Message) {
+		to.Fields, to.Topic, to.Last = key.Message{ID: m.id, Keys: m.keys}, m.topic, m.last
+	},
+}
+
+// database is a memory store that also has the optional methods of a database.
+type database struct {
+	*memstore.Store
+	errCheck error
+	sweeps   atomic.Int64
+	timeout  atomic.Int64 // the time that the latest claim was given
+}
+
+func (d *database) Check(context.Context) error { return d.errCheck }
+func (d *database) LockTimeout() time.Duration  { return 2 * time.Second }
+
+func (d *database) Sweep(context.Context, int) (int, error) {
+	d.sweeps.Add(1)
+	return 0, nil
+}
+
+func (d *database) Claim(ctx context.Context, claims []store.Claim) {
+	deadline, _ := ctx.Deadline()
+	d.timeout.Store(int64(time.Until(deadline)))
+	d.Store.Claim(ctx, claims)
+}
+
+// remote hides that the store answers from memory, so that the guard gives its calls deadlines.
+type remote struct{ store.Store }
+
+func (r remote) Unwrap() store.Store { return r.Store }
+
+type fixture struct {
+	*consumer.Consumer[message]
+	db   *database
+	log  strings.Builder
+	runs atomic.Int64
+}
+
+func newFixture(t *testing.T, o consumer.Options) *fixture {
+	t.Helper()
+	memory, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &fixture{db: &database{Store: memory}}
+	o.Group, o.Key, o.Guard.Logger = "billing", key.Keys(), slog.New(slog.NewTextHandler(&f.log, nil))
+	if f.Consumer, err = consumer.New(broker, remote{f.db}, o); err != nil {
+		t.Fatal(err)
+	}
+	f.SetHandler("orders", &consumer.Handler[message]{One: func(context.Context, message) error {
+		f.runs.Add(1)
+		return nil
+	}})
+	return f
+}
+
+func (f *fixture) process(m message) dedup.Result {
+	batch := f.NewBatch([]message{m})
+	defer f.Release(batch)
+	f.Process(context.Background(), batch.Items, 1)
+	return batch.Items[0].Result
+}
+
+func TestAMessageWithoutAKeyOrAHandler(t *testing.T) {
+	t.Parallel()
+	keyless := message{id: "m1", topic: "orders"}
+	for name, c := range map[string]struct {
+		missing key.Missing
+		message message
+		want    error
+		dead    bool
+		logged  string
+	}{
+		"runs with a warning by default": {0, keyless, nil, false, "has no business key"},
+		"is retried":                     {key.MissingRetry, keyless, consumer.ErrKey, false, "m1"},
+		"is dead after its last retry":   {key.MissingRetry, message{id: "m1", topic: "orders", last: true}, consumer.ErrKey, true, "m1"},
+		"is dead at once":                {key.MissingDeadLetter, keyless, consumer.ErrKey, true, "without a run"},
+		"waits for a handler first":      {key.MissingDeadLetter, message{id: "m1", topic: "refunds"}, consumer.ErrNoHandler, false, ""},
+	} {
+		f := newFixture(t, consumer.Options{MissingKey: c.missing})
+		got := f.process(c.message)
+		if !errors.Is(got.Err, c.want) || got.Dead() != c.dead || (f.runs.Load() == 1) != (c.want == nil) {
+			t.Errorf("%s: got %+v after %d runs, want the error %v and dead=%v", name, got, f.runs.Load(), c.want, c.dead)
+		}
+		if text := f.log.String() + fmt.Sprint(got.Err); !strings.Contains(text, c.logged) {
+			t.Errorf("%s: got %q, want %q in it", name, text, c.logged)
+		}
+	}
+}
+
+func TestRunWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
+	t.Parallel()
+	for _, o := range []consumer.Options{{}, {NoWatch: true}, {NoSweep: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, o)
+			ctx, cancel := context.WithCancel(t.Context())
+			err := f.Run(ctx, f.Topics(), func() error {
+				synctest.Wait()
+				cancel() // Messages that finish during the drain are counted, too.
+				f.process(message{id: "m1", topic: "orders", keys: "A1"})
+				f.process(message{id: "m2", topic: "orders", keys: "A1"})
+				return nil
+			})
+			reports, errRead := report.Read(t.Context(), f.db)
+			if err := errors.Join(err, errRead); err != nil {
+				t.Fatal(err)
+			}
+			counted := len(reports) == 1 && reports[0].Topics["orders"].Prevented == 1
+			if swept := f.db.sweeps.Load() > 0; counted == o.NoWatch || swept == o.NoSweep {
+				t.Errorf("NoWatch=%v, NoSweep=%v: got the reports %+v and swept=%v", o.NoWatch, o.NoSweep, reports, swept)
+			}
+		})
+	}
+}
+
+func TestRunDoesNotConsumeUntilTheStorePassesItsCheck(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, consumer.Options{})
+	errConsumed := errors.New("consumed")
+	for _, errCheck := range []error{errors.New("the server evicts keys"), nil} {
+		f.db.errCheck = errCheck
+		err := f.Run(t.Context(), nil, func() error { return errConsumed })
+		if want := cmp.Or(errCheck, errConsumed); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+func TestAClaimGetsMoreTimeThanALockedRowTakes(t *testing.T) {
+	t.Parallel()
+	for own, want := range map[time.Duration]time.Duration{0: 3 * time.Second, time.Second: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, consumer.Options{Guard: dedup.Options{CallTimeout: own}})
+			f.process(message{id: "m1", topic: "orders", keys: "A1"})
+			if got := time.Duration(f.db.timeout.Load()); got.Round(time.Second) != want {
+				t.Errorf("CallTimeout %v: got %v, want %v", own, got, want)
+			}
+		})
+	}
+}
+
+func TestProcessEachHandsBackDuplicatesWithinTheBatch(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, consumer.Options{})
+	batch := f.NewBatch([]message{{"m1", "orders", "A1", false}, {"m2", "orders", "A1", false}, {"m3", "orders", "A2", false}})
+	var outcomes sync.Map
+	f.ProcessEach(t.Context(), batch.Items, func(it *consumer.Item[message]) { outcomes.Store(it.Source.id, it.Result.Outcome) })
+	for id, want := range map[string]dedup.Outcome{"m1": dedup.Ran, "m2": 0, "m3": dedup.Ran} {
+		if got, _ := outcomes.Load(id); got != want {
+			t.Errorf("%s: got %v, want %v", id, got, want)
+		}
+	}
+}
