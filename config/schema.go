@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // node describes one place in the configuration's schema: a section with keys, a list of sections, or a value.
@@ -33,7 +34,8 @@ func schemaOf(t reflect.Type) *node {
 	return n
 }
 
-func schema() *node { return schemaOf(reflect.TypeFor[Config]()) }
+// schema returns the schema of a whole configuration. Callers must not change it.
+var schema = sync.OnceValue(func() *node { return schemaOf(reflect.TypeFor[Config]()) })
 
 func (n *node) secret() bool { return n.typ == reflect.TypeFor[Secret]() }
 

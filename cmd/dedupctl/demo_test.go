@@ -18,6 +18,9 @@ import (
 )
 
 func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	for name, records := range map[string]func(*testing.T) string{
 		"sqlite": func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "dedup.db") },
@@ -39,6 +42,9 @@ func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
 
 // It is killed again and again, and the same orders are sent again each time.
 func TestADemoThatIsKilledChargesNothingThatWasRecordedAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "dedup.db")
 	args := []string{"demo", "-json", "-messages", "500", "-seed", "7", "-store", "sqlite:" + file}
@@ -105,6 +111,9 @@ func ledgerOf(t *testing.T, database string) ledgerFile {
 
 // A store that forgets what a killed demo has recorded is caught.
 func TestALedgerTellsWhenRecordsWereLost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ledger")
 	if err := os.WriteFile(file, []byte("charged A-000001\nrecorded A-000001\n"), 0o600); err != nil {

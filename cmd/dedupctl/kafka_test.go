@@ -78,6 +78,9 @@ func TestACommandForKafkaThatOutlastsTheDrainIsTold(t *testing.T) {
 }
 
 func TestAKafkaConsumerThatCanGetNothingSaysSo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	allow := func(resource kmsg.ACLResourceType, operations ...kmsg.ACLOperation) (all []kfake.ACL) {
 		for _, o := range operations {

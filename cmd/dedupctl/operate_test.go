@@ -96,6 +96,9 @@ func TestTheDoctorFindsAGroupThatDisagrees(t *testing.T) {
 }
 
 func TestTheDoctorFindsASilentBroker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	b := rmqtest.Start(t)
 	if err := b.CreateTopic("orders", 1); err != nil {
@@ -200,6 +203,9 @@ func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
 }
 
 func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	s := fixture{file: withDeadKeys(t, 100)}
 	forget := strings.Fields("forget --application g --status dead -y --reason r -o json -c " + s.file)

@@ -195,6 +195,9 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 }
 
 func TestRecordsThatCannotBeReached(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	missing := filepath.Join(t.TempDir(), "missing.db")
 	for _, row := range []struct {

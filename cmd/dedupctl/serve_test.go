@@ -60,6 +60,9 @@ func TestWrongPasswordsAreSlowedAndLogged(t *testing.T) {
 }
 
 func TestOnlyTheReadingOfARequestIsLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

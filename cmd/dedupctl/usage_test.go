@@ -125,6 +125,9 @@ func TestValidate(t *testing.T) {
 }
 
 func TestValidateRefusesWhatConsumeRefusesWithoutAServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	const (
 		rocket = `rocketmq: {name_servers: ["127.0.0.1:1"], group: billing}, `

@@ -27,6 +27,9 @@ func TestNothingIsLeftOfTwoHundredStartsAndStops(t *testing.T) {
 }
 
 func TestNothingIsLeftOfStartsAndStopsWithADatabase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Run("MariaDB", func(t *testing.T) {
 		c := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 		tables(t, c)
