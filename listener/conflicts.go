@@ -39,36 +39,43 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 		}
 	}
 	crashWait, budget := table.crashWait(o.MaxReconsumeTimes, o.LastWait), table.totalDelay(o.MaxReconsumeTimes)
-	conflict(p.Lease >= crashWait, true, "Lease", p.Lease, "after a crash of its consumer a message is retried for %v "+
-		"at most, then it goes to the dead-letter queue without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)
-	if !canSend {
-		conflict(p.Lease < crashWait && p.Lease >= o.LastWait, false, "Lease", p.Lease, "if a consumer crashes at the last "+
-			"retry, its message waits only %v and goes to the dead-letter queue without another run: shorten Lease", o.LastWait)
-		conflict(p.Lease < crashWait && p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime, "all retries take "+
-			"%v; if a message runs longer, its duplicate goes to the dead-letter queue: shorten MaxConsumeTime or raise "+
-			"MaxReconsumeTimes", budget)
+	conflict(p.Lease >= crashWait, true, "Lease", p.Lease,
+		"after a crash of its consumer a message is retried for %v at most, then it goes to the dead-letter queue "+
+			"without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)
+	if !canSend && p.Lease < crashWait {
+		conflict(p.Lease >= o.LastWait, false, "Lease", p.Lease,
+			"if a consumer crashes at the last retry, its message waits only %v and goes to the dead-letter queue "+
+				"without another run: shorten Lease", o.LastWait)
+		conflict(p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime,
+			"all retries take %v; if a message runs longer, its duplicate goes to the dead-letter queue: "+
+				"shorten MaxConsumeTime or raise MaxReconsumeTimes", budget)
 	}
-	if o.BatchSize > 1 { // all messages of a batch come again for as long as one of them fails
-		stay := addTimes(addTimes(table.totalDelay(o.MaxReconsumeTimes), latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
-		conflict(p.Retention <= stay, true, "Retention", p.Retention, "while another message of its batch fails, a finished one comes "+
-			"again for up to %v, and runs again when its record has expired: raise Retention above that, or set BatchSize to 1", stay)
+	if o.BatchSize > 1 { // the broker redelivers a whole batch for as long as one of its messages fails
+		stay := addTimes(addTimes(budget, latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
+		conflict(p.Retention <= stay, true, "Retention", p.Retention,
+			"while another message of its batch fails, a finished one comes again for up to %v, and runs again "+
+				"when its record has expired: raise Retention above that, or set BatchSize to 1", stay)
 		latest = addTimes(latest, p.MaxConsumeTime, 1)
 	} else {
-		conflict(p.Retention <= latest, true, "Retention", p.Retention, "a retry can come after %v, when the record of its finished "+
-			"key has expired, and run again: raise Retention above that", latest)
+		conflict(p.Retention <= latest, true, "Retention", p.Retention,
+			"a retry can come after %v, when the record of its finished key has expired, and run again: "+
+				"raise Retention above that", latest)
 	}
-	conflict(p.AttemptRetention < latest+p.Lease, p.MaxAttempts > 0 || p.Verifier != nil, "AttemptRetention", p.AttemptRetention, "a retry can come "+
-		"after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier is asked: want %v or more",
-		latest+p.Lease)
-	conflict(p.MaxConsumeTime >= o.ConsumeTimeout, false, "MaxConsumeTime", p.MaxConsumeTime, "after ConsumeTimeout, %v, the client "+
-		"sends back a message that is still running: shorten MaxConsumeTime or raise ConsumeTimeout", o.ConsumeTimeout)
-	conflict(p.BusyWait > 0 && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout && p.MaxConsumeTime < o.ConsumeTimeout, false,
-		"BusyWait", p.BusyWait, "with MaxConsumeTime, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
+	needsAttempts := p.MaxAttempts > 0 || p.Verifier != nil
+	conflict(p.AttemptRetention < latest+p.Lease, needsAttempts, "AttemptRetention", p.AttemptRetention,
+		"a retry can come after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier "+
+			"is asked: want %v or more", latest+p.Lease)
+	endsInTime := p.MaxConsumeTime < o.ConsumeTimeout
+	conflict(!endsInTime, false, "MaxConsumeTime", p.MaxConsumeTime,
+		"after ConsumeTimeout, %v, the client sends back a message that is still running: "+
+			"shorten MaxConsumeTime or raise ConsumeTimeout", o.ConsumeTimeout)
+	conflict(endsInTime && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout, false, "BusyWait", p.BusyWait,
+		"with MaxConsumeTime, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
 			"message that is still running: shorten BusyWait or raise ConsumeTimeout", p.MaxConsumeTime, o.ConsumeTimeout)
-	holds := p.OnStoreDown != dedup.WaitForStore || o.fitPolicy(p).OnStoreDown == dedup.WaitForStore
-	conflict(!holds && p.MaxConsumeTime < o.ConsumeTimeout, false, "StoreWait", p.StoreWait, "messages do not wait "+
-		"while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsumeTime, Lease and BusyWait: raise it, "+
-		"shorten MaxConsumeTime, or set RetryLater if you want this", o.ConsumeTimeout)
+	cannotWait := p.OnStoreDown == dedup.WaitForStore && o.fitPolicy(p).OnStoreDown != dedup.WaitForStore
+	conflict(endsInTime && cannotWait, false, "StoreWait", p.StoreWait,
+		"messages do not wait while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsumeTime, "+
+			"Lease and BusyWait: raise it, shorten MaxConsumeTime, or set RetryLater if you want this", o.ConsumeTimeout)
 	return found
 }
 

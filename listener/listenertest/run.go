@@ -195,7 +195,8 @@ func (r *Run) try(body func(*Run) error) error {
 	if r.fault != 0 && !r.fired {
 		r.fail(errors.New("the place was not reached again: the test must do the same in every run"))
 	}
-	if err = errors.Join(err, r.broken); err == nil {
+	err = errors.Join(err, r.broken)
+	if err == nil {
 		return nil
 	}
 	return &failure{Point: r.String(), Trace: r.trace(), Err: err}

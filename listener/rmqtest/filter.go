@@ -15,7 +15,8 @@ func newTagFilter(expression string) tagFilter {
 	}
 	var tags tagFilter
 	for tag := range strings.SplitSeq(expression, "||") {
-		if tag = strings.TrimSpace(tag); tag != "" {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
 			tags = append(tags, tag)
 		}
 	}

@@ -57,7 +57,8 @@ func (b *Broker) onPull(r *request) *remoting.Command {
 }
 
 func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
-	p := &pull{request: r, group: r.text("consumerGroup"), offset: r.number("queueOffset"), maxMessages: r.number("maxMsgNums")}
+	p := &pull{request: r, group: r.text("consumerGroup")}
+	p.offset, p.maxMessages = r.number("queueOffset"), r.number("maxMsgNums")
 	topic, id, flags := r.text("topic"), r.number("queueId"), r.number("sysFlag")
 	commit := r.numberOr("commitOffset", 0)
 	if r.err != nil {

@@ -37,7 +37,7 @@ func (b *Broker) onRoute(r *request) *remoting.Command {
 func (b *Broker) queuesOf(name string) (queueData, bool) {
 	q := queueData{Broker: brokerName, Permission: readAndWrite}
 	if name == defaultTopic {
-		q.Read, q.Write, q.Permission = b.o.Queues, b.o.Queues, readAndWrite|1 // permission bit 1 lets new topics inherit this route
+		q.Read, q.Write, q.Permission = b.o.Queues, b.o.Queues, readAndWrite|1 // 1: new topics may inherit this route
 		return q, true
 	}
 	b.mu.Lock()

@@ -88,7 +88,9 @@ func maxConsumeBoundsRun(f *Fixture) {
 }
 
 func shortRetentionIsRefused(f *Fixture) {
-	f.Options.Policy = dedup.Policy{Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond, Retention: time.Second}
+	f.Options.Policy = dedup.Policy{
+		Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond, Retention: time.Second,
+	}
 	f.Create(Orders, 1)
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "Retention") {
 		f.Errorf("got %v, want an error that names Retention", err)

@@ -41,7 +41,8 @@ const HashTagPrefix = "dedup-hash-"
 // SplitTags returns the tags of a subscription expression, without those that begin with HashTagPrefix.
 func SplitTags(expression string) (tags []string) {
 	for tag := range strings.SplitSeq(expression, "||") {
-		if tag = strings.TrimSpace(tag); tag != "" && !strings.HasPrefix(tag, HashTagPrefix) {
+		tag = strings.TrimSpace(tag)
+		if tag != "" && !strings.HasPrefix(tag, HashTagPrefix) {
 			tags = append(tags, tag)
 		}
 	}

@@ -41,6 +41,9 @@ func SetOrigin(m *primitive.MessageExt) {
 // IsSentBack reports whether m is a retry or a dead letter. Only then can its retry properties be trusted: a
 // producer may have copied them from a message that it consumed.
 func IsSentBack(m *primitive.MessageExt) bool {
-	return m.ReconsumeTimes > 0 ||
-		m.Queue != nil && (strings.HasPrefix(m.Queue.Topic, RetryPrefix) || strings.HasPrefix(m.Queue.Topic, DeadLetterPrefix))
+	if m.ReconsumeTimes > 0 {
+		return true
+	}
+	q := m.Queue
+	return q != nil && (strings.HasPrefix(q.Topic, RetryPrefix) || strings.HasPrefix(q.Topic, DeadLetterPrefix))
 }
