@@ -17,7 +17,7 @@ type Conflict struct {
 	Fatal bool          // messages are lost or run twice once one fails or a consumer crashes
 }
 
-// String is the conflict in one sentence.
+// String returns the conflict in one sentence.
 func (c Conflict) String() string { return fmt.Sprintf("%s is %v: %s", c.Field, c.Value, c.Text) }
 
 // Conflicts compares the policy of a topic with the settings of the consumer.

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// monitorInterval is shorter than the 10 seconds after which the client moves an offset in silence.
+	// monitorInterval is how often offsets are checked. It is shorter than the 10 seconds after which the RocketMQ
+	// client silently moves an offset that is out of range.
 	monitorInterval = 5 * time.Second
 	// monitorTimeout bounds a request, so that a broker which hangs does not hold up the check of the others.
 	monitorTimeout = 3 * time.Second
@@ -38,10 +39,10 @@ type monitor struct {
 
 // topicState is what the monitor remembers of a topic. Only its goroutine uses the fields.
 type topicState struct {
-	masters  map[string]string          // addresses by broker name
-	markers  map[string]int64           // by broker name, as the latest poll saw them
-	checked  map[rmq.QueueSet]time.Time // when check last found nothing
-	reported map[string]int64           // by queue name: up to which offset deleted messages were reported
+	masters  map[string]string          // the addresses of the master brokers, by broker name
+	markers  map[string]int64           // the group's start marker on each broker, as the latest poll saw it
+	checked  map[rmq.QueueSet]time.Time // when the permissions for these queues were last found correct
+	reported map[string]int64           // for each queue, the offset up to which deleted messages were already reported
 }
 
 func newMonitor(brokers rmq.GroupClient) *monitor {
@@ -49,7 +50,7 @@ func newMonitor(brokers rmq.GroupClient) *monitor {
 	return &monitor{brokers: brokers, queues: newAssignment()}
 }
 
-// watch adds a topic that was prepared.
+// watch starts monitoring a topic whose offsets have just been prepared.
 func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 	state := &topicState{map[string]string{}, map[string]int64{}, map[rmq.QueueSet]time.Time{}, map[string]int64{}}
 	maps.Copy(state.masters, prepared.Masters)
@@ -59,8 +60,8 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 	}
 }
 
-// start runs the monitor until stop is called. stop stores the offsets that are being moved once more, because
-// the client's shutdown has overwritten them.
+// start runs the monitor in the background, and returns a function that stops it. That function commits unfinished
+// offset resets once more, because the client's shutdown overwrites them.
 func (m *monitor) start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -139,8 +140,8 @@ func (m *monitor) pollQueues(ctx context.Context, s rmq.QueueSet, state *topicSt
 	return found
 }
 
-// pollOffsets checks the member's queues on one broker. RocketMQ 5 deletes the marker with the topic, so a marker
-// that has changed is a reason to look whether the queues are new.
+// pollOffsets checks the offsets of this consumer's queues on one broker. RocketMQ 5 deletes the group's start
+// marker with the topic, so a changed marker suggests that the topic was created again.
 func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicState) error {
 	marker, err := m.brokers.Marker(ctx, s)
 	if err != nil {
@@ -152,7 +153,7 @@ func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicS
 		}
 	}
 	state.markers[s.Broker] = marker
-	if marker == rmq.MarkerStarting { // another process is in its first start
+	if marker == rmq.MarkerStarting { // Another process is storing the offsets of the first start.
 		return nil
 	}
 	return m.brokers.SetMarkers(ctx, []rmq.QueueSet{s}, state.markers, time.Now().UnixMilli())
@@ -162,7 +163,8 @@ func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicS
 func (m *monitor) pollQueue(
 	ctx context.Context, s rmq.QueueSet, q primitive.MessageQueue, state *topicState, suspect bool,
 ) error {
-	seen, known := m.storeTime(ctx, q) // first, or a message that arrives meanwhile would seem to have vanished
+	// Read the saved time before the position, or a message that arrives in between would seem to have vanished.
+	seen, known := m.storeTime(ctx, q)
 	p, _, err := m.brokers.Position(ctx, s, q.QueueId)
 	if err != nil {
 		return err
@@ -180,7 +182,7 @@ func (m *monitor) pollQueue(
 		out = false
 	case reset.Cause == report.Truncated:
 		m.queues.move(q, move{set: s, to: reset.To, storeTime: storeTime})
-	default: // the client goes on at the oldest message
+	default: // Messages were deleted unread, and the client continues at the oldest one by itself.
 		reset.From = max(reset.From, state.reported[p.Queue])
 		out, state.reported[p.Queue] = reset.From < reset.To, reset.To
 	}
@@ -193,8 +195,8 @@ func (m *monitor) pollQueue(
 	return nil
 }
 
-// storeTime returns the store time that the group has seen in a queue, or 0. It reads the history when the member
-// gets the queue, and returns false while the store does not answer.
+// storeTime returns the saved store time of a queue's first message, or 0; a different time on the broker means that
+// the queue is new. It returns false while the deduplication store does not answer.
 func (m *monitor) storeTime(ctx context.Context, q primitive.MessageQueue) (int64, bool) {
 	if seen, ok := m.queues.storeTimes.Load(q); ok {
 		return seen.(int64), true
@@ -227,7 +229,7 @@ func (m *monitor) storeMoves(ctx context.Context) {
 	for q, move := range m.queues.pending() {
 		last := !move.released.IsZero() && time.Since(move.released) > releaseTime
 		err := m.brokers.Commit(ctx, move.set, q.QueueId, move.to)
-		if err == nil && last { // after an error the next poll tries again, and reports the broker
+		if err == nil && last { // After an error, the next poll tries again and reports the broker.
 			m.remember(ctx, q, move.storeTime)
 			m.queues.moved(q)
 		}

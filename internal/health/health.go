@@ -20,7 +20,7 @@ import (
 // Position is where a consumer group stands in one queue or partition.
 type Position struct {
 	Topic, Queue string
-	Offset       int64 // of the next message that the group reads
+	Offset       int64 // the offset of the next message that the group reads
 	Oldest       int64 // the offset of the oldest message that the broker still has
 	End          int64 // the offset that the next new message gets
 }
@@ -40,7 +40,7 @@ func (p Position) Recreated() report.Reset {
 	return report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.Offset, To: p.Oldest, Cause: report.Recreated}
 }
 
-// Findings returns a problem for each position of group that is out of range.
+// Findings returns a problem for each queue in which the consumer group's offset is out of range.
 func Findings(group string, positions []Position) (all []diag.Finding) {
 	for _, p := range positions {
 		if r, out := p.OutOfRange(); out {
@@ -52,8 +52,8 @@ func Findings(group string, positions []Position) (all []diag.Finding) {
 	return all
 }
 
-// MissingOffsets returns the problem of a group that has read a topic before and has no offsets for it now.
-// command is the broker's tool that sets offsets.
+// MissingOffsets returns the problem that a consumer group has read a topic before but has no offsets for it now.
+// The advice names the given command, which is the broker's tool for setting offsets.
 func MissingOffsets(group, topic, command string) diag.Finding {
 	return diag.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, diag.Problem,
 		"unless the topic is new, consumers refuse to start, or read all of it again with consume_from: first",
@@ -66,18 +66,18 @@ const storeTimeout = 3 * time.Second
 // Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.
 type Reporter struct {
 	application, group string
-	notes              store.Monitor // nil if the store keeps no notes
-	keys               *keyStore     // nil until ProtectKeys, and if the store keeps no notes
+	metadata           store.Monitor // nil if the store cannot keep metadata
+	keys               *keyStore     // nil until ProtectKeys, and if the store cannot keep metadata
 	log                *slog.Logger
 
 	saving  sync.Mutex                // guards unsaved, and is held while the store is called
-	unsaved map[string]store.Metadata // by board and name
+	unsaved map[string]store.Metadata // metadata that the store has not taken yet, by group and name
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	resets    int64
 	offsets   int64
 	lastReset time.Time
-	blocked   map[string]int // how many messages cannot be sent, by queue
+	blocked   map[string]int // the number of messages whose retry cannot be sent, by queue
 	problems  []diag.Finding
 }
 
@@ -86,7 +86,7 @@ func NewReporter(application, group string, s store.Store, log *slog.Logger) *Re
 	r := &Reporter{
 		application: application, group: group, log: log, unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
 	}
-	r.notes, _ = store.As[store.Monitor](s)
+	r.metadata, _ = store.As[store.Monitor](s)
 	return r
 }
 

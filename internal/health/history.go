@@ -10,51 +10,51 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// historyKeep is how long the store keeps what a group has seen of a topic.
-const historyKeep = 10 * 365 * 24 * time.Hour
+// historyRetention is how long the store remembers which queues of a topic a consumer group has read.
+const historyRetention = 10 * 365 * 24 * time.Hour
 
-// LoadHistory returns the texts that SaveHistory has saved for a topic, by name. board is the key under which
-// they are stored, and must identify the cluster, the group and the topic. LoadHistory returns nothing if the
-// store does not support notes. It waits up to three seconds for the store.
-func (r *Reporter) LoadHistory(ctx context.Context, board string) (map[string]string, error) {
-	if r.notes == nil {
+// LoadHistory returns the texts that SaveHistory has saved for a topic, by name. The metadata group must identify
+// the cluster, the consumer group and the topic. LoadHistory waits up to three seconds for the store, and returns
+// nothing if the store cannot keep metadata.
+func (r *Reporter) LoadHistory(ctx context.Context, metadataGroup string) (map[string]string, error) {
+	if r.metadata == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	notes, err := r.notes.GetMetadata(ctx, []string{board})
+	entries, err := r.metadata.GetMetadata(ctx, []string{metadataGroup})
 	if err != nil {
 		return nil, fmt.Errorf("ask the store whether the group has read the topic before: %w", err)
 	}
 	texts := map[string]string{}
-	for _, n := range notes {
+	for _, n := range entries {
 		texts[n.Name] = n.Text
 	}
 	return texts, nil
 }
 
-// SaveHistory saves what a group has seen of a topic, because brokers forget that with the topic. Names are those
-// of a [store.Note]. After an error, [Reporter.Flush] tries again.
-func (r *Reporter) SaveHistory(ctx context.Context, board string, texts map[string]string) {
-	var notes []store.Metadata
+// SaveHistory saves facts about a topic's queues in the store, because a broker forgets them when the topic is
+// deleted. The names must be valid for [store.Metadata]. After an error, [Reporter.Flush] tries again.
+func (r *Reporter) SaveHistory(ctx context.Context, metadataGroup string, texts map[string]string) {
+	var entries []store.Metadata
 	for name, text := range texts {
-		notes = append(notes, store.Metadata{Group: board, Name: name, Text: text, Retention: historyKeep})
+		entries = append(entries, store.Metadata{Group: metadataGroup, Name: name, Text: text, Retention: historyRetention})
 	}
-	r.save(ctx, notes...)
+	r.save(ctx, entries...)
 }
 
-// save writes notes to the store. If that fails, it logs a warning and keeps them for Flush.
-func (r *Reporter) save(ctx context.Context, notes ...store.Metadata) {
-	if r.notes == nil || len(notes) == 0 {
+// save writes metadata to the store. If that fails, it logs a warning and keeps the entries for Flush.
+func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
+	if r.metadata == nil || len(entries) == 0 {
 		return
 	}
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	failing := len(r.unsaved) > 0
-	for _, n := range notes {
+	for _, n := range entries {
 		r.unsaved[n.Group+" "+n.Name] = n
 	}
-	if failing { // each caller would wait for the store in turn
+	if failing { // Flush will write the entries, so that callers do not all wait for a store that is down.
 		return
 	}
 	if err := r.flush(context.WithoutCancel(ctx)); err != nil {
@@ -72,19 +72,19 @@ func (r *Reporter) Flush(ctx context.Context) {
 	}
 }
 
-// flush expects its caller to hold r.saving.
+// flush writes all unsaved metadata to the store. The caller must hold the mutex saving.
 func (r *Reporter) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	err := r.notes.PutMetadata(ctx, slices.Collect(maps.Values(r.unsaved)))
+	err := r.metadata.PutMetadata(ctx, slices.Collect(maps.Values(r.unsaved)))
 	if err == nil {
 		clear(r.unsaved)
 	}
 	return err
 }
 
-// StoreIsDown tries a read. Ask it when a handler fails in a transaction, which has no lease and so notices an
-// outage only as an error of its own statements.
+// StoreIsDown reports whether a read from the store fails. Use it to tell an outage from a bug when a handler fails
+// in a transaction: a transaction has no lease whose loss would show the outage.
 func (r *Reporter) StoreIsDown(ctx context.Context) bool {
 	_, err := r.LoadHistory(ctx, "ping")
 	return err != nil

@@ -19,17 +19,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// KeySetting says what the keys of a topic mean. The store has a note for each setting that has written records.
-// Records of another setting could make a new order look like a duplicate, so a consumer does not use them.
+// KeySetting describes how the business keys of a topic are made. The store has a metadata entry for each setting
+// that has written records. A consumer refuses to use records of another setting, because they could make a new
+// order look like a duplicate.
 type KeySetting struct {
 	Name   string   `json:"name"`              // such as "json:order.no without tag"; "" for the default key
-	SameAs []string `json:"same_as,omitempty"` // other names that mean the same, as the user says
+	SameAs []string `json:"same_as,omitempty"` // the settings that the user has declared equivalent to this one
 
-	Policy dedup.Policy `json:"-"` // with its defaults
+	Policy dedup.Policy `json:"-"` // the topic's policy, with its defaults filled in
 }
 
 const (
-	customKey  = "custom" // names every key function of the user's own
+	customKey  = "custom" // the name of any key function that the user has written
 	withoutTag = " without tag"
 )
 
@@ -38,10 +39,10 @@ var (
 	keyVersion = regexp.MustCompile(`^v[0-9]+:`)
 )
 
-// KeyName returns the Name of a setting. The listener's default key, standard, has none: it names a place on
-// the broker, which no business key does.
-func KeyName(f, standard key.Func, tagless bool) string {
-	if reflect.ValueOf(f).Pointer() == reflect.ValueOf(standard).Pointer() {
+// KeyName returns the name under which a key function is registered in the store. It returns "" for the default key,
+// whose keys are places on the broker and so cannot collide with business keys.
+func KeyName(f, defaultKey key.Func, tagless bool) string {
+	if reflect.ValueOf(f).Pointer() == reflect.ValueOf(defaultKey).Pointer() {
 		return ""
 	}
 	expression, _ := f.Expression() // the listener has validated it
@@ -52,10 +53,10 @@ func KeyName(f, standard key.Func, tagless bool) string {
 	return name
 }
 
-// fits reports whether s may use a store that has records of the setting called other. Keys that begin with
-// different versions never meet. A statement that two settings are the same counts no matter which consumer has
-// made it, so that old consumers go on during a deploy and start after a rollback.
-func (s KeySetting) fits(other string, all []KeySetting) bool {
+// compatibleWith reports whether this key setting may share a store with records of the named one. It may if the
+// keys begin with different version prefixes, or if any consumer has declared the two settings equivalent. The
+// latter lets old consumers go on during a deploy and start again after a rollback.
+func (s KeySetting) compatibleWith(other string, all []KeySetting) bool {
 	same := func(a, b string) bool {
 		return slices.ContainsFunc(all, func(k KeySetting) bool { return k.Name == a && slices.Contains(k.SameAs, b) })
 	}
@@ -63,8 +64,8 @@ func (s KeySetting) fits(other string, all []KeySetting) bool {
 		slices.Contains(s.SameAs, other) || same(s.Name, other) || same(other, s.Name)
 }
 
-// afresh returns advice that names a version prefix which none of all uses.
-func (s KeySetting) afresh(all []KeySetting) string {
+// versionAdvice returns the advice for an error message on how to give keys a version prefix that is not in use yet.
+func (s KeySetting) versionAdvice(all []KeySetting) string {
 	version := "v2:"
 	taken := func(k KeySetting) bool { return strings.HasPrefix(k.Name, version) }
 	for n := 3; slices.ContainsFunc(all, taken); n++ {
@@ -84,29 +85,30 @@ func (s KeySetting) afresh(all []KeySetting) string {
 var errKeyChanged = errors.New("the key setting has changed")
 
 const (
-	// keyInterval is how often a busy consumer reads and renews the notes. An idle one writes no records.
+	// keyInterval is how often a consumer that gets messages checks and renews the registration of its key setting.
 	keyInterval = 10 * time.Second
-	// keyMaxAge is how long a consumer goes on although it cannot renew its note. The notes are in one part of the
-	// store, and the other parts may still work.
+	// keyMaxAge is how long a consumer goes on although it cannot renew the registration of its key setting. The
+	// registration is on one shard of the store, and the other shards may still work.
 	keyMaxAge = time.Hour
 )
 
-// topicKey compares the setting of one topic with those in the store.
+// topicKey is the state of one topic's key setting: when it was last registered, and whether it conflicts.
 type topicKey struct {
 	KeySetting
-	topic, board string
+	topic, metadataGroup string
 
-	renewed  atomic.Pointer[time.Time] // when the note was last saved without a conflict; nil: never
+	renewed  atomic.Pointer[time.Time] // when the setting was last registered without a conflict; nil: never
 	tried    atomic.Pointer[time.Time] // when the last renewal in the background began; nil: never
 	conflict atomic.Bool
 
-	turn  chan struct{} // guards what follows
-	step  int           // the next one of renew
-	began time.Time     // of its first step
+	lock  chan struct{} // a lock that can be given up on a timeout; it guards the fields below
+	step  int           // the index of the step at which the renewal continues
+	began time.Time     // when the current renewal wrote the registration
 }
 
-// grace is how much longer than a record the note is kept, to cover records written after its last renewal.
-func (k *topicKey) grace() time.Duration {
+// margin returns how much longer than a record the key setting's registration is kept. It covers records that are
+// written after the last renewal.
+func (k *topicKey) margin() time.Duration {
 	return keyMaxAge + k.Policy.MaxConsumeTime + k.Policy.Lease + k.Policy.StoreWait
 }
 
@@ -115,18 +117,19 @@ func (k *topicKey) renewedWithin(d time.Duration) bool {
 	return at != nil && time.Since(*at) < d
 }
 
-// compare returns an error if the notes name a setting that does not fit.
+// compare returns an error if the store has a registered key setting that is incompatible with this one.
 func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
-	notes, err := from.GetMetadata(ctx, []string{k.board})
+	entries, err := from.GetMetadata(ctx, []string{k.metadataGroup})
 	if err != nil {
 		return err
 	}
-	all, others := make([]KeySetting, len(notes)), []string(nil)
-	for i, n := range notes {
-		_ = json.Unmarshal([]byte(n.Text), &all[i]) // a damaged note conflicts with every setting without a version
+	all, others := make([]KeySetting, len(entries)), []string(nil)
+	for i, n := range entries {
+		// A damaged entry conflicts with every setting that has no version prefix.
+		_ = json.Unmarshal([]byte(n.Text), &all[i])
 	}
 	for _, s := range all {
-		if !k.fits(s.Name, all) {
+		if !k.compatibleWith(s.Name, all) {
 			others = append(others, s.Name)
 		}
 	}
@@ -138,14 +141,14 @@ func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 	return fmt.Errorf("topic %s: %w: it is '%s', and the store has records of %s, which could make new messages look "+
 		"like duplicates. Choose one: to start afresh, %s; if the old and the new keys name the same work, set "+
 		"same_key_as: [%s] (Topic.SameKeyAs in Go). See docs/keys.md",
-		k.topic, errKeyChanged, k.Name, list, k.afresh(all), list)
+		k.topic, errKeyChanged, k.Name, list, k.versionAdvice(all), list)
 }
 
-// post saves the note for records that last for keep. Its name depends on keep, so that a consumer with a
-// shorter retention does not shorten the note of older records.
-func (k *topicKey) post(ctx context.Context, to store.Monitor, keep time.Duration) error {
-	text, _ := json.Marshal(k.KeySetting) // texts never fail
-	keep = min(keep+k.grace(), store.MaxDuration)
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", text, keep))
-	return to.PutMetadata(ctx, []store.Metadata{{Group: k.board, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: keep}})
+// register saves the key setting in the store, for records with the given retention. The name of the entry includes
+// the retention, so that a consumer with a shorter one does not overwrite the entry for older records.
+func (k *topicKey) register(ctx context.Context, to store.Monitor, retention time.Duration) error {
+	text, _ := json.Marshal(k.KeySetting) // Strings can always be encoded.
+	retention = min(retention+k.margin(), store.MaxDuration)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", text, retention))
+	return to.PutMetadata(ctx, []store.Metadata{{Group: k.metadataGroup, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: retention}})
 }

@@ -15,32 +15,33 @@ import (
 // cacheTimeout limits each call to the cache. It is short because consumers must go on when the cache is down.
 const cacheTimeout = 100 * time.Millisecond
 
-// layered is a store with a cache. The cache keeps its records when the database is emptied or replaced.
+// layered is a store with a cache in front. The cache needs its own registration of key settings, because it keeps
+// its records when the database is emptied or replaced.
 type layered interface {
 	CachedMetadata() (store.Monitor, time.Duration)
 }
 
-// keyStore passes calls on only while the store has a note of the topic's key setting, and none that conflicts.
-// The guard takes its errors for those of the store, so a store that is down at the start needs no other rule.
+// keyStore wraps a store and refuses claims for a topic until its key setting is registered there without a
+// conflict. The guard treats a refusal like any other error of the store.
 type keyStore struct {
 	store.Store
-	application string
-	notes       store.Monitor
-	cache       store.Monitor // nil without layers
-	cacheKeep   time.Duration
-	setting     func(topic string) KeySetting
-	topics      sync.Map // of *topicKey, by name
+	application    string
+	metadata       store.Monitor
+	cache          store.Monitor // the metadata of the cache; nil if the store has no cache
+	cacheRetention time.Duration
+	setting        func(topic string) KeySetting
+	topics         sync.Map // of *topicKey, by name
 }
 
-// ProtectKeys returns the store for the listener's guard: s, but without the records of other key settings.
-// Call it once, before anything else. It returns s itself if s keeps no notes.
+// ProtectKeys wraps a store so that it refuses claims for topics whose key setting has changed. Call it once, before
+// any other method. A store that cannot keep metadata is returned as it is.
 func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySetting) store.Store {
-	if v := reflect.ValueOf(s); r.notes == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if v := reflect.ValueOf(s); r.metadata == nil || v.Kind() == reflect.Pointer && v.IsNil() {
 		return s
 	}
-	r.keys = &keyStore{Store: s, application: r.application, notes: r.notes, setting: setting}
+	r.keys = &keyStore{Store: s, application: r.application, metadata: r.metadata, setting: setting}
 	if l, ok := store.As[layered](s); ok {
-		r.keys.cache, r.keys.cacheKeep = l.CachedMetadata()
+		r.keys.cache, r.keys.cacheRetention = l.CachedMetadata()
 	}
 	switch s := s.(type) {
 	case store.Transactor:
@@ -51,9 +52,9 @@ func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySett
 	return r.keys
 }
 
-// CheckKeys returns an error if the store has records of another key setting for one of the topics, or refuses
-// to show its notes. Call it at the start. It writes nothing, and returns nil if the store does not answer: the
-// first claim asks again.
+// CheckKeys returns an error if the store has records of another key setting for one of the topics, or denies access
+// to its metadata. Call it at the start. It writes nothing, and returns nil if the store does not answer, because
+// the first claim checks again.
 func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 	if r.keys == nil {
 		return nil
@@ -66,14 +67,14 @@ func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 		if k.Name == "" {
 			continue
 		}
-		err := k.compare(ctx, r.keys.notes)
+		err := k.compare(ctx, r.keys.metadata)
 		if err == nil {
 			err = r.keys.renewInCache(ctx, k, false)
 		}
 		if errors.Is(err, errKeyChanged) {
 			errs = append(errs, err)
 		} else if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
-			return fmt.Errorf("the key setting cannot be compared with the store's notes; "+
+			return fmt.Errorf("the key setting cannot be compared with the store's metadata; "+
 				"a Redis user needs +hset +hgetall, and MySQL the tables of Migrate: %w", err)
 		}
 	}
@@ -97,15 +98,15 @@ func (s *keyStore) topic(name string) *topicKey {
 	k, ok := s.topics.Load(name)
 	if !ok {
 		k, _ = s.topics.LoadOrStore(name, &topicKey{
-			KeySetting: s.setting(name), topic: name, turn: make(chan struct{}, 1),
-			board: fmt.Sprintf("key setting %q %q", s.application, name),
+			KeySetting: s.setting(name), topic: name, lock: make(chan struct{}, 1),
+			metadataGroup: fmt.Sprintf("key setting %q %q", s.application, name),
 		})
 	}
 	return k.(*topicKey)
 }
 
-// admit returns an error if no key of the topic may be claimed. Only the first claim waits for the notes, and one
-// after a conflict or a long pause.
+// admit returns an error if the topic's keys must not be claimed. It waits for the store only on the first claim,
+// after a conflict and after a long pause; otherwise it renews the key setting's registration in the background.
 func (s *keyStore) admit(ctx context.Context, topic string) error {
 	k := s.topic(topic)
 	switch {
@@ -122,29 +123,29 @@ func (s *keyStore) admit(ctx context.Context, topic string) error {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 			defer cancel()
-			_ = s.renew(ctx, k) // the next claim meets a conflict, and a later one tries again after another error
+			_ = s.renew(ctx, k) // A conflict is reported by the next claim, and any other error is retried later.
 		}()
 	}
 	return nil
 }
 
-// renew compares the settings and saves the note, unless that was just done. The first comparison keeps a
-// refused consumer from leaving a note, and the second finds one that has started at the same time. After an error
-// it goes on at the step that has failed, because a slow store may answer only one call before ctx ends.
+// renew registers the key setting of a topic, unless that was just done. It looks for conflicts before, so that a
+// refused consumer leaves no entry, and afterwards, to find a consumer that has started at the same time. After an
+// error it resumes at the failed step, because a slow store may answer only one call in time.
 func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
+	case k.lock <- struct{}{}:
+		defer func() { <-k.lock }()
 	case <-ctx.Done():
 		return &store.Error{Driver: "dedup", Op: "key setting", Class: store.NotApplied, Err: ctx.Err()}
 	}
-	compare := func() error { return k.compare(ctx, s.notes) }
+	compare := func() error { return k.compare(ctx, s.metadata) }
 	steps := []func() error{
 		compare,
 		func() error { return s.renewInCache(ctx, k, true) },
 		func() error {
 			k.began = time.Now()
-			return k.post(ctx, s.notes, max(k.Policy.Retention, k.Policy.AttemptRetention))
+			return k.register(ctx, s.metadata, max(k.Policy.Retention, k.Policy.AttemptRetention))
 		},
 		compare,
 	}
@@ -167,8 +168,9 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	return nil
 }
 
-// renewInCache returns a conflict with the notes of the layer in front, and no other error.
-func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, post bool) error {
+// renewInCache compares the key setting with those registered in the cache, and optionally registers it there. It
+// returns only a conflict, and ignores a cache that is down.
+func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, register bool) error {
 	if s.cache == nil {
 		return nil
 	}
@@ -178,8 +180,8 @@ func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, post bool) err
 	if errors.Is(err, errKeyChanged) {
 		return err
 	}
-	if err == nil && post {
-		_ = k.post(ctx, s.cache, s.cacheKeep) // the next renewal tries again
+	if err == nil && register {
+		_ = k.register(ctx, s.cache, s.cacheRetention) // The next renewal tries again.
 	}
 	return nil
 }
@@ -194,23 +196,23 @@ func (s *keyStore) Claim(ctx context.Context, claims []store.Claim) {
 	})
 }
 
-// Settle implements [store.Store]. A claim has renewed the note before, unless the message ran without one.
+// Settle implements [store.Store]. It registers the key setting first if the message has run without a claim.
 func (s *keyStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	callUnlessRefused(ctx, settlements, s.Store.Settle, func(t *store.Settlement) (*error, error) {
 		k := s.topic(t.Key.Topic)
-		if t.End == store.Release || k.Name == "" || k.renewedWithin(k.grace()) {
+		if t.End == store.Release || k.Name == "" || k.renewedWithin(k.margin()) {
 			return nil, nil
 		}
 		err := s.renew(ctx, k)
-		if errors.Is(err, errKeyChanged) { // so that the guard does not keep the success for later
+		if errors.Is(err, errKeyChanged) { // ErrInvalid keeps the guard from retrying this write for ever.
 			err = fmt.Errorf("%w: %w", store.ErrInvalid, err)
 		}
 		return &t.Err, err
 	})
 }
 
-// callUnlessRefused passes the requests to call, except those for which check returns an error. It writes that
-// error into the field that check returns with it.
+// callUnlessRefused sends requests to the store, except those that the check function refuses. That function returns
+// the error and the field of the request in which to store it.
 func callUnlessRefused[T any](
 	ctx context.Context, requests []T, call func(context.Context, []T), check func(*T) (*error, error),
 ) {

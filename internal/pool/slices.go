@@ -1,5 +1,4 @@
-// Package pool has memory ready for a delivery. Use this when a profile shows that every
-// message waits for memory.
+// Package pool avoids allocations and stack growth on the path that every message takes.
 package pool
 
 import (
@@ -7,10 +6,10 @@ import (
 	"sync"
 )
 
-// Slices keeps slices of T for their next user. The zero value is ready, and safe for concurrent use.
+// Slices is a pool of slices for reuse. The zero value is ready, and safe for concurrent use.
 type Slices[T any] struct{ slices sync.Pool }
 
-// Take returns n zero elements. You may append to them.
+// Take returns a slice of n zero elements. You may append to it.
 func (p *Slices[T]) Take(n int) *[]T {
 	s, _ := p.slices.Get().(*[]T)
 	if s == nil {
@@ -20,7 +19,7 @@ func (p *Slices[T]) Take(n int) *[]T {
 	return s
 }
 
-// Give takes s back. Retention no pointer into it.
+// Give returns a slice to the pool. The caller must not use it or its elements afterwards.
 func (p *Slices[T]) Give(s *[]T) {
 	clear(*s)
 	*s = (*s)[:0]

@@ -2,12 +2,11 @@ package pool
 
 import "runtime"
 
-// Stack makes the stack of a new goroutine large enough for a call to the store, at once. It
-// would otherwise be doubled and copied three times, each time with more on it: a tenth of the
-// time that a delivery takes.
+// Stack grows the stack of a new goroutine in one step to the size that a call to the store needs. Otherwise the
+// runtime would double and copy the stack three times, which costs a tenth of the time of a delivery.
 func Stack() { grow(false) }
 
-// grow needs room for its frame even if it does not touch it.
+// grow has a large stack frame, so calling it makes the runtime grow the stack even if the frame is never used.
 //
 //go:noinline
 func grow(touch bool) {
