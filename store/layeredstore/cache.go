@@ -56,7 +56,10 @@ func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{
 
 func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
 	_, instant := layer.(interface{ Instant() })
-	return &cache{layer: layer, inspector: inspector, index: index, instant: instant, retention: retention, writeDelay: maxWriteDelay, start: time.Now()}
+	return &cache{
+		layer: layer, inspector: inspector, index: index, instant: instant,
+		retention: retention, writeDelay: maxWriteDelay, start: time.Now(),
+	}
 }
 
 // cacheKey returns the key under which the cache stores a key. Its application has a suffix, so that it never
@@ -181,7 +184,7 @@ func (r *cache) fillExpiries(all []doneKey) {
 	r.index.LookUp(ctx, queries)
 	for i := range all {
 		if n := &all[i]; n.expires.IsZero() {
-			n.since, n.expires = began, began.Add(queries[0].ExpiresIn) // ExpiresIn is 0 after an error, so the key is not cached
+			n.since, n.expires = began, began.Add(queries[0].ExpiresIn) // 0 after an error: the key is not cached
 			queries = queries[1:]
 		}
 	}

@@ -104,8 +104,8 @@ func (s *Store) Unwrap() store.Store { return s.index }
 // CachedMetadata returns the cache as a Monitor, or nil if it is none, and how long the cache remembers a key.
 // Listeners use it to notice a changed key setting after the index was emptied or replaced.
 func (s *Store) CachedMetadata() (store.Monitor, time.Duration) {
-	notes, _ := store.As[store.Monitor](s.cache.layer)
-	return notes, s.cache.retention
+	monitor, _ := store.As[store.Monitor](s.cache.layer)
+	return monitor, s.cache.retention
 }
 
 // Wait returns when all queued done keys have been written to the cache. It takes less than a second. If ctx ends

@@ -55,6 +55,9 @@ func TestAScanShowsARecordThatTookTheRoomOfAnExpiredOne(t *testing.T) {
 }
 
 func TestAScanBesideClaimsShowsEveryRecordThatStaysOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	s := newStore(t, memstore.Options{})
 	const staying = 20_000
 	for i := range staying {

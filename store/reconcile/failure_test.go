@@ -73,7 +73,7 @@ func (f *faulty) Settle(ctx context.Context, settlements []store.Settlement) {
 }
 
 func (f *faulty) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if f.fails("fence", k.ID) {
+	if f.fails("fencing token", k.ID) {
 		return 0, f.err
 	}
 	return f.Store.FencingToken(ctx, k, t)
@@ -91,7 +91,7 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 		"the answer to a claim":         {faulty{op: "claim", err: lost, applied: true}, store.NotHappened, 1},
 		"a claim that may have arrived": {faulty{op: "claim", err: lost}, store.NotHappened, 1},
 		"a look at the record":          {faulty{op: "get", err: down}, store.NotHappened, 1},
-		"a fence":                       {faulty{op: "fence", err: down}, store.NotHappened, 1},
+		"a fencing token":               {faulty{op: "fencing token", err: down}, store.NotHappened, 1},
 		"a release":                     {faulty{op: "release", err: down}, store.NotHappened, 2},
 		"the answer to a release":       {faulty{op: "release", err: lost, applied: true}, store.NotHappened, 1},
 		"a release after an unknown":    {faulty{op: "release", err: down}, store.FindingUnknown, 2},
@@ -192,7 +192,7 @@ func TestFailuresThatAreNotInARowDoNotEndThePass(t *testing.T) {
 }
 
 func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
-	for _, op := range []string{"scan", "claim", "get", "fence"} {
+	for _, op := range []string{"scan", "claim", "get", "fencing token"} {
 		t.Run(op, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())

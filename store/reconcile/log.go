@@ -55,6 +55,6 @@ func (r *Reconciler) Gauges() []store.Gauge {
 	return []store.Gauge{
 		{Name: "reconcile_repaired_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
 		{Name: "reconcile_failures_total", Help: "Failures of the reconciler.", Value: float64(s.Failed)},
-		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest claim that is still not done.", Value: s.Oldest.Seconds()},
+		{Name: "reconcile_oldest_seconds", Help: "Age of the oldest unresolved claim.", Value: s.Oldest.Seconds()},
 	}
 }

@@ -45,6 +45,9 @@ func TestRunMakesPassesUntilItsContextEnds(t *testing.T) {
 }
 
 func TestUnknownKeysAreAskedAboutOncePerOverdue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		s, w := memory(t), newWorld()
 		r := reconciler(t, s, w, reconcile.Options{Every: time.Second})

@@ -56,6 +56,9 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 }
 
 func TestAScanReturnsEachRecordOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
 	t.Parallel()
 	s := open(t, filepath.Join(t.TempDir(), "dedup.db"), sqlitestore.Options{})
 	want := map[store.Status][]string{}

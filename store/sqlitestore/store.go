@@ -59,7 +59,8 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 // writeAll validates the requests and applies the valid ones in one transaction, by calling decide for each. describe
 // returns a request's operation name, key and error field. The transaction works on copies of the requests, because
 // it may still run after the caller has returned.
-func writeAll[E any](ctx context.Context, q *writeQueue, requests []E, describe func(*E) (op string, k store.Key, err *error),
+func writeAll[E any](ctx context.Context, q *writeQueue, requests []E,
+	describe func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
 	c, copies := &call{steps: make([]step, 0, len(requests))}, slices.Clone(requests)
 	for i := range requests {

@@ -72,8 +72,8 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 }
 
 // errRolledBack means that the claim has vanished from the open transaction.
-var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler did not return:" +
-	" return the errors of your statements")
+var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler" +
+	" did not return: return the errors of your statements")
 
 // complete marks the record as done. If the claim has vanished, SQLite has rolled the transaction back, and the
 // handler's earlier writes are lost too.

@@ -60,7 +60,8 @@ func withTable(text, table string) string {
 // were changed.
 func (w *writer) close() error {
 	var errs []error
-	for _, s := range []*sql.Stmt{w.beginStmt, w.commitStmt, w.rollbackStmt, w.selectRow, w.insert, w.update, w.deleteRow} {
+	all := []*sql.Stmt{w.beginStmt, w.commitStmt, w.rollbackStmt, w.selectRow, w.insert, w.update, w.deleteRow}
+	for _, s := range all {
 		if s != nil {
 			errs = append(errs, s.Close())
 		}

@@ -62,7 +62,8 @@ var failureCases = []Case{{
 		for _, retention := range invalidDurations {
 			_, err := x.one.Complete(x.ctx, k, a, retention)
 			x.wantError(fmt.Sprintf("complete with retention %v", retention), err, store.ErrInvalid)
-			x.wantError(fmt.Sprintf("dead letter with retention %v", retention), x.one.DeadLetter(x.ctx, k, a, retention), store.ErrInvalid)
+			x.wantError(fmt.Sprintf("dead letter with retention %v", retention),
+				x.one.DeadLetter(x.ctx, k, a, retention), store.ErrInvalid)
 		}
 		for name, part := range invalidKeys(k) {
 			x.refusesInvalid(name, part, a)

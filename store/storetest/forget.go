@@ -29,9 +29,9 @@ var forgetCases = []Case{{
 	Why:   "a message would be dead-lettered because of failures that somebody has just cleared",
 	needs: needInspector,
 	run: func(x *tester) {
-		lapsed, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
+		expiring, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
-		for _, s := range []wantRecord{lapsed, released} {
+		for _, s := range []wantRecord{expiring, released} {
 			x.forget(s.Key, nil)
 			x.release(s.Key, s.Owner, true, store.ErrNotOwner)
 			x.wantAttempt(x.request(s.Key, store.NewOwner()), 1)

@@ -100,7 +100,8 @@ var getCases = []Case{{
 		for _, k := range x.unusualKeys() {
 			want := x.makeDone(k)
 			want.Key, want.Hashed = x.displayedKey(k)
-			if x.wantGetFor(k, want); x.err != nil {
+			x.wantGetFor(k, want)
+			if x.err != nil {
 				x.failedAt(k)
 				return
 			}
@@ -167,13 +168,13 @@ func (x *tester) makeExpired() []store.Key {
 	done, a := x.key("was done"), store.NewOwner()
 	x.wantClaimed(x.request(done, a))
 	x.complete(done, a, x.h.Unit, store.Completed)
-	parked := x.key("was dead-lettered")
-	x.claimAndDeadLetter(parked, store.NewOwner(), x.h.Unit)
-	released, lapsed := x.request(x.key("was released"), a), x.shortClaim(x.key("was expired"), a)
-	released.AttemptRetention, lapsed.AttemptRetention = x.h.Unit, x.h.Unit
+	dead := x.key("was dead-lettered")
+	x.claimAndDeadLetter(dead, store.NewOwner(), x.h.Unit)
+	released, expiring := x.request(x.key("was released"), a), x.shortClaim(x.key("was expired"), a)
+	released.AttemptRetention, expiring.AttemptRetention = x.h.Unit, x.h.Unit
 	x.wantClaimed(released)
 	x.release(released.Key, a, true, nil)
-	x.wantClaimed(lapsed)
+	x.wantClaimed(expiring)
 	x.wait(3 * x.h.Unit)
-	return []store.Key{done, parked, released.Key, lapsed.Key}
+	return []store.Key{done, dead, released.Key, expiring.Key}
 }

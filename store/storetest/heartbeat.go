@@ -150,7 +150,8 @@ func (x *tester) wantSuspectedLoss(p store.Heartbeat, from, to time.Time) {
 	}
 	for part, b := range replies {
 		if b.SinceLossSuspected < least || b.SinceLossSuspected > most {
-			x.failf("heartbeat: part %q tells of a suspected loss %v ago, want %v to %v", part, b.SinceLossSuspected, least, most)
+			x.failf("heartbeat: part %q tells of a suspected loss %v ago, want %v to %v",
+				part, b.SinceLossSuspected, least, most)
 		}
 	}
 }

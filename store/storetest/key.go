@@ -118,7 +118,8 @@ func (x *tester) wantDistinct(keys ...store.Key) {
 	tokens := make([]store.Owner, len(keys))
 	for i, k := range keys {
 		tokens[i] = store.NewOwner()
-		if x.wantClaimed(x.request(k, tokens[i])); x.err != nil {
+		x.wantClaimed(x.request(k, tokens[i]))
+		if x.err != nil {
 			x.failedAt(k)
 			return
 		}
@@ -130,7 +131,8 @@ func (x *tester) wantDistinct(keys ...store.Key) {
 	}
 	want := [2]store.State{store.Done, store.Busy}
 	for i, k := range keys {
-		if x.wantState(x.request(k, store.NewOwner()), want[i%2]); x.err != nil {
+		x.wantState(x.request(k, store.NewOwner()), want[i%2])
+		if x.err != nil {
 			x.failedAt(k)
 			return
 		}

@@ -50,7 +50,8 @@ var lookUpCases = []Case{{
 	run: func(x *tester) {
 		k := x.makeDone(x.key("done")).Key
 		x.runHook("Persist", x.h.Persist, k)
-		if q := x.lookUp(store.DoneQuery{Key: k})[0]; x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long) {
+		q := x.lookUp(store.DoneQuery{Key: k})[0]
+		if x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long) {
 			x.failf("look-up: got %v, %v, want up to %v", q.ExpiresIn, q.Err, 3*long)
 		}
 	},
@@ -70,7 +71,8 @@ var lookUpCases = []Case{{
 			x.wantNotDone(other)
 		}
 		for _, k := range x.unusualKeys() {
-			if x.wantLookUps([]wantRecord{x.makeDone(k)}); x.err != nil {
+			x.wantLookUps([]wantRecord{x.makeDone(k)})
+			if x.err != nil {
 				x.failedAt(k)
 				return
 			}
@@ -87,7 +89,8 @@ var lookUpCases = []Case{{
 			got := x.lookUp(store.DoneQuery{Key: done}, store.DoneQuery{Key: k, ExpiresIn: long}, store.DoneQuery{Key: done})
 			x.wantError("look-up with "+what, got[1].Err, store.ErrInvalid)
 			if x.err == nil && (got[0].ExpiresIn <= 0 || got[1].ExpiresIn != 0 || got[2].ExpiresIn <= 0) {
-				x.failf("look-up with %s between two done keys: got %v, %v, %v", what, got[0].ExpiresIn, got[1].ExpiresIn, got[2].ExpiresIn)
+				x.failf("look-up with %s between two done keys: got %v, %v, %v",
+					what, got[0].ExpiresIn, got[1].ExpiresIn, got[2].ExpiresIn)
 			}
 		}
 	},

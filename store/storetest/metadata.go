@@ -43,7 +43,8 @@ var metadataCases = []Case{{
 
 func (x *tester) putMetadata(group, name, text string, retention time.Duration) {
 	if x.err == nil {
-		x.failed("put metadata", x.store.(store.Monitor).PutMetadata(x.ctx, []store.Metadata{{Group: group, Name: name, Text: text, Retention: retention}}))
+		entries := []store.Metadata{{Group: group, Name: name, Text: text, Retention: retention}}
+		x.failed("put metadata", x.store.(store.Monitor).PutMetadata(x.ctx, entries))
 	}
 }
 

@@ -85,8 +85,8 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 	return m, exactly(answer{refused: true})
 }
 
-func (m modelState) complete(token int, owned bool) (modelState, func(answer) bool) {
-	before, bit := m, uint64(1)<<token
+func (m modelState) complete(owner int, owned bool) (modelState, func(answer) bool) {
+	before, bit := m, uint64(1)<<owner
 	m.state, m.done = "done", m.done|bit
 	return m, func(got answer) bool {
 		mine, others := before.done&bit != 0, before.done&^bit != 0

@@ -155,10 +155,12 @@ func (x *tester) scan(q store.Query, between func(page int)) []store.Record {
 		if len(p.Records) > q.Limit {
 			x.failf("scan: got a page of %d records with a limit of %d", len(p.Records), q.Limit)
 		}
-		if all = append(all, p.Records...); p.Next == "" {
+		all = append(all, p.Records...)
+		if p.Next == "" {
 			return all
 		}
-		if q.After = p.Next; page >= smallPages {
+		q.After = p.Next
+		if page >= smallPages {
 			q.Limit = min(2*q.Limit, store.MaxScan)
 		}
 		if between != nil {

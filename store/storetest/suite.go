@@ -68,9 +68,12 @@ type Case struct {
 
 // Cases returns the whole suite.
 func Cases() []Case {
-	return slices.Concat(claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases, fencingTokenCases,
-		batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases, failureCases, historyCases,
-		getCases, lookUpCases, digestCases, forgetCases, transactCases, scanCases, queryCases, sweepCases, metadataCases)
+	return slices.Concat(
+		claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases,
+		fencingTokenCases, batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases,
+		failureCases, historyCases, getCases, lookUpCases, digestCases, forgetCases, transactCases, scanCases,
+		queryCases, sweepCases, metadataCases,
+	)
 }
 
 // Run tests the store, with one subtest per case. It returns when all have ended.

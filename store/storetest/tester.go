@@ -33,7 +33,8 @@ func newTester(t testing.TB, h Harness, s store.Store) (*tester, context.CancelF
 		timeout = long
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	return &tester{t: t, h: h, store: s, one: single.Of(s), ctx: ctx, app: "storetest-" + store.NewOwner().String()}, cancel
+	app := "storetest-" + store.NewOwner().String()
+	return &tester{t: t, h: h, store: s, one: single.Of(s), ctx: ctx, app: app}, cancel
 }
 
 func (x *tester) failf(format string, args ...any) {

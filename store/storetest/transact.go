@@ -41,21 +41,21 @@ var transactCases = []Case{{
 	Why:   "two consumers would work on one message",
 	needs: needTransactor,
 	run: func(x *tester) {
-		held, parked := x.key("held"), x.makeDead(x.key("dead-lettered")).Key
+		held, dead := x.key("held"), x.makeDead(x.key("dead-lettered")).Key
 		x.wantClaimed(x.request(held, store.NewOwner()))
 		if v := x.wantTransact(held, store.Busy); v.LeaseLeft <= 0 || v.LeaseLeft > long {
 			x.failf("transact: got %v left of the claim, want up to %v", v.LeaseLeft, long)
 		}
-		x.wantTransact(parked, store.DeadLettered)
+		x.wantTransact(dead, store.DeadLettered)
 	},
 }, {
 	Name:  "a transaction takes over a key that was released or has expired, as the next attempt",
 	Why:   "a message that failed without a transaction would wait until its record has expired",
 	needs: needTransactor,
 	run: func(x *tester) {
-		lapsed, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
+		expiring, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
-		for _, s := range []wantRecord{lapsed, released} {
+		for _, s := range []wantRecord{expiring, released} {
 			if v := x.wantTransact(s.Key, store.Claimed); v.Attempt != 2 {
 				x.failf("transact: got attempt %d, want attempt 2", v.Attempt)
 			}
@@ -113,7 +113,8 @@ var transactCases = []Case{{
 
 func (x *tester) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
 	if x.err == nil {
-		v, err = x.store.(store.Transactor).Transact(x.ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long}, do)
+		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long}
+		v, err = x.store.(store.Transactor).Transact(x.ctx, r, do)
 	}
 	return v, err
 }

@@ -51,8 +51,8 @@ func (x *tester) makeReleased(k store.Key, ran bool) wantRecord {
 	r := store.Claim{Key: k, Owner: a, Lease: long, AttemptRetention: 2 * long}
 	x.wantClaimed(r)
 	return x.timeWrite(store.Record{
-		Key: k, Status: store.StatusRetrying, Owner: a, Attempt: attempts, Runs: attempts, Lease: long, AttemptRetention: 2 * long,
-		ExpiresIn: 2 * long,
+		Key: k, Status: store.StatusRetrying, Owner: a, Attempt: attempts, Runs: attempts,
+		Lease: long, AttemptRetention: 2 * long, ExpiresIn: 2 * long,
 	}, func() { x.release(k, a, ran, nil) })
 }
 
@@ -75,10 +75,10 @@ func (x *tester) makeDead(k store.Key) wantRecord {
 
 // makeAllKinds creates one record of every kind, and waits until the short lease among them has expired.
 func (x *tester) makeAllKinds() []wantRecord {
-	lapsed := x.makeExpiring(x.key("expired"))
+	expiring := x.makeExpiring(x.key("expired"))
 	all := []wantRecord{
-		lapsed, x.makeRunning(x.key("consuming")), x.makeReleased(x.key("ran"), true), x.makeReleased(x.key("not run"), false),
-		x.makeDone(x.key("consumed")), x.makeDead(x.key("dead-lettered")),
+		expiring, x.makeRunning(x.key("consuming")), x.makeReleased(x.key("ran"), true),
+		x.makeReleased(x.key("not run"), false), x.makeDone(x.key("consumed")), x.makeDead(x.key("dead-lettered")),
 	}
 	if x.h.Corrupt != nil {
 		k := x.key("corrupt")

@@ -20,7 +20,8 @@ func Read(
 ) error {
 	for {
 		began := time.Now()
-		page, next, err := readPage(ctx, index, store.DigestQuery{After: *after, MinExpiresIn: minExpiresIn, Limit: store.MaxScan})
+		q := store.DigestQuery{After: *after, MinExpiresIn: minExpiresIn, Limit: store.MaxScan}
+		page, next, err := readPage(ctx, index, q)
 		if err != nil {
 			return err
 		}
