@@ -12,21 +12,21 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// rival are the two statements that the original sends for a message, through
+// javaStatements are the two statements that the original sends for a message, through
 // the same driver: an INSERT, and when the callback has succeeded an UPDATE.
-type rival struct {
+type javaStatements struct {
 	db             *sql.DB
 	insert, update *sql.Stmt
 }
 
-func newRival(t testing.TB, db *sql.DB) *rival {
+func newJavaStatements(t testing.TB, db *sql.DB) *javaStatements {
 	t.Helper()
 	name := table(t, db)
 	executes(t, db, "CREATE TABLE %s (application_name varchar(255) NOT NULL, topic varchar(255) NOT NULL,"+
 		" tag varchar(16) NOT NULL, msg_uniq_key varchar(255) NOT NULL, status varchar(16) NOT NULL,"+
 		" expire_time bigint NOT NULL, UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key))"+
 		" ENGINE=InnoDB DEFAULT CHARSET=utf8 ROW_FORMAT=COMPACT", name)
-	r := &rival{db: db}
+	r := &javaStatements{db: db}
 	for _, s := range []struct {
 		stmt **sql.Stmt
 		text string
@@ -46,7 +46,7 @@ func newRival(t testing.TB, db *sql.DB) *rival {
 	return r
 }
 
-func (r *rival) insertThenUpdate(t testing.TB) {
+func (r *javaStatements) insertThenUpdate(t testing.TB) {
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
 	k, now := newKey(), time.Now().UnixMilli()
@@ -58,9 +58,9 @@ func (r *rival) insertThenUpdate(t testing.TB) {
 	}
 }
 
-// contest is the store beside the original's statements, in turns, so that a
+// comparison is the store beside the original's statements, in turns, so that a
 // busy moment of the machine hits both alike.
-type contest struct {
+type comparison struct {
 	name         string
 	callers      int
 	ours, theirs func()
@@ -68,9 +68,9 @@ type contest struct {
 	floor        float64
 }
 
-func contests(t testing.TB, s *mysqlstore.Store, r *rival) []contest {
+func comparisons(t testing.TB, s *mysqlstore.Store, r *javaStatements) []comparison {
 	single, theirs := func() { claimThenComplete(t, s) }, func() { r.insertThenUpdate(t) }
-	return []contest{
+	return []comparison{
 		{"20 callers", 20, single, theirs, 1, 0.2},
 		{"64 callers", 64, single, theirs, 1, 0.3},
 		{"batch of 32", 1, func() { batchOf32(t, s) }, theirs, 32, 1},
@@ -79,7 +79,7 @@ func contests(t testing.TB, s *mysqlstore.Store, r *rival) []contest {
 
 // turn makes as many keys done by both, and returns how often the store makes
 // the pair in the time of the original's.
-func (c *contest) turn(keys int) float64 {
+func (c *comparison) turn(keys int) float64 {
 	began := time.Now()
 	together(c.callers, keys/c.keys, c.ours)
 	ours := time.Since(began)
@@ -97,7 +97,7 @@ func median(values []float64) float64 {
 // and its complete the store makes in the time of one of the original's pairs.
 func BenchmarkAgainstTheOriginal(b *testing.B) {
 	s, db := benchmarked(b)
-	for _, c := range contests(b, s, newRival(b, db)) {
+	for _, c := range comparisons(b, s, newJavaStatements(b, db)) {
 		b.Run(c.name, func(b *testing.B) {
 			var ratios []float64
 			for b.Loop() {
@@ -113,7 +113,7 @@ func BenchmarkAgainstTheOriginal(b *testing.B) {
 func TestTheStoreIsNotSlowerThanTheOriginalsStatements(t *testing.T) {
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
 	s := migrated(t, db, mysqlstore.Options{})
-	for _, c := range contests(t, s, newRival(t, db)) {
+	for _, c := range comparisons(t, s, newJavaStatements(t, db)) {
 		var ratios []float64
 		for range 5 {
 			ratios = append(ratios, c.turn(256))

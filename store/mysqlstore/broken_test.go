@@ -76,7 +76,7 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 func killed(t *testing.T, server *testserver.SQLServer) {
 	const callers, keep = 12, time.Hour
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
-	owners := possession{t: t, held: map[store.Key]store.Owner{}}
+	owners := ownerTracker{t: t, held: map[store.Key]store.Owner{}}
 	var completed sync.Map
 	var count atomic.Int64
 	stop := make(chan struct{})
@@ -92,14 +92,14 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 				// Three callers meet on each key.
 				k := store.Key{Application: "app", Topic: "t", ID: string(rune('a'+c%4)) + string(rune('0'+round))}
 				token := store.NewOwner()
-				if insist(t, func(ctx context.Context) (store.State, error) {
+				if retryUntilAnswered(t, func(ctx context.Context) (store.State, error) {
 					v, err := single.Of(s).Claim(ctx, request(k, token))
 					return v.State, err
 				}) != store.Claimed {
 					continue
 				}
 				owners.take(k, token)
-				insist(t, func(ctx context.Context) (store.CompleteResult, error) {
+				retryUntilAnswered(t, func(ctx context.Context) (store.CompleteResult, error) {
 					return single.Of(s).Complete(ctx, k, token, keep)
 				})
 				completed.Store(k, true)
@@ -125,8 +125,8 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 	}
 }
 
-// insist repeats a call until it is answered, as a consumer does.
-func insist[A any](t *testing.T, call func(context.Context) (A, error)) A {
+// retryUntilAnswered repeats a call until it is answered, as a consumer does.
+func retryUntilAnswered[A any](t *testing.T, call func(context.Context) (A, error)) A {
 	for began := time.Now(); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		answer, err := call(ctx)
@@ -141,7 +141,7 @@ func insist[A any](t *testing.T, call func(context.Context) (A, error)) A {
 	}
 }
 
-func TestAFullDiskIsNotAppliedUntilThereIsRoom(t *testing.T) {
+func TestAFullDiskIsNotAppliedUntilSpaceIsFree(t *testing.T) {
 	t.Parallel()
 	onPrivateServers(t, func(t *testing.T, server *testserver.SQLServer) {
 		db := pool(t, server.Addr(), "")
@@ -169,7 +169,7 @@ func TestAFullDiskIsNotAppliedUntilThereIsRoom(t *testing.T) {
 		// MariaDB frees the room in the background, and does not get round to it while
 		// it is asked without a pause. MySQL has no such variable and needs none.
 		_, _ = db.ExecContext(within(t, ample), "SET GLOBAL innodb_max_purge_lag_wait = 0")
-		insist(t, func(ctx context.Context) (store.State, error) {
+		retryUntilAnswered(t, func(ctx context.Context) (store.State, error) {
 			a := claimMany(ctx, s, requests(newKeys(64)))[63]
 			return a.Result.State, a.Err
 		})

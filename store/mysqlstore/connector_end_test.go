@@ -57,7 +57,7 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 						cancel()
 					}
 				}}
-				b, k := newShop(t, address, wrap(telling(tell, late))), newKey()
+				b, k := newShop(t, address, wrap(withConnector(tell, late))), newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 				fails(t, "transact", err, store.NotApplied)
@@ -113,7 +113,7 @@ func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
 		for name, calls := range callsOf {
 			t.Run("called by "+name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+				b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 				b.stock = b.newStock()
 				procedure := b.stock + "_p"
 				executes(t, b.db, "CREATE PROCEDURE %s() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"+
@@ -182,7 +182,7 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 }
 
 // A look costs a round trip, which what is no failure must not cause.
-func TestATransactionWithoutAFailureIsNotLookedAfter(t *testing.T) {
+func TestATransactionWithoutAFailureIsNotCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
@@ -256,13 +256,13 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 }
 
 // MariaDB undoes a transaction, too, that writes what has changed since it looked.
-func TestATransactionThatAChangedRowHasUndoneIsNotCommitted(t *testing.T) {
+func TestATransactionThatAChangedRowHasRolledBackIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, k := newShop(t, address, telling(tell, connectorTo(t, address, "innodb_snapshot_isolation=1"))), newKey()
+			b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, "innodb_snapshot_isolation=1"))), newKey()
 			stock := b.newStock()
 			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 				if err := tx.QueryRowContext(ctx, "SELECT n FROM "+stock+" WHERE id = 1").Scan(new(int)); err != nil {
@@ -290,7 +290,7 @@ func TestATransactionThatAChangedRowHasUndoneIsNotCommitted(t *testing.T) {
 
 // A statement of the pool stays prepared on its connections, transaction after
 // transaction.
-func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrLookedAfter(t *testing.T) {
+func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrCheckedBeforeCommit(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		for name, wrap := range map[string]func(driver.Connector) driver.Connector{
 			"watched":           func(c driver.Connector) driver.Connector { return c },
@@ -320,7 +320,7 @@ func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrLookedAfter(t *testin
 }
 
 // By the token of the record others find out how a transaction has ended.
-func TestTheRecordOfATransactionHasItsTokenOnceItIsCommitted(t *testing.T) {
+func TestTheRecordOfATransactionHasItsOwnerIDOnceItIsCommitted(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){

@@ -62,7 +62,7 @@ func (c bareConn) PrepareContext(ctx context.Context, query string) (driver.Stmt
 	return struct{ driver.Stmt }{stmt}, nil
 }
 
-func TestWhatCannotBeWatchedIsLookedAfter(t *testing.T) {
+func TestWhatCannotBeWatchedIsCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		for name, last := range lastOnes {
@@ -107,9 +107,9 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 	})
 }
 
-func TestAnErrorThatACallbackDealsWithDoesNotMatter(t *testing.T) {
+func TestAnErrorThatAHandlerDealsWithDoesNotMatter(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			if _, err := tx.ExecContext(ctx, "INSERT INTO "+b.sales+" (nothing) VALUES (1)"); err == nil {
 				t.Error("a statement about a column that is not there: got no error")
@@ -130,7 +130,7 @@ func TestWatchedRowsTellAllAboutTheirColumns(t *testing.T) {
 		const text = "SELECT 1 AS a, 'x' AS b, CAST(1.5 AS DECIMAL(5,2)) AS c; SELECT NOW() AS d"
 		var told [2][]string
 		for i, tell := range []bool{false, true} {
-			b := newShop(t, address, telling(tell, connectorTo(t, address, "multiStatements=true")))
+			b := newShop(t, address, withConnector(tell, connectorTo(t, address, "multiStatements=true")))
 			_, err := b.transact(newKey(), func(ctx context.Context, tx *sql.Tx, _ int) (err error) {
 				told[i], err = columns(ctx, tx, text)
 				return err
@@ -172,11 +172,11 @@ func columns(ctx context.Context, tx *sql.Tx, text string) (told []string, err e
 }
 
 // The answer never comes, and the pool's connections have no timeouts.
-func TestACommitThatIsNotAnsweredIsUnknown(t *testing.T) {
+func TestACommitThatIsNotAnsweredMayBeApplied(t *testing.T) {
 	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		ctx, cancel := context.WithCancel(context.Background())
-		b, k := newShop(t, address, telling(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
 			proxy.BlackHole(true)
 			cancel()
 		}))), newKey()

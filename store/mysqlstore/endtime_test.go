@@ -20,7 +20,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 				proxy := testserver.NewProxy(t, address)
 				var armed atomic.Bool
-				b, k := newShop(t, address, telling(tell, watched(t, proxy.Addr(), text, func() {
+				b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), text, func() {
 					if armed.CompareAndSwap(true, false) {
 						proxy.SwallowReplies(1)
 					}
@@ -59,7 +59,7 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 	for _, text := range []string{"COMMIT", "ROLLBACK"} {
 		t.Run(text, func(t *testing.T) {
 			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
-				b := newShop(t, address, telling(tell, lateConnector{connectorTo(t, address, ""),
+				b := newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, address, ""),
 					func(ctx context.Context, statement string) {
 						if statement == text {
 							<-ctx.Done()

@@ -131,7 +131,7 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db := poolOver(t, telling(tell, connector))
+	db := poolOver(t, withConnector(tell, connector))
 	onEachConnection(t, db, "DO 0")
 	primary.Store(f.nextAddr)
 	return db

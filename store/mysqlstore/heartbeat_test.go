@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// pulsed is what the only part of s answers.
-func pulsed(t *testing.T, s store.Monitor, p store.Heartbeat) store.HeartbeatReply {
+// sendHeartbeat is what the only part of s answers.
+func sendHeartbeat(t *testing.T, s store.Monitor, p store.Heartbeat) store.HeartbeatReply {
 	t.Helper()
 	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil || len(beats) != 1 {
@@ -20,7 +20,7 @@ func pulsed(t *testing.T, s store.Monitor, p store.Heartbeat) store.HeartbeatRep
 	return beats[0]
 }
 
-func TestPulsesAreNoRecordsAndAreSwept(t *testing.T) {
+func TestHeartbeatsAreNoRecordsAndAreSwept(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -35,7 +35,7 @@ func TestPulsesAreNoRecordsAndAreSwept(t *testing.T) {
 			"native": migrated(t, db, mysqlstore.Options{}), "beside the original": java,
 		} {
 			t.Run(name, func(t *testing.T) {
-				pulsed(t, s, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true})
+				sendHeartbeat(t, s, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true})
 				for _, status := range []store.Status{0, store.StatusRunning, store.StatusRetrying, store.StatusDone,
 					store.StatusDead} {
 					page, err := s.Scan(within(t, ample), store.Query{Status: status, Limit: 10})
@@ -55,31 +55,31 @@ func TestPulsesAreNoRecordsAndAreSwept(t *testing.T) {
 	})
 }
 
-func TestAnExpiredPulseAndAnExpiredDoubtAreForgotten(t *testing.T) {
+func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 7, LossSuspected: true}
-		pulsed(t, s, p)
+		sendHeartbeat(t, s, p)
 		p.Number, p.LossSuspected = 8, false
-		if b := pulsed(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
+		if b := sendHeartbeat(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
 			t.Fatalf("got %+v, want 7 before and a doubt", b)
 		}
 		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), limits.HeartbeatRetention.Milliseconds())
 		p.Number = 9
-		if b := pulsed(t, s, p); b.Before != 0 || b.SinceLossSuspected < 0 {
+		if b := sendHeartbeat(t, s, p); b.Before != 0 || b.SinceLossSuspected < 0 {
 			t.Errorf("after HeartbeatRetention: got %+v, want nothing before and the doubt", b)
 		}
 		executes(t, db, "UPDATE %s SET expire_time = 1", s.Table())
 		p.Number = 10
-		if b := pulsed(t, s, p); b.Before != 0 || b.SinceLossSuspected != -1 {
+		if b := sendHeartbeat(t, s, p); b.Before != 0 || b.SinceLossSuspected != -1 {
 			t.Errorf("after SuspectedLossRetention: got %+v, want nothing before and no doubt", b)
 		}
 	})
 }
 
-func TestEachShardHasAPulseOfItsOwn(t *testing.T) {
+func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -89,7 +89,7 @@ func TestEachShardHasAPulseOfItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
-		pulsed(t, a, p)
+		sendHeartbeat(t, a, p)
 		p.Number = 2
 		beats, err := s.Heartbeat(within(t, ample), p)
 		if err != nil {
@@ -105,7 +105,7 @@ func TestEachShardHasAPulseOfItsOwn(t *testing.T) {
 	})
 }
 
-func TestAPulseKeepsItsDeadline(t *testing.T) {
+func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -128,6 +128,6 @@ func TestAPulseKeepsItsDeadline(t *testing.T) {
 		if _, err := lock.ExecContext(within(t, ample), "UNLOCK TABLES"); err != nil {
 			t.Fatal(err)
 		}
-		pulsed(t, s, p)
+		sendHeartbeat(t, s, p)
 	})
 }

@@ -147,19 +147,19 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 				for i, bad := range []string{"\xff", "'", ""} {
 					k := store.Key{Application: secret, Topic: secret, Tag: secret, ID: secret + bad}
 					if _, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner())); err != nil {
-						discreet(t, err, secret)
+						wantNoSecret(t, err, secret)
 					} else if i == 2 && name != "another unique key" && name != "a text" {
 						t.Errorf("claim: got no error")
 					}
 					k.ID += "2"
 					all := append(requests([]store.Key{k}), requests(newKeys(3))...)
 					for _, a := range claimMany(within(t, ample), s, all) {
-						discreet(t, a.Err, secret)
+						wantNoSecret(t, a.Err, secret)
 					}
 					_, err := single.Of(s).Complete(within(t, ample), k, store.NewOwner(), time.Hour)
-					discreet(t, err, secret)
+					wantNoSecret(t, err, secret)
 				}
-				discreet(t, s.Check(within(t, ample)), secret)
+				wantNoSecret(t, s.Check(within(t, ample)), secret)
 			})
 		}
 		t.Run("an unknown error keeps its text", func(t *testing.T) {
@@ -170,21 +170,21 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 			k := store.Key{Application: "a", Topic: "t", Tag: "it's " + secret[:9], ID: secret}
 			_, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			wantMentions(t, err, "1644", "can't take … of '…' today")
-			discreet(t, err, secret)
+			wantNoSecret(t, err, secret)
 		})
 		gone := over(t, opened(t, "root:"+password+"@tcp(127.0.0.1:1)/dedup"), "dedup_record")
 		ctx, cancel := context.WithCancel(within(t, ample))
 		cancel()
 		for _, ctx := range []context.Context{within(t, ample), ctx} {
 			_, err := single.Of(gone).Claim(ctx, request(store.Key{Application: secret, Topic: "t", ID: secret}, store.NewOwner()))
-			discreet(t, err, secret)
-			discreet(t, gone.Check(ctx), secret)
+			wantNoSecret(t, err, secret)
+			wantNoSecret(t, gone.Check(ctx), secret)
 		}
 	})
 }
 
-// discreet wants an error to say nothing that it must not.
-func discreet(t *testing.T, err error, secret string) {
+// wantNoSecret wants an error to say nothing that it must not.
+func wantNoSecret(t *testing.T, err error, secret string) {
 	t.Helper()
 	if err == nil {
 		return

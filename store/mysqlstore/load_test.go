@@ -16,14 +16,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// possession counts the owners of keys, and reports a second one.
-type possession struct {
+// ownerTracker counts the owners of keys, and reports a second one.
+type ownerTracker struct {
 	t    *testing.T
 	mu   sync.Mutex
 	held map[store.Key]store.Owner
 }
 
-func (p *possession) take(k store.Key, owner store.Owner) {
+func (p *ownerTracker) take(k store.Key, owner store.Owner) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if other, taken := p.held[k]; taken && other != owner {
@@ -32,7 +32,7 @@ func (p *possession) take(k store.Key, owner store.Owner) {
 	p.held[k] = owner
 }
 
-func (p *possession) give(k store.Key) {
+func (p *ownerTracker) give(k store.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.held, k)
@@ -48,9 +48,9 @@ func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
 				}
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					t.Parallel()
-					stores, db := crowd(t, address, isolation, 4, mysqlstore.New)
+					stores, db := storesOnOneTable(t, address, isolation, 4, mysqlstore.New)
 					swept := sweeping(t, stores[0])
-					l := &load{possession{t: t, held: map[store.Key]store.Owner{}}, newKeys(hot), atomic.Int64{}}
+					l := &load{ownerTracker{t: t, held: map[store.Key]store.Owner{}}, newKeys(hot), atomic.Int64{}}
 					l.run(stores)
 					if swept() == 0 || l.granted.Load() == 0 {
 						t.Errorf("%d records swept and %d claims granted, want more than 0", swept(), l.granted.Load())
@@ -95,7 +95,7 @@ func waitedInVain(err error) bool {
 }
 
 type load struct {
-	possession
+	ownerTracker
 	hot     []store.Key // none: every claim has a new key
 	granted atomic.Int64
 }

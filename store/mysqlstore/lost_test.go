@@ -119,7 +119,7 @@ func settlements(all []store.Claim) (settled []store.Settlement) {
 	return settled
 }
 
-func TestACallWithoutAnAnswerIsUnknownAndCanBeMadeAgain(t *testing.T) {
+func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 	t.Parallel()
 	const patience = time.Second
 	onServers(t, func(t *testing.T, address string) {

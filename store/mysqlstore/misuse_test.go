@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// tells wants an error that says something.
-func tells(t *testing.T, err error, what string) {
+// wantErrorText wants an error that says something.
+func wantErrorText(t *testing.T, err error, what string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), what) {
 		t.Errorf("got %v, want an error that says %q", err, what)
@@ -21,9 +21,9 @@ func tells(t *testing.T, err error, what string) {
 }
 
 // Over a Connector nothing is committed but by Transact.
-func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
+func TestAHandlerThatEndsItsTransactionGetsAClearError(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, telling(tell, connectorTo(t, address, "")))
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
 		run := func(k store.Key, end func(*sql.Tx) error, result error) error {
 			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 				if err := b.sell(k)(ctx, tx, attempt); err != nil {
@@ -43,7 +43,7 @@ func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
 			t.Errorf("got %v, want the callback's error", failure)
 		}
 		if tell {
-			tells(t, err, "remove its Commit or Rollback")
+			wantErrorText(t, err, "remove its Commit or Rollback")
 			b.sold(committed, 0)
 			b.sold(failed, 0)
 			b.answersTx(failed, store.Claimed)
@@ -51,7 +51,7 @@ func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
 			if err != nil {
 				t.Errorf("got %v, want what is committed to count", err)
 			}
-			tells(t, failure, "the key is done although the handler failed")
+			wantErrorText(t, failure, "the key is done although the handler failed")
 			b.sold(committed, 1)
 			b.answersTx(failed, store.Done)
 		}
@@ -62,9 +62,9 @@ func TestACallbackThatEndsItsTransactionIsTold(t *testing.T) {
 	})
 }
 
-func TestACallbackThatFailsAfterAStatementThatCommitsIsTold(t *testing.T) {
+func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		made := table(t, b.db)
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			if _, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB"); err != nil {
@@ -75,14 +75,14 @@ func TestACallbackThatFailsAfterAStatementThatCommitsIsTold(t *testing.T) {
 		if !errors.Is(err, errHandler) {
 			t.Errorf("got %v, want the callback's error", err)
 		}
-		tells(t, err, "the key is done although the handler failed")
+		wantErrorText(t, err, "the key is done although the handler failed")
 		b.answersTx(k, store.Done)
 	})
 }
 
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		b.through.SetMaxOpenConns(2)
 		shortly := func(k store.Key) error { // more briefly than the server waits for a row
 			return briefly(t, 600*time.Millisecond, func(ctx context.Context) error {
@@ -93,9 +93,9 @@ func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 		b.answersTx(newKey(), store.Claimed) // which prepares
 		connected(t, b.through, 2)
 		_, err := b.transact(k, func(ctx context.Context, _ *sql.Tx, _ int) error {
-			tells(t, shortly(k), "set innodb_lock_wait_timeout below")
+			wantErrorText(t, shortly(k), "set innodb_lock_wait_timeout below")
 			_, err := b.transact(newKey(), func(context.Context, *sql.Tx, int) error {
-				tells(t, shortly(newKey()), "all 2 connections of the pool are in use: raise SetMaxOpenConns")
+				wantErrorText(t, shortly(newKey()), "all 2 connections of the pool are in use: raise SetMaxOpenConns")
 				return nil
 			})
 			return err
@@ -119,21 +119,21 @@ func connected(t *testing.T, db *sql.DB, n int) {
 	}
 }
 
-func TestAMissingStepIsToldWithItsRemedy(t *testing.T) {
+func TestAMissingStepIsReportedWithItsRemedy(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		missing := over(t, db, table(t, db))
 		_, err := single.Of(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 		fails(t, "claim without a table", err, store.NotRetryable)
-		tells(t, err, "call Migrate, or run the statement of Schema")
+		wantErrorText(t, err, "call Migrate, or run the statement of Schema")
 		wrong := over(t, opened(t, "root@tcp("+address+")/dedup?innodb_lock_wait_time=1"), "any")
 		err = wrong.Check(within(t, ample))
 		fails(t, "check with a wrong parameter", err, store.NotRetryable)
-		tells(t, err, "'innodb_lock_wait_time': remove the DSN parameter that this server does not know")
+		wantErrorText(t, err, "'innodb_lock_wait_time': remove the DSN parameter that this server does not know")
 		nowhere := over(t, opened(t, "root@tcp("+address+")/?innodb_lock_wait_timeout=1"), "any")
 		err = nowhere.Migrate(within(t, ample))
 		fails(t, "migrate without a database", err, store.NotRetryable)
-		tells(t, err, "name a database after the / in the DSN")
+		wantErrorText(t, err, "name a database after the / in the DSN")
 	})
 }

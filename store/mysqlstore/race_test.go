@@ -15,9 +15,9 @@ import (
 
 var isolations = []string{"READ-COMMITTED", "REPEATABLE-READ"}
 
-// crowd are stores over one table with a pool each, as several processes have
+// storesOnOneTable are stores over one table with a pool each, as several processes have
 // them: calls of different ones never travel together.
-func crowd(t *testing.T, address, isolation string, n int,
+func storesOnOneTable(t *testing.T, address, isolation string, n int,
 	open func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error)) (stores []*mysqlstore.Store, db *sql.DB) {
 	var name string
 	for range n {
@@ -46,7 +46,7 @@ func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 			for _, isolation := range isolations {
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					t.Parallel()
-					stores, db := crowd(t, address, isolation, 4, open)
+					stores, db := storesOnOneTable(t, address, isolation, 4, open)
 					keys := newKeys(rounds(60, 300))
 					claimsAll(t, stores[0], requests(keys))
 					executes(t, db, "UPDATE %s SET expire_time = IF(LEFT(%s, 1) < 'A', 1, expire_time - 100000)",

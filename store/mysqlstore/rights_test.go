@@ -49,7 +49,7 @@ func over(t testing.TB, db *sql.DB, table string) *mysqlstore.Store {
 	return s
 }
 
-func TestAUserWithoutRightsIsTold(t *testing.T) {
+func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		root := pool(t, address, "")
@@ -69,7 +69,7 @@ func TestAUserWithoutRightsIsTold(t *testing.T) {
 		if err := minimal.Check(within(t, ample)); err != nil {
 			t.Errorf("check with the rights that the documentation asks for: %v", err)
 		}
-		pulsed(t, minimal, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1})
+		sendHeartbeat(t, minimal, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1})
 		if _, err := minimal.Sweep(within(t, ample), 10); err != nil {
 			t.Errorf("sweep with the rights that the documentation asks for: %v", err)
 		}
@@ -106,7 +106,7 @@ func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words 
 	}
 }
 
-func TestAServerThatRefusesTheStoreIsPermanent(t *testing.T) {
+func TestAServerThatRefusesTheStoreIsNotRetryable(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		root := pool(t, address, "")
@@ -141,7 +141,7 @@ func TestAServerThatRefusesTheStoreIsPermanent(t *testing.T) {
 	})
 }
 
-func TestNobodyThereIsNotApplied(t *testing.T) {
+func TestAnUnreachableServerIsNotApplied(t *testing.T) {
 	t.Parallel()
 	s := over(t, opened(t, "root:"+password+"@tcp(127.0.0.1:1)/dedup"), "dedup_record")
 	everyStep(t, s, store.NotApplied, "connection refused")

@@ -55,12 +55,12 @@ var lastOnes = map[string]func(ctx context.Context, tx *sql.Tx, table string) er
 
 // With a connector that tells of errors what a callback does after a deadlock is
 // refused; with another one it is executed, in no transaction.
-func TestATransactionThatADeadlockHasUndoneIsNotCommitted(t *testing.T) {
+func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		for name, last := range lastOnes {
 			t.Run("with "+name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+				b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 				v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, last)
 					if err := b.sell(k)(ctx, tx, attempt); (err != nil) != tell {
@@ -82,9 +82,9 @@ func TestATransactionThatADeadlockHasUndoneIsNotCommitted(t *testing.T) {
 }
 
 // There is a record from before, and the deadlock has brought that back.
-func TestATakeOverThatADeadlockHasUndoneIsNotCommitted(t *testing.T) {
+func TestATakeOverThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
 		releases(t, b.s, k, token)
@@ -164,7 +164,7 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 func TestATransactionThatALockWaitTimeoutHasCutIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, telling(true, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
 		if err != nil {

@@ -27,7 +27,7 @@ func problems(err error) (all []*mysqlstore.Problem) {
 
 // Each change is one that somebody made to a table by hand. What Check says of
 // it has the statement that mends it.
-func TestCheckSaysWhatIsWrongWithATableAndHowToMendIt(t *testing.T) {
+func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct{ change, problem string }{
 		"too short a column":        {"MODIFY id VARBINARY(100) NOT NULL", "column id is varbinary(100) NOT NULL"},
@@ -67,15 +67,15 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToMendIt(t *testing.T) {
 					executes(t, db, "ALTER TABLE %s ADD COLUMN mark_of_nobody INT", s.Table())
 				}
 				executes(t, db, "ALTER TABLE %s %s", s.Table(), c.change)
-				mended(t, db, s, c.problem)
+				wantRepairable(t, db, s, c.problem)
 			})
 		}
 	})
 }
 
-// mended wants Check to report a problem, and its remedies to be statements that
+// wantRepairable wants Check to report a problem, and its remedies to be statements that
 // mend it when they are executed as they are. Migrate then finds nothing to do.
-func mended(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem string) {
+func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem string) {
 	t.Helper()
 	err := s.Check(within(t, ample))
 	if problem == "" {
@@ -104,7 +104,7 @@ func mended(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem string) {
 	}
 }
 
-func TestMigrateMendsATableAndKeepsItsRows(t *testing.T) {
+func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -216,7 +216,7 @@ func TestCheckFindsAViewAndAMissingTable(t *testing.T) {
 			t.Errorf("a view: got %v, want that it is one", found)
 		}
 		fails(t, "migrate of a view", over(t, db, name).Migrate(within(t, ample)), store.NotRetryable)
-		mended(t, db, over(t, db, table(t, db)), "it is missing")
+		wantRepairable(t, db, over(t, db, table(t, db)), "it is missing")
 	})
 }
 
@@ -242,7 +242,7 @@ func TestATableMayHaveANameInUpperCase(t *testing.T) {
 		if err := stores[1].Check(within(t, ample)); err != nil {
 			t.Errorf("check of %s beside %s: %v", stores[1].Table(), stores[0].Table(), err)
 		}
-		mended(t, db, stores[0], "column found is missing")
+		wantRepairable(t, db, stores[0], "column found is missing")
 	})
 }
 

@@ -66,8 +66,8 @@ func onConnectorsOf(t *testing.T, address string, test func(t *testing.T, addres
 	}
 }
 
-// telling is c, with connections that tell of errors if they are to.
-func telling(tell bool, c driver.Connector) driver.Connector {
+// withConnector is c, with connections that tell of errors if they are to.
+func withConnector(tell bool, c driver.Connector) driver.Connector {
 	if tell {
 		return mysqlstore.Connector(c)
 	}
@@ -107,7 +107,7 @@ func (b *shop) answersTx(k store.Key, want store.State) store.ClaimResult {
 
 func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		failure := errors.New("no stock")
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			if attempt != 1 {
@@ -128,9 +128,9 @@ func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 	})
 }
 
-func TestATransactionKeepsClearOfClaimsAndTakesLapsedOnesOver(t *testing.T) {
+func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, telling(tell, connectorTo(t, address, "")))
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
 		held, lapsed, parked, released := newKey(), newKey(), newKey(), newKey()
 		token := store.NewOwner()
 		for _, k := range []store.Key{held, lapsed, parked, released} {
@@ -156,9 +156,9 @@ func TestATransactionKeepsClearOfClaimsAndTakesLapsedOnesOver(t *testing.T) {
 	})
 }
 
-func TestACopyOfARunningTransactionIsBusy(t *testing.T) {
+func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			began := time.Now()
 			b.answersTx(k, store.Busy)
@@ -179,7 +179,7 @@ func TestACommitWhoseAnswerIsLostIsReadBack(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		var armed atomic.Bool
-		b, k := newShop(t, address, telling(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
 			if armed.CompareAndSwap(true, false) {
 				proxy.CutReplies(1)
 			}
@@ -230,7 +230,7 @@ func (c watchedConn) Write(b []byte) (int, error) {
 func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
-		b, k := newShop(t, address, telling(tell, connectorTo(t, proxy.Addr(), ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, proxy.Addr(), ""))), newKey()
 		b.answersTx(newKey(), store.Claimed) // prepares
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			err := b.sell(k)(ctx, tx, attempt)
@@ -246,7 +246,7 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 
 func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		func() {
 			defer func() {
 				if recover() != "out" {
@@ -276,7 +276,7 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 
 func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, telling(tell, connectorTo(t, address, "")))
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
 		keys := newKeys(10)
 		done := make(chan error)
 		for i := range 8 * len(keys) {
@@ -306,7 +306,7 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 
 func TestATransactionIsOneOfItsShard(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		a, b := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newShop(t, address, telling(tell, connectorTo(t, address, "")))
+		a, b := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
 		s, err := mysqlstore.NewSharded(func(k store.Key) int { return len(k.Tag) }, a.s, b.s)
 		if err != nil {
 			t.Fatal(err)
@@ -332,7 +332,7 @@ func TestATransactionIsOneOfItsShard(t *testing.T) {
 
 func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, telling(tell, connectorTo(t, address, ""))), newKey()
+		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
 		b.through.SetMaxOpenConns(1)
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)

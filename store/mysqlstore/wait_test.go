@@ -60,7 +60,7 @@ func sending() string {
 	return ""
 }
 
-func TestWaitIsForGroupsWhoseCallersHaveGone(t *testing.T) {
+func TestWaitIsForBatchesWhoseCallersHaveGone(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")

@@ -22,9 +22,9 @@ func commandsOn(log []string, k store.Key) string {
 	return strings.Join(on, " ")
 }
 
-// leftBehind returns a claim that its caller has left on the wire, in a group on
+// abandonedClaim returns a claim that its caller has left on the wire, in a group on
 // a frozen connection.
-func leftBehind(t *testing.T, p *puppet, s opened) (store.Key, store.Owner) {
+func abandonedClaim(t *testing.T, p *fakeServer, s opened) (store.Key, store.Owner) {
 	t.Helper()
 	p.freeze(2)
 	ended := claimsAtOnce(s, 2, 50*time.Millisecond)
@@ -35,9 +35,9 @@ func leftBehind(t *testing.T, p *puppet, s opened) (store.Key, store.Owner) {
 
 func TestAReleaseDoesNotOvertakeItsClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
-		k, a := leftBehind(t, p, s)
+		k, a := abandonedClaim(t, p, s)
 		time.AfterFunc(100*time.Millisecond, p.thaw)
 		if err := s.Release(within(t, ample), k, a, false); err != nil {
 			t.Errorf("release: %v", err)
@@ -50,9 +50,9 @@ func TestAReleaseDoesNotOvertakeItsClaim(t *testing.T) {
 
 func TestAReleaseIsSentWhenItsClaimIsBackThoughItsCallerHasGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
-		k, a := leftBehind(t, p, s)
+		k, a := abandonedClaim(t, p, s)
 		began := time.Now()
 		err := s.Release(within(t, 50*time.Millisecond), k, a, false)
 		wantFailure(t, err, store.MaybeApplied, "deadline")
@@ -69,11 +69,11 @@ func TestAReleaseIsSentWhenItsClaimIsBackThoughItsCallerHasGone(t *testing.T) {
 	})
 }
 
-func TestAClaimIsNotRepeatedWhileItIsOnTheWire(t *testing.T) {
+func TestAClaimIsNotRepeatedWhileItIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
-		k, a := leftBehind(t, p, s)
+		k, a := abandonedClaim(t, p, s)
 		_, err := s.Claim(within(t, 50*time.Millisecond), request(k, a))
 		wantFailure(t, err, store.MaybeApplied, "deadline")
 		time.AfterFunc(100*time.Millisecond, p.thaw)
@@ -84,11 +84,11 @@ func TestAClaimIsNotRepeatedWhileItIsOnTheWire(t *testing.T) {
 	})
 }
 
-func TestOtherOwnersDoNotWaitForAClaimThatWasLeft(t *testing.T) {
+func TestOtherOwnersDoNotWaitForAClaimThatWasAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
-		k, _ := leftBehind(t, p, s)
+		k, _ := abandonedClaim(t, p, s)
 		began := time.Now()
 		_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		if took := time.Since(began); err != nil || took > 20*time.Millisecond {
@@ -97,11 +97,11 @@ func TestOtherOwnersDoNotWaitForAClaimThatWasLeft(t *testing.T) {
 	})
 }
 
-func TestABatchWaitsForItsClaimsThatWereLeft(t *testing.T) {
+func TestABatchWaitsForItsClaimsThatWereAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
-		k, a := leftBehind(t, p, s)
+		k, a := abandonedClaim(t, p, s)
 		requests := append(batch(1), request(k, a))
 		s.Store.Claim(within(t, 50*time.Millisecond), requests)
 		wantFailure(t, requests[1].Err, store.MaybeApplied, "deadline")

@@ -106,7 +106,7 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 // between is a hook that does something after the first SET with GET and before
 // what follows it.
 type between struct {
-	meddler
+	replyHook
 	do func()
 }
 
@@ -122,7 +122,7 @@ func (b *between) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-func TestTheLongerKeepStaysWhateverComesBetween(t *testing.T) {
+func TestTheLongerRetentionStaysWhateverComesBetween(t *testing.T) {
 	t.Parallel()
 	observer := open(t, shared(t))
 	for _, c := range []struct {
@@ -164,7 +164,7 @@ func TestTheLongerKeepStaysWhateverComesBetween(t *testing.T) {
 			if _, err := s.Complete(within(t, ample), k, store.NewOwner(), 10*time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			hook := &between{meddler: meddler{answer: func(redis.Cmder) (error, bool) { return nil, false }}}
+			hook := &between{replyHook: replyHook{answer: func(redis.Cmder) (error, bool) { return nil, false }}}
 			hook.do = func() { c.between(k) }
 			client.AddHook(hook)
 			got, err := s.Complete(within(t, ample), k, store.NewOwner(), time.Minute)

@@ -59,11 +59,11 @@ func settlesAll(t testing.TB, s opened, requests []store.Claim) {
 // alone.
 func trips(client redis.UniversalClient) *atomic.Int64 {
 	n := new(atomic.Int64)
-	client.AddHook(around{func(error) { n.Add(1) }})
+	client.AddHook(afterHook{func(error) { n.Add(1) }})
 	return n
 }
 
-func TestABatchTravelsInOneRoundTrip(t *testing.T) {
+func TestABatchTakesOneRoundTrip(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
 	s := open(t, client)
@@ -93,7 +93,7 @@ func TestABatchSurvivesAScriptFlush(t *testing.T) {
 	for _, flushWithin := range []bool{false, true} {
 		requests := batch(5)
 		if flushWithin {
-			client.AddHook(flusher{around{func(error) {}}})
+			client.AddHook(flusher{afterHook{func(error) {}}})
 		}
 		if err := client.ScriptFlush(t.Context()).Err(); err != nil {
 			t.Fatal(err)
@@ -116,7 +116,7 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, s, _ := behind(t, nil)
+			p, s, _ := behindProxy(t, nil)
 			requests := batch(8)
 			lose(p)
 			claimsAll(t, s, requests)
@@ -128,9 +128,9 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 	}
 }
 
-func TestABatchIntoABlackHoleIsUnknownAtItsDeadline(t *testing.T) {
+func TestABatchIntoABlackHoleMayBeAppliedAtItsDeadline(t *testing.T) {
 	t.Parallel()
-	p, s, _ := behind(t, nil)
+	p, s, _ := behindProxy(t, nil)
 	p.BlackHole(true)
 	requests := batch(4)
 	s.Store.Claim(within(t, 100*time.Millisecond), requests)

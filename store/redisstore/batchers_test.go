@@ -14,7 +14,7 @@ import (
 )
 
 // ready returns a Store over p that has a connection and has tried the fast path.
-func ready(t *testing.T, p *puppet, o redisstore.Options) (opened, *redis.Client) {
+func ready(t *testing.T, p *fakeServer, o redisstore.Options) (opened, *redis.Client) {
 	t.Helper()
 	client := p.client(t)
 	o.Prefix = prefix
@@ -68,7 +68,7 @@ func wantAll(t *testing.T, all []claimed, want store.State) {
 	}
 }
 
-func TestCallsThatMeetTravelTogether(t *testing.T) {
+func TestCallsThatMeetShareABatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		options redisstore.Options
 		trips   int64
@@ -78,7 +78,7 @@ func TestCallsThatMeetTravelTogether(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPuppet()
+				p := newFakeServer()
 				s, client := ready(t, p, c.options)
 				n := trips(client)
 				p.freeze(2)
@@ -96,7 +96,7 @@ func TestCallsThatMeetTravelTogether(t *testing.T) {
 func TestALoneCallGoesByItselfUnderItsOwnContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type mark struct{}
-		s, client := ready(t, newPuppet(), redisstore.Options{})
+		s, client := ready(t, newFakeServer(), redisstore.Options{})
 		var seen any
 		client.AddHook(contexts{func(ctx context.Context) { seen = ctx.Value(mark{}) }})
 		ctx := context.WithValue(t.Context(), mark{}, "the caller's")
@@ -124,7 +124,7 @@ func (contexts) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proces
 
 func TestEveryCallEndsAtItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1000)
 		const deadline = 300 * time.Millisecond
@@ -138,7 +138,7 @@ func TestEveryCallEndsAtItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 
 func TestACancelledCallEndsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1)
 		first := claimsAtOnce(s, 1, ample)
@@ -157,7 +157,7 @@ func TestACancelledCallEndsAtOnce(t *testing.T) {
 
 func TestACallWhoseCallerHasGoneIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1)
 		first := claimsAtOnce(s, 1, ample)
@@ -174,9 +174,9 @@ func TestACallWhoseCallerHasGoneIsNotSent(t *testing.T) {
 	})
 }
 
-func TestWhatIsOverdueHoldsUpNobodyForLong(t *testing.T) {
+func TestASlowBatchDoesNotBlockOthersForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(2)
 		stuck := claimsAtOnce(s, 5, ample) // one by itself, then four together, each on a frozen connection
@@ -193,7 +193,7 @@ func TestWhatIsOverdueHoldsUpNobodyForLong(t *testing.T) {
 
 func TestAFrozenServerDoesNotGetEverMoreConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1000)
 		for range 30 { // within one ReadTimeout
@@ -208,9 +208,9 @@ func TestAFrozenServerDoesNotGetEverMoreConnections(t *testing.T) {
 	})
 }
 
-func TestNothingGoesOnAfterwards(t *testing.T) {
+func TestNoGoroutineIsLeftAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		if err := s.Wait(t.Context()); err != nil {
 			t.Errorf("wait at rest: got %v", err)
@@ -229,9 +229,9 @@ func TestNothingGoesOnAfterwards(t *testing.T) {
 	})
 }
 
-func TestAGroupEndsAlthoughItGetsNoConnection(t *testing.T) {
+func TestABatchEndsAlthoughItGetsNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1000)
 		p.leave()
@@ -243,9 +243,9 @@ func TestAGroupEndsAlthoughItGetsNoConnection(t *testing.T) {
 	})
 }
 
-func TestAClosedClientEndsWhatGoesOn(t *testing.T) {
+func TestAClosedClientEndsBackgroundCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPuppet()
+		p := newFakeServer()
 		s, client := ready(t, p, redisstore.Options{})
 		p.freeze(1000)
 		ended := claimsAtOnce(s, 20, 10*time.Second)

@@ -61,7 +61,7 @@ func TestNothingIsDoubledByPipelinesThatBreak(t *testing.T) {
 	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
 	breaking(t, p, 10*time.Millisecond)
 	var broken atomic.Int64
-	client.AddHook(around{func(err error) {
+	client.AddHook(afterHook{func(err error) {
 		if err != nil && !isAnswer(err) {
 			broken.Add(1)
 		}
@@ -108,12 +108,12 @@ func runsOnce(t *testing.T, s opened, k store.Key, token store.Owner) {
 	}
 }
 
-// impatient is a Store whose callers wait for a few milliseconds only, and whose
+// classifyingStore is a Store whose callers wait for a few milliseconds only, and whose
 // failures are told in the words of the suite: what may have been applied is a
 // lost reply.
-type impatient struct{ *redisstore.Store }
+type classifyingStore struct{ *redisstore.Store }
 
-func (s impatient) Claim(ctx context.Context, claims []store.Claim) {
+func (s classifyingStore) Claim(ctx context.Context, claims []store.Claim) {
 	ctx, cancel := briefly(ctx)
 	defer cancel()
 	s.Store.Claim(ctx, claims)
@@ -122,7 +122,7 @@ func (s impatient) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-func (s impatient) Settle(ctx context.Context, settlements []store.Settlement) {
+func (s classifyingStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	ctx, cancel := briefly(ctx)
 	defer cancel()
 	s.Store.Settle(ctx, settlements)
@@ -131,7 +131,7 @@ func (s impatient) Settle(ctx context.Context, settlements []store.Settlement) {
 	}
 }
 
-func (s impatient) Renew(ctx context.Context, renewals []store.Renewal) {
+func (s classifyingStore) Renew(ctx context.Context, renewals []store.Renewal) {
 	ctx, cancel := briefly(ctx)
 	defer cancel()
 	s.Store.Renew(ctx, renewals)
@@ -165,7 +165,7 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { o.MaxRetries = -1 }))
 	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
 	breaking(t, p, 4*time.Millisecond)
-	h := storetest.Harness{New: func(testing.TB) store.Store { return impatient{s.Store} }}
+	h := storetest.Harness{New: func(testing.TB) store.Store { return classifyingStore{s.Store} }}
 	judged := 0
 	for _, c := range storetest.Cases() {
 		if !strings.Contains(c.Name, "look as if they had happened") {

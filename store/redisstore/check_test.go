@@ -91,7 +91,7 @@ func TestCheckLeavesNothingBehind(t *testing.T) {
 
 func TestCheckNeedsAClusterClientForACluster(t *testing.T) {
 	t.Parallel()
-	client := connect(t, testserver.Redis(t, "--cluster-enabled", "yes").Addr(), hasty)
+	client := connect(t, testserver.Redis(t, "--cluster-enabled", "yes").Addr(), fewRetries)
 	findings, err := open(t, client).Inspect(within(t, ample))
 	if !hasFinding(findings, "client", false) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v, want one about the client, and CLUSTERDOWN from the scripts", findings, err)
@@ -101,7 +101,7 @@ func TestCheckNeedsAClusterClientForACluster(t *testing.T) {
 func TestCheckFailsWhenItCannotLook(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t, "--appendonly", "yes")
-	s := open(t, connect(t, server.Addr(), hasty))
+	s := open(t, connect(t, server.Addr(), fewRetries))
 	if err := connect(t, server.Addr(), nil).Do(t.Context(), "acl", "setuser", "default", "-info").Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestCheckFindsAServerWhoseScriptsDecideOtherwise(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t, "--appendonly", "yes").Addr(), nil)
 	s := open(t, client)
-	client.AddHook(forgetful{around{func(error) {}}})
+	client.AddHook(evictingHook{afterHook{func(error) {}}})
 	err := s.Check(within(t, ample))
 	var f *redisstore.Problem
 	if !errors.As(err, &f) || f.Field != "scripts" {
@@ -124,11 +124,11 @@ func TestCheckFindsAServerWhoseScriptsDecideOtherwise(t *testing.T) {
 	}
 }
 
-// forgetful loses every record after each script, as a server that evicts at
+// evictingHook loses every record after each script, as a server that evicts at
 // once does.
-type forgetful struct{ around }
+type evictingHook struct{ afterHook }
 
-func (forgetful) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (evictingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)
 		if strings.HasPrefix(cmd.Name(), "eval") {

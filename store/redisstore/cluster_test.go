@@ -88,7 +88,7 @@ func TestCluster(t *testing.T) {
 		if err := s.Check(within(t, ample)); err != nil { // runs every script
 			t.Errorf("check: %v", err)
 		}
-		if beats := doubts(t, singleOf(s)); len(beats) != 2 {
+		if beats := sendLossHeartbeat(t, singleOf(s)); len(beats) != 2 {
 			t.Errorf("pulse: got %d beats of two masters", len(beats))
 		}
 		needsRights(t, singleOf(s), func() error {

@@ -17,7 +17,7 @@ func TestAGrantedClaimIsNoErrorToTheClient(t *testing.T) {
 		s := open(t, client)
 		claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path out
 		var sent []redis.Cmder
-		client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
+		client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 			sent = append(sent, cmd)
 			return nil, false
 		}})
@@ -37,7 +37,7 @@ func TestNoReplyButNilGrantsAClaim(t *testing.T) {
 	}
 	var reply string
 	replaced := 0
-	client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
+	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		raw, ok := cmd.(interface{ SetVal([]byte) })
 		if ok {
 			raw.SetVal([]byte(reply))

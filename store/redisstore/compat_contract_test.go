@@ -38,14 +38,14 @@ func TestContractOfJavaCompatible(t *testing.T) {
 		hole.BlackHole(true)
 		return unlisted{Store: openCompat(t, connect(t, hole.Addr(), nil)).Store}
 	}
-	judgeCompat(t, storetest.Harness{New: func(testing.TB) store.Store { return unlisted{Store: s.Store} }, Hooks: h})
+	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return unlisted{Store: s.Store} }, Hooks: h})
 }
 
 func TestContractOfJavaCompatibleOnACluster(t *testing.T) {
 	t.Parallel()
 	client := connectCluster(t, testserver.Cluster(t, 2, 0).Addrs()[0], nil)
 	s := unlisted{Store: openCompat(t, client).Store}
-	judgeCompat(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: compatHooks(client)})
+	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: compatHooks(client)})
 }
 
 // unlisted is a Store without Scan, which refuses to list records that are shared
@@ -55,9 +55,9 @@ type unlisted struct {
 	Scan struct{}
 }
 
-// judgeCompat is storetest.Run but for the stated exceptions. An exception must
+// runCompatSuite is storetest.Run but for the stated exceptions. An exception must
 // fail, so that the list tells the truth.
-func judgeCompat(t *testing.T, h storetest.Harness) {
+func runCompatSuite(t *testing.T, h storetest.Harness) {
 	for _, c := range storetest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()

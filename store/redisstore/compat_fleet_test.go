@@ -26,15 +26,15 @@ type fleet struct {
 	key    store.Key
 	name   string
 	nodes  []node
-	book   book
+	book   grantLog
 }
 
 // node takes its next step with every turn.
 type node interface{ turn(f *fleet) }
 
-// book is what a grant must not contradict. Times are the ends that the nodes
+// grantLog is what a grant must not contradict. Times are the ends that the nodes
 // may rely on: counted from when their calls were sent.
-type book struct {
+type grantLog struct {
 	ours, theirs time.Time // ends of the claims
 	theirsEnd    time.Duration
 	exposed      bool // the original deleted what showed our claim, or our done, to its nodes

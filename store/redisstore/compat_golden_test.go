@@ -216,7 +216,7 @@ func TestSettingsThatTheOriginalSwallowsAreRefused(t *testing.T) {
 }
 
 // The original's retention is in minutes, its server's in seconds.
-func TestKeepIsRoundedUpToWholeSeconds(t *testing.T) {
+func TestRetentionIsRoundedUpToWholeSeconds(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s := openCompat(t, client)

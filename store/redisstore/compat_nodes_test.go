@@ -215,5 +215,5 @@ func (n *ourNode) completes(f *fleet) {
 	if word := f.client.Get(f.t.Context(), f.name).Val(); word != "CONSUMED" {
 		f.errorf("after our complete: got %q", word)
 	}
-	f.book = book{done: true, doneByUs: true}
+	f.book = grantLog{done: true, doneByUs: true}
 }

@@ -200,7 +200,7 @@ func TestTheOriginalsDeleteOfDone(t *testing.T) {
 	claims(t, s, request(k, a), 1)
 }
 
-func TestAParkedKeyStaysParkedWhenTheOriginalDeletesIt(t *testing.T) {
+func TestADeadKeyStaysDeadWhenTheOriginalDeletesIt(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	theirs, s := newOriginal(client), openCompat(t, client)

@@ -28,7 +28,7 @@ func TestNewJavaCompatibleReportsEverythingThatIsWrong(t *testing.T) {
 	}
 }
 
-func TestALostReplyOverSharedRecordsIsRecognisedByItsToken(t *testing.T) {
+func TestALostReplyOverSharedRecordsIsRecognisedByItsOwnerID(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, private(t).Options().Addr)
 	s := openCompat(t, connect(t, p.Addr(), func(o *redis.Options) {
@@ -103,7 +103,7 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 		}
 	}
 
-	o := &older{around: around{func(error) {}}}
+	o := &redis6Hook{afterHook: afterHook{func(error) {}}}
 	client.AddHook(o)
 	if err := client.ScriptFlush(t.Context()).Err(); err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 	if err != nil || !hasFinding(findings, "redis_version", true) || o.flagged == 0 {
 		t.Errorf("inspect without script flags: got %v, %v, want advice about the version", findings, err)
 	}
-	client.AddHook(forgetful{around{func(error) {}}})
+	client.AddHook(evictingHook{afterHook{func(error) {}}})
 	if findings, err := openCompat(t, client).Inspect(within(t, ample)); !hasFinding(findings, "scripts", false) {
 		t.Errorf("inspect of a server that forgets: got %v, %v, want one about the scripts", findings, err)
 	}
@@ -141,7 +141,7 @@ func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {
 	if err := s.Check(within(t, ample)); err != nil { // runs every script
 		t.Errorf("check: %v", err)
 	}
-	doubts(t, s)
+	sendLossHeartbeat(t, s)
 	for _, id := range []string{"1", "{", "{1}", "}", "{}", "}{1}"} {
 		k, a := store.Key{Application: "app", Topic: "orders", ID: id}, store.NewOwner()
 		claims(t, s, request(k, a), 1)

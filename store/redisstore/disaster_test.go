@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// disaster befalls one of the servers of a load.
-type disaster struct {
+// failureScenario befalls one of the servers of a load.
+type failureScenario struct {
 	client redis.UniversalClient
 	had    func(slot int) bool     // whether that server had the slot; nil: it had all
 	before func()                  // at a third of the load; may be nil
@@ -33,10 +33,10 @@ type damage struct {
 	outage        time.Duration // from the strike to the first end recorded by the heir
 }
 
-// survive delivers messages and their copies through d, and each once more when
+// runFailureScenario delivers messages and their copies through d, and each once more when
 // all is finished. It wants a message to run twice exactly if its done record
 // was lost, and at most if its claim was.
-func survive(t *testing.T, d disaster) damage {
+func runFailureScenario(t *testing.T, d failureScenario) damage {
 	t.Helper()
 	l := newLoad(t, d.client, newKeys(1500))
 	third, half, rest := l.after(500), l.after(750), l.after(900)
@@ -75,7 +75,7 @@ func survive(t *testing.T, d disaster) damage {
 
 // judge compares what the server had promised with what its heir has left, and
 // the loss with the runs.
-func (l *load) judge(t *testing.T, d disaster, left map[string]string, found *damage) {
+func (l *load) judge(t *testing.T, d failureScenario, left map[string]string, found *damage) {
 	t.Helper()
 	for n, k := range l.keys {
 		name, dones, claims := recordName(k), 0, 0

@@ -30,7 +30,7 @@ func underSentinels(t *testing.T) (*testserver.SentinelSet, *redis.Client) {
 func TestAFailoverCostsWhatItLost(t *testing.T) {
 	t.Parallel()
 	set, client := underSentinels(t)
-	survive(t, disaster{
+	runFailureScenario(t, failureScenario{
 		client: client,
 		strike: set.Master.Kill,
 		heir:   set.Replica,
@@ -45,7 +45,7 @@ func TestAFailoverToAReplicaThatLaggedCostsWhatItLost(t *testing.T) {
 	t.Parallel()
 	set, client := underSentinels(t)
 	replica := connect(t, set.Replica.Addr(), nil)
-	found := survive(t, disaster{
+	found := runFailureScenario(t, failureScenario{
 		client: client,
 		before: func() { // a wrong password keeps it from coming back
 			if err := replica.ConfigSet(t.Context(), "masterauth", "wrong").Err(); err != nil {
@@ -69,7 +69,7 @@ func TestAFailoverToAReplicaThatLaggedCostsWhatItLost(t *testing.T) {
 func TestAMasterThatWakesUpIsNotAsked(t *testing.T) {
 	t.Parallel()
 	set, client := underSentinels(t)
-	survive(t, disaster{
+	runFailureScenario(t, failureScenario{
 		client: client, strike: set.Master.Pause, heir: set.Replica, crown: set.Watch, after: set.Master.Resume,
 	})
 }
@@ -77,7 +77,7 @@ func TestAMasterThatWakesUpIsNotAsked(t *testing.T) {
 func TestAFailoverInAClusterCostsWhatItLost(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 3, 1)
-	found := survive(t, disaster{
+	found := runFailureScenario(t, failureScenario{
 		client: connectCluster(t, c.Addrs()[0], nil),
 		had:    func(slot int) bool { return slot < 16384/3 },
 		strike: c.Masters[0].Kill,
@@ -93,7 +93,7 @@ func TestAClusterNodeThatComesBackCostsNothing(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 3, 0, "--appendonly", "yes", "--appendfsync", "no")
 	other := connect(t, c.Masters[1].Addr(), nil)
-	found := survive(t, disaster{
+	found := runFailureScenario(t, failureScenario{
 		client: connectCluster(t, c.Addrs()[0], nil),
 		had:    func(slot int) bool { return slot < 16384/3 },
 		strike: func() {

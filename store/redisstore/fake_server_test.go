@@ -17,10 +17,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// puppet is a server in memory that does what a test says, for tests under fake
+// fakeServer is a server in memory that does what a test says, for tests under fake
 // time. It knows SET with NX and GET, takes every script for one that answers 1,
 // and forgets nothing.
-type puppet struct {
+type fakeServer struct {
 	mu      sync.Mutex // guards what follows
 	values  map[string]string
 	log     []string // the commands on records that it has executed: "set name" or "script name"
@@ -31,10 +31,12 @@ type puppet struct {
 	servers sync.WaitGroup
 }
 
-func newPuppet() *puppet { return &puppet{values: map[string]string{}, thawed: make(chan struct{})} }
+func newFakeServer() *fakeServer {
+	return &fakeServer{values: map[string]string{}, thawed: make(chan struct{})}
+}
 
 // client returns a client as connect does, of p.
-func (p *puppet) client(t *testing.T) *redis.Client {
+func (p *fakeServer) client(t *testing.T) *redis.Client {
 	client := redis.NewClient(&redis.Options{
 		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, ReadTimeout: time.Second, PoolSize: 100,
 		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) },
@@ -48,7 +50,7 @@ func (p *puppet) client(t *testing.T) *redis.Client {
 	return client
 }
 
-func (p *puppet) dial(ctx context.Context) (net.Conn, error) {
+func (p *fakeServer) dial(ctx context.Context) (net.Conn, error) {
 	p.mu.Lock()
 	p.dials++
 	away, thawed := p.away, p.thawed
@@ -66,7 +68,7 @@ func (p *puppet) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // leave has p let nobody connect, without a word, until thaw.
-func (p *puppet) leave() {
+func (p *fakeServer) leave() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.away = true
@@ -75,13 +77,13 @@ func (p *puppet) leave() {
 // freeze has the next n commands on records freeze their connections: what is
 // sent there is taken, and nothing happens to it until thaw, not even when the
 // client has closed the connection meanwhile.
-func (p *puppet) freeze(n int) {
+func (p *fakeServer) freeze(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.freezes = n
 }
 
-func (p *puppet) thaw() {
+func (p *fakeServer) thaw() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.freezes, p.away = 0, false
@@ -90,7 +92,7 @@ func (p *puppet) thaw() {
 }
 
 // took returns the commands on records since the last time.
-func (p *puppet) took() []string {
+func (p *fakeServer) took() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.log
@@ -98,7 +100,7 @@ func (p *puppet) took() []string {
 	return log
 }
 
-func (p *puppet) serve(c net.Conn) {
+func (p *fakeServer) serve(c net.Conn) {
 	defer c.Close()
 	in := bufio.NewReader(c)
 	replies := make(chan string, 1000)
@@ -130,7 +132,7 @@ func (p *puppet) serve(c net.Conn) {
 }
 
 // thawBefore waits as long as the connection of the command is frozen.
-func (p *puppet) thawBefore(args []string) {
+func (p *fakeServer) thawBefore(args []string) {
 	p.mu.Lock()
 	frozen := p.freezes > 0 && onRecord(args)
 	if frozen {
@@ -145,7 +147,7 @@ func (p *puppet) thawBefore(args []string) {
 
 func onRecord(args []string) bool { return args[0] == "set" || strings.HasPrefix(args[0], "eval") }
 
-func (p *puppet) answer(args []string) string {
+func (p *fakeServer) answer(args []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch args[0] {

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestWhatIsPlainTakesNoScript(t *testing.T) {
+func TestTheFastPathRunsNoScript(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s := open(t, client)
@@ -65,7 +65,7 @@ func TestTheFastPathIsTriedOnceInOneRoundTrip(t *testing.T) {
 
 func TestAServerThatRefusesTheFastPathGetsScripts(t *testing.T) {
 	t.Parallel()
-	for name, hook := range map[string]meddler{
+	for name, hook := range map[string]replyHook{
 		"before Redis 7.0": {answer: func(cmd redis.Cmder) (error, bool) {
 			return answer("ERR syntax error"), isFastClaim(cmd)
 		}},
@@ -120,7 +120,7 @@ func TestAServerThatDoesNotTellIsAskedAgain(t *testing.T) {
 	client := shared(t)
 	var loading atomic.Bool
 	loading.Store(true)
-	client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
+	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		return answer("LOADING Redis is loading the dataset in memory"), loading.Load() && onRecords(cmd)
 	}})
 	s := open(t, client)

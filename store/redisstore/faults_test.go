@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// hasty limits the repeats on a server that is known to refuse.
-func hasty(o *redis.Options) { o.MaxRetries, o.DialerRetries = 1, 1 }
+// fewRetries limits the repeats on a server that is known to refuse.
+func fewRetries(o *redis.Options) { o.MaxRetries, o.DialerRetries = 1, 1 }
 
 func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 	t.Parallel()
@@ -46,7 +46,7 @@ func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 					t.Fatalf("%v: %v", command, err)
 				}
 			}
-			_, err := open(t, connect(t, server.Addr(), hasty)).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+			_, err := open(t, connect(t, server.Addr(), fewRetries)).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, c.class, c.code)
 		})
 	}
@@ -115,7 +115,7 @@ func TestRecordsSurviveAKillWithAppendonly(t *testing.T) {
 	t.Parallel()
 	// By default the server also keeps back what it writes while a flush is on its way.
 	server := testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "no")
-	s := open(t, connect(t, server.Addr(), hasty))
+	s := open(t, connect(t, server.Addr(), fewRetries))
 	done, running := newKey(), newKey()
 	a := store.NewOwner()
 	claims(t, s, request(done, a), 1)
@@ -146,7 +146,7 @@ func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	claims(t, s, request(k, a), 1) // whether the first copy arrived or not
 }
 
-func TestAWrongPasswordIsPermanentAndNeverShown(t *testing.T) {
+func TestAWrongPasswordIsNotRetryableAndNeverShown(t *testing.T) {
 	t.Parallel()
 	const secret, guess = "correct-horse", "battery-staple"
 	server := testserver.Redis(t, "--requirepass", secret)
@@ -199,7 +199,7 @@ func TestTLSFailsClosed(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := open(t, connect(t, c.server.Addr(), func(o *redis.Options) {
-				hasty(o)
+				fewRetries(o)
 				o.TLSConfig, o.DialTimeout = c.tls, time.Second
 			}))
 			_, err := s.Claim(within(t, 5*time.Second), request(newKey(), store.NewOwner()))

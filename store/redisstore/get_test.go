@@ -30,7 +30,7 @@ func looks(t *testing.T, s opened, r store.Record) {
 	}
 }
 
-func TestALookTellsWhatTheNextClaimWillMakeOfARecord(t *testing.T) {
+func TestGetShowsWhatTheNextClaimWillMakeOfARecord(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
 	s := open(t, client)
@@ -149,7 +149,7 @@ func TestAForgetThatHadToBeRepeatedIsNoMistake(t *testing.T) {
 
 // loseOne is a hook that loses the reply to the first script.
 type loseOne struct {
-	around
+	afterHook
 	lost bool
 }
 

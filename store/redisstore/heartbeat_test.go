@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// doubts sends a pulse that makes use of everything.
-func doubts(t *testing.T, s opened) []store.HeartbeatReply {
+// sendLossHeartbeat sends a pulse that makes use of everything.
+func sendLossHeartbeat(t *testing.T, s opened) []store.HeartbeatReply {
 	t.Helper()
 	p := store.Heartbeat{Application: "a:b{c}", Node: store.NewOwner(), Number: 1, LossSuspected: true}
 	beats, err := s.Heartbeat(within(t, ample), p)
@@ -23,7 +23,7 @@ func doubts(t *testing.T, s opened) []store.HeartbeatReply {
 	return beats
 }
 
-func TestPulsesEndByThemselvesAndAreNoRecords(t *testing.T) {
+func TestHeartbeatsEndByThemselvesAndAreNoRecords(t *testing.T) {
 	t.Parallel()
 	for kind, c := range map[string]struct {
 		open   func(testing.TB, redis.UniversalClient) opened
@@ -35,7 +35,7 @@ func TestPulsesEndByThemselvesAndAreNoRecords(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			client := private(t)
-			doubts(t, c.open(t, client))
+			sendLossHeartbeat(t, c.open(t, client))
 			lives := map[time.Duration]int{}
 			for _, name := range client.Keys(t.Context(), "*").Val() {
 				tag, _, _ := strings.Cut(strings.TrimPrefix(name, c.prefix), "}")
@@ -71,7 +71,7 @@ func TestAMasterThatDoesNotAnswerIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestAPulseFollowsASlotThatIsMoving(t *testing.T) {
+func TestAHeartbeatFollowsASlotThatIsMoving(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 2, 0)
 	m := newMover(t, c)

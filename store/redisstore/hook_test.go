@@ -15,13 +15,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// meddler is a hook that may answer a command in the server's place.
-type meddler struct {
-	around
+// replyHook is a hook that may answer a command in the server's place.
+type replyHook struct {
+	afterHook
 	answer func(redis.Cmder) (err error, answered bool)
 }
 
-func (m meddler) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (m replyHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if err, answered := m.answer(cmd); answered {
 			cmd.SetErr(err)
@@ -31,7 +31,7 @@ func (m meddler) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-func (m meddler) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (m replyHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		passed := slices.DeleteFunc(slices.Clone(cmds), func(cmd redis.Cmder) bool {
 			err, answered := m.answer(cmd)
@@ -55,7 +55,7 @@ func isFastClaim(cmd redis.Cmder) bool {
 // beforeSeven has the server behind client refuse the fast path as one before
 // Redis 7.0 does.
 func beforeSeven(client redis.UniversalClient) {
-	client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
+	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		return answer("ERR syntax error"), isFastClaim(cmd)
 	}})
 }
@@ -66,8 +66,8 @@ type recorder struct {
 	names []string // guarded by mu
 }
 
-func (r *recorder) hook() meddler {
-	return meddler{answer: func(cmd redis.Cmder) (error, bool) {
+func (r *recorder) hook() replyHook {
+	return replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if onRecords(cmd) {
@@ -95,7 +95,7 @@ func wantCommands(t *testing.T, r *recorder, what, want string) {
 
 // breaker is a hook that sends no pipelines while it is open.
 type breaker struct {
-	around
+	afterHook
 	open *atomic.Bool
 }
 
@@ -111,7 +111,7 @@ func (b breaker) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 func TestWhatAHookHasNotSentIsNotRecorded(t *testing.T) {
 	t.Parallel()
 	client, broken := shared(t), new(atomic.Bool)
-	client.AddHook(breaker{around{func(error) {}}, broken})
+	client.AddHook(breaker{afterHook{func(error) {}}, broken})
 	s := open(t, client)
 	ctx, a, keys := within(t, ample), store.NewOwner(), newKeys(2)
 	settlements := make([]store.Settlement, len(keys))

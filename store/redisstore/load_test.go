@@ -24,7 +24,7 @@ const (
 // load is a broker in small: it delivers every message again until it is
 // finished.
 type load struct {
-	witness
+	promiseLog
 	guard    *dedup.Guard
 	keys     []store.Key
 	runs     []atomic.Int32 // of the callback of each message
@@ -37,8 +37,8 @@ type load struct {
 func newLoad(t *testing.T, client redis.UniversalClient, keys []store.Key) *load {
 	t.Helper()
 	l := &load{keys: keys, runs: make([]atomic.Int32, len(keys)), marks: map[int64]chan struct{}{}}
-	l.witness = witness{Store: open(t, client).Store, grants: map[store.Key][]grant{}, ends: map[store.Key][]end{}}
-	guard, err := dedup.New(&l.witness, dedup.Options{
+	l.promiseLog = promiseLog{Store: open(t, client).Store, grants: map[store.Key][]grant{}, ends: map[store.Key][]end{}}
+	guard, err := dedup.New(&l.promiseLog, dedup.Options{
 		ClaimTimeout: 2 * ample, SettleTimeout: 2 * ample, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -118,8 +118,8 @@ func (l *load) deliverOnce(n int) (finished bool) {
 	return r.Outcome.Finished()
 }
 
-// witness notes what the store has promised.
-type witness struct {
+// promiseLog notes what the store has promised.
+type promiseLog struct {
 	*redisstore.Store
 	gone atomic.Bool // the server that answered so far answers nothing more
 
@@ -144,7 +144,7 @@ type end struct {
 	at            time.Time
 }
 
-func (w *witness) Claim(ctx context.Context, claims []store.Claim) {
+func (w *promiseLog) Claim(ctx context.Context, claims []store.Claim) {
 	late := w.gone.Load()
 	w.Store.Claim(ctx, claims)
 	w.mu.Lock()
@@ -156,7 +156,7 @@ func (w *witness) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-func (w *witness) Settle(ctx context.Context, settlements []store.Settlement) {
+func (w *promiseLog) Settle(ctx context.Context, settlements []store.Settlement) {
 	late := w.gone.Load()
 	w.Store.Settle(ctx, settlements)
 	w.mu.Lock()

@@ -15,7 +15,7 @@ import (
 
 // pipelines notes the names of the commands of each pipeline.
 type pipelines struct {
-	around
+	afterHook
 	sent []string
 }
 
@@ -32,7 +32,7 @@ func (p *pipelines) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 	}
 }
 
-func TestQuestionsTakeOneRoundTripAndRunNoScript(t *testing.T) {
+func TestLookUpsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 	t.Parallel()
 	for _, o := range []redisstore.Options{{Prefix: prefix}, {Prefix: prefix, NoPipelining: true}} {
 		client := shared(t)

@@ -58,7 +58,7 @@ func FuzzNamesOfRecordsAreOurs(f *testing.F) {
 	})
 }
 
-func FuzzPlacesAreReadBack(f *testing.F) {
+func FuzzCursorsAreReadBack(f *testing.F) {
 	s := open(f, offline(f))
 	f.Add("00000000000000000000000000000000.abc.17.0.5")
 	name := base64.RawURLEncoding.EncodeToString([]byte(prefix + "{a:t::1}"))

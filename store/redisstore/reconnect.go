@@ -45,7 +45,8 @@ func (s *Store) closeIdleConns(name string, err error) {
 	defer cancel()
 	client := s.client
 	if cluster, ok := client.(clusterClient); ok {
-		if client, err = cluster.MasterForKey(ctx, name); err != nil {
+		client, err = cluster.MasterForKey(ctx, name)
+		if err != nil {
 			return
 		}
 	}

@@ -18,17 +18,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// around is a go-redis hook that calls after with the error of every try of a
+// afterHook is a go-redis hook that calls after with the error of every try of a
 // call on records. The greetings of a new connection pass through hooks, too.
-type around struct{ after func(error) }
+type afterHook struct{ after func(error) }
 
 func onRecords(cmd redis.Cmder) bool {
 	return cmd.Name() == "set" || strings.HasPrefix(cmd.Name(), "eval")
 }
 
-func (a around) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (a afterHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (a around) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (a afterHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)
 		if onRecords(cmd) {
@@ -38,7 +38,7 @@ func (a around) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-func (a around) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (a afterHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		err := next(ctx, cmds)
 		if onRecords(cmds[0]) {
@@ -48,9 +48,9 @@ func (a around) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proces
 	}
 }
 
-// behind returns a Store whose replies p can lose, with a connection that is
+// behindProxy returns a Store whose replies p can lose, with a connection that is
 // warm, on a server that has all scripts, and the number of tries made since.
-func behind(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, opened, *atomic.Int32) {
+func behindProxy(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, opened, *atomic.Int32) {
 	t.Helper()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), func(o *redis.Options) {
@@ -66,11 +66,11 @@ func behind(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, opene
 		t.Fatal(err)
 	}
 	tries := new(atomic.Int32)
-	client.AddHook(around{func(error) { tries.Add(1) }})
+	client.AddHook(afterHook{func(error) { tries.Add(1) }})
 	return p, s, tries
 }
 
-func TestALostReplyIsRepeatedAndRecognisedByItsToken(t *testing.T) {
+func TestALostReplyIsRepeatedAndRecognisedByItsOwnerID(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*testserver.Proxy){
 		"swallowed": func(p *testserver.Proxy) { p.SwallowReplies(1) },
@@ -78,7 +78,7 @@ func TestALostReplyIsRepeatedAndRecognisedByItsToken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, s, tries := behind(t, nil)
+			p, s, tries := behindProxy(t, nil)
 			ctx, k, a, b := within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
 
 			lose(p)
@@ -103,9 +103,9 @@ func TestALostReplyIsRepeatedAndRecognisedByItsToken(t *testing.T) {
 	}
 }
 
-func TestALostReplyWithoutRetriesIsUnknown(t *testing.T) {
+func TestALostReplyWithoutRetriesMayBeApplied(t *testing.T) {
 	t.Parallel()
-	p, s, tries := behind(t, func(o *redis.Options) { o.MaxRetries, o.ReadTimeout = -1, 3*time.Second })
+	p, s, tries := behindProxy(t, func(o *redis.Options) { o.MaxRetries, o.ReadTimeout = -1, 3*time.Second })
 	k, a := newKey(), store.NewOwner()
 	p.SwallowReplies(1)
 	v, err := s.Claim(within(t, ample), request(k, a))
@@ -116,14 +116,14 @@ func TestALostReplyWithoutRetriesIsUnknown(t *testing.T) {
 	claims(t, s, request(k, a), 1)
 }
 
-func TestARefusalAfterALostReplyIsUnknown(t *testing.T) {
+func TestARefusalAfterALostReplyMayBeApplied(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), func(o *redis.Options) { o.DialerRetries = 1 })
 	s := open(t, client)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 
-	client.AddHook(around{func(error) { p.Refuse(true) }})
+	client.AddHook(afterHook{func(error) { p.Refuse(true) }})
 	k := newKey()
 	p.CutReplies(1)
 	_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
@@ -141,7 +141,7 @@ func TestARefusalAfterALostReplyIsUnknown(t *testing.T) {
 // refusedThenSilent is a hook that answers the first try as a closed port does,
 // and no other.
 type refusedThenSilent struct {
-	around
+	afterHook
 	tries *atomic.Int32
 }
 
@@ -160,7 +160,7 @@ func (h refusedThenSilent) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // whose time waits for a busy machine
 		client := connect(t, "127.0.0.1:1", func(o *redis.Options) { o.DialerRetries = 1 })
-		client.AddHook(refusedThenSilent{around{func(error) {}}, new(atomic.Int32)})
+		client.AddHook(refusedThenSilent{afterHook{func(error) {}}, new(atomic.Int32)})
 		_, err := open(t, client).Claim(within(t, 200*time.Millisecond), request(newKey(), store.NewOwner()))
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("got %v, want the deadline and the refusal", err)
@@ -176,7 +176,7 @@ func isRefused(err error) bool {
 func TestAContextThatHasEndedCostsNoIO(t *testing.T) {
 	t.Parallel()
 	client := connect(t, "127.0.0.1:1", nil)
-	client.AddHook(around{func(error) { t.Error("something was sent") }})
+	client.AddHook(afterHook{func(error) { t.Error("something was sent") }})
 	s := open(t, client)
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -208,7 +208,7 @@ func TestACallIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fastestOfThree(t, func() time.Duration {
 				p.Heal()
-				s := open(t, connect(t, p.Addr(), patient))
+				s := open(t, connect(t, p.Addr(), longReadTimeout))
 				if warm {
 					claims(t, s, request(newKey(), store.NewOwner()), 1)
 				}
@@ -221,7 +221,7 @@ func TestACallIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 
 func TestEveryCallOfManyIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
-	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { patient(o); o.PoolSize = 100 }))
+	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { longReadTimeout(o); o.PoolSize = 100 }))
 	fastestOfThree(t, func() time.Duration {
 		p.Heal()
 		claims(t, s, request(newKey(), store.NewOwner()), 1)
@@ -244,8 +244,8 @@ func TestEveryCallOfManyIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 
 const deadline, blackHole = 200 * time.Millisecond, 3 * time.Second
 
-// patient has a client wait for an answer much longer than the deadline of its calls.
-func patient(o *redis.Options) { o.ReadTimeout, o.MaxRetries = blackHole, 1 }
+// longReadTimeout has a client wait for an answer much longer than the deadline of its calls.
+func longReadTimeout(o *redis.Options) { o.ReadTimeout, o.MaxRetries = blackHole, 1 }
 
 // overrun claims a key and returns how much longer than its deadline that took,
 // or 0 if the claim was granted.

@@ -96,7 +96,7 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 	if err := s.Check(within(t, ample)); err != nil { // runs every script
 		t.Errorf("check: %v", err)
 	}
-	doubts(t, singleOf(s))
+	sendLossHeartbeat(t, singleOf(s))
 	needsRights(t, singleOf(s), func() error {
 		return connect(t, server.Addr(), nil).Do(t.Context(), setUser(rightsToForget+" "+rightsToScan)...).Err()
 	})

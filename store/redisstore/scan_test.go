@@ -115,7 +115,7 @@ func TestAScanPassesOverNamesThatAreNoRecords(t *testing.T) {
 
 // A scan for a status reads values before it looks at records, and must not think
 // of any of them what the look does not.
-func TestAScanForAStatusFindsWhatALookShows(t *testing.T) {
+func TestAScanForAStatusFindsWhatGetShows(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s := open(t, client)
@@ -217,7 +217,7 @@ func TestAPageAsksForABoundedNumberOfNames(t *testing.T) {
 	finish(t, s, keys)
 	populate(t, client, 200_000)
 	var steps atomic.Int64
-	client.AddHook(meddler{answer: func(cmd redis.Cmder) (error, bool) {
+	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		if cmd.Name() == "scan" {
 			steps.Add(1)
 		}

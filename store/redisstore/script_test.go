@@ -58,7 +58,7 @@ func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 }
 
 // flusher empties the script cache between the commands of a pipeline.
-type flusher struct{ around }
+type flusher struct{ afterHook }
 
 func (flusher) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
@@ -83,21 +83,21 @@ func TestAFlushWithinAPipelineLosesNothing(t *testing.T) {
 	if err := errors.Join(renewAll(within(t, ample), s, renewals)...); err != nil { // the server has the script now
 		t.Fatal(err)
 	}
-	client.AddHook(flusher{around{func(error) {}}})
+	client.AddHook(flusher{afterHook{func(error) {}}})
 	if err := errors.Join(renewAll(within(t, ample), s, renewals)...); err != nil {
 		t.Errorf("renew: %v", err)
 	}
 }
 
-// older answers scripts that begin with flags as Redis 6.2 does, and counts the
+// redis6Hook answers scripts that begin with flags as Redis 6.2 does, and counts the
 // others by kind.
-type older struct {
-	around
+type redis6Hook struct {
+	afterHook
 	mu      sync.Mutex
 	flagged int // guarded by mu
 }
 
-func (o *older) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (o *redis6Hook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if len(cmd.Args()) > 1 {
 			if source, _ := cmd.Args()[1].(string); cmd.Name() == "eval" && strings.HasPrefix(source, "#!") {
@@ -114,7 +114,7 @@ func (o *older) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func TestAServerWithoutScriptFlagsGetsPlainScripts(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
-	o := &older{around: around{func(error) {}}}
+	o := &redis6Hook{afterHook: afterHook{func(error) {}}}
 	client.AddHook(o)
 	s, a := open(t, client), store.NewOwner()
 

@@ -85,7 +85,7 @@ func TestALoneCallGoesAtOnceAndThoseThatComeMeanwhileGoTogether(t *testing.T) {
 	})
 }
 
-func TestEnoughCallsDoNotWaitForTheGroupBefore(t *testing.T) {
+func TestAFullBatchDoesNotWaitForEarlierBatches(t *testing.T) {
 	t.Parallel()
 	play(t, func(t *testing.T, s *server, do func(string, time.Duration, time.Duration) error) {
 		var all sync.WaitGroup
@@ -104,7 +104,7 @@ func TestEnoughCallsDoNotWaitForTheGroupBefore(t *testing.T) {
 	})
 }
 
-func TestWhatIsOverdueHoldsNobodyUp(t *testing.T) {
+func TestASlowBatchDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	play(t, func(t *testing.T, s *server, do func(string, time.Duration, time.Duration) error) {
 		var all sync.WaitGroup
@@ -158,7 +158,7 @@ func TestACallWhoseCallerHasGoneBeforeItWasSentNeverIs(t *testing.T) {
 	})
 }
 
-func TestOnlySoMuchIsOnItsWayWhenNothingComesBack(t *testing.T) {
+func TestBatchesInFlightAreLimitedWhenNoneReturns(t *testing.T) {
 	t.Parallel()
 	play(t, func(t *testing.T, s *server, do func(string, time.Duration, time.Duration) error) {
 		var all sync.WaitGroup
@@ -174,7 +174,7 @@ func TestOnlySoMuchIsOnItsWayWhenNothingComesBack(t *testing.T) {
 	})
 }
 
-func TestAPatientCallGoesWithTheNextOneOrWhenItsPatienceEnds(t *testing.T) {
+func TestALingeringCallIsSentWithTheNextCallOrWhenItsLingerEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s server

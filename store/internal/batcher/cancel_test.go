@@ -23,7 +23,7 @@ func occupied(t *testing.T, l *batcher.Batcher[string, *request], took time.Dura
 	synctest.Wait()
 }
 
-func TestCallsThatAreNotKeptApartTravelTogether(t *testing.T) {
+func TestCallsThatAreNotKeptApartShareABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s server
@@ -74,7 +74,7 @@ func TestACallerWhoLeavesLearnsWhatBecomesOfItsCall(t *testing.T) {
 	})
 }
 
-func TestWhoTravelsUnderWhichContext(t *testing.T) {
+func TestTheContextOfABatchDependsOnItsCallers(t *testing.T) {
 	t.Parallel()
 	type mark struct{}
 	marked := context.WithValue(context.Background(), mark{}, true)
@@ -129,7 +129,7 @@ func TestWhoTravelsUnderWhichContext(t *testing.T) {
 	}
 }
 
-func TestAPanicFailsTheOtherCallsOfItsGroup(t *testing.T) {
+func TestAPanicFailsTheOtherCallsOfItsBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := unordered(&batcher.Tasks{}, func(_ context.Context, calls []*request) {

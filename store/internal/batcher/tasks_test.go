@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-func TestWaitIsForAllThatGoesOn(t *testing.T) {
+func TestWaitWaitsForAllGoroutines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var a batcher.Tasks
