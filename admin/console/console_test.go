@@ -48,15 +48,15 @@ type site struct {
 }
 
 func newSite(t testing.TB, who string) *site {
-	s, ctx, token := &site{}, context.Background(), store.NewOwner()
+	s, ctx, owner := &site{}, context.Background(), store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
-	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: token, Lease: time.Hour, AttemptRetention: time.Hour})
-	w := report.NewWriter(s, "billing", token)
+	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
+	w := report.NewWriter(s, "billing", owner)
 	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
 	w.AddMetadata(dead, report.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
-	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, token, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, owner, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}

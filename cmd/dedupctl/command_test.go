@@ -85,7 +85,7 @@ func TestTheBodyIsCompleteWhenTheCommandStarts(t *testing.T) {
 	}
 }
 
-func TestAGuardForgetsWhatItWasToldWhileItWaited(t *testing.T) {
+func TestAWatchdogForgetsSignalsFromWhileItWasIdle(t *testing.T) {
 	c := commandOf(t, "true")
 	for _, sig := range []syscall.Signal{0, syscall.SIGTERM, syscall.SIGKILL} {
 		for _, g := range c.idle {

@@ -54,7 +54,7 @@ func TestTheCommandRunsOncePerKey(t *testing.T) {
 	p := s.consume(t, `echo "$DEDUP_TOPIC $DEDUP_TAG $DEDUP_KEY $DEDUP_RECONSUME_TIMES $DEDUP_ATTEMPT $(cat)" >>ran; `+
 		`echo "$DEDUP_KEY" "$DEDUP_MESSAGE_ID" >>ids; echo "$DEDUP_KEY" is done; echo "$DEDUP_KEY" was easy >&2`)
 	eventually(t, "all keys have run", func() bool { return strings.Count(s.read("ids"), "\n") == 5 })
-	// The copies come before or after: what is still deferred stays for the group.
+	// The duplicates come before or after: what is still deferred stays for the group.
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 

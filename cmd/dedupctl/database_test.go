@@ -17,7 +17,7 @@ import (
 
 const fixtureStore = `store: {redis: {addrs: [REDIS], prefix: "OWN:", read_timeout: READ}}`
 
-// runsEachOnce consumes copies and looks at what is recorded of them.
+// runsEachOnce consumes duplicates and looks at what is recorded of them.
 func runsEachOnce(t *testing.T, s fixture, table string, open func() (*sql.DB, error)) {
 	t.Helper()
 	s.produce(t, "K", "-count", "4", "-resend", "50")
@@ -28,7 +28,7 @@ func runsEachOnce(t *testing.T, s fixture, table string, open func() (*sql.DB, e
 	if got, want := strings.Join(sortedLines(s.read("ran")), ","), "K-1 1,K-2 1,K-3 1,K-4 1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if strings.Contains(p.stderr.String(), "pulse") {
+	if strings.Contains(p.stderr.String(), "heartbeat") {
 		t.Error("it complains that the store cannot tell of lost records, as none of its kind can")
 	}
 	db, err := open()

@@ -79,7 +79,7 @@ func incident(t *testing.T) (fixture, *process) {
 	return s, s.consume(t, charge)
 }
 
-// troubles brings four more, and mends the bug.
+// troubles brings four more, and fixes the bug.
 func (s fixture) troubles(t *testing.T) {
 	s.produce(t, "A42", "--tag", "paid")
 	s.answers(t, "ls --status done", "A42")

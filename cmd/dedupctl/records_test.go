@@ -125,8 +125,8 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	says(1, "no record", "get", "-config", f, name)
 	says(1, "no record", "forget", "-y", "--reason=test", "-config", f, name)
 
-	token := store.NewOwner()
-	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
+	owner := store.NewOwner()
+	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Fatalf("got %v, %v, want a claim", v.State, err)
 	}
@@ -134,7 +134,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	says(0, "ends in ", "get", name, "-config", f)
 	says(1, "release it first", "forget", "-y", "--reason=test", name, "-config", f)
 
-	if _, err := one.Complete(t.Context(), k, token, time.Hour); err != nil {
+	if _, err := one.Complete(t.Context(), k, owner, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	says(0, "will be skipped", "get", name, "-config", f)
@@ -154,7 +154,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	}
 }
 
-func TestARecordThatOnlyTheLayerInFrontHasIsForgotten(t *testing.T) {
+func TestARecordThatOnlyTheCacheHasIsForgotten(t *testing.T) {
 	t.Parallel()
 	index := "sqlite: {file: '" + filepath.Join(t.TempDir(), "records.db") + "'}"
 	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "']}, " + index

@@ -123,7 +123,7 @@ func saysThatItIsDone(t *testing.T, line string) {
 	if got := s.read("charged"); got != "\n" {
 		t.Fatalf("got %q, want one charge", got)
 	}
-	// A copy finds it done: it comes behind the message, if that came again.
+	// A duplicate finds it done: it comes behind the message, if that came again.
 	s.produce(t, "K")
 	next := call(t, []string{"DEDUP_LOG_LEVEL=debug"}, "consume", "-config", s.file, "-exec", "cd '"+s.dir+"'; "+line)
 	next.says(t, "outcome=skipped")

@@ -13,7 +13,7 @@ func TestTheLogTellsOfLostRecords(t *testing.T) {
 	p := s.consume(t, "true")
 	c := client(t)
 	var names []string
-	eventually(t, "a pulse is remembered", func() bool {
+	eventually(t, "a heartbeat is saved", func() bool {
 		names = c.Keys(t.Context(), s.prefix+"{pulse}*").Val()
 		return len(names) == 1
 	})
@@ -34,6 +34,6 @@ func TestTheWatchCanBeTurnedOff(t *testing.T) {
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	if names := client(t).Keys(t.Context(), s.prefix+"{pulse}*").Val(); len(names) != 0 {
-		t.Errorf("got the pulses %q, want none", names)
+		t.Errorf("got the heartbeats %q, want none", names)
 	}
 }

@@ -96,7 +96,7 @@ func live(c config.Config) error {
 		}
 		return nil
 	})
-	for range 2 { // the second time as copies
+	for range 2 { // the second time as duplicates
 		callbacks["orders"](ctx, someOrders()...)
 	}
 	err = errors.Join(err, l.Shutdown(ctx, stopper{}))

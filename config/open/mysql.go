@@ -173,7 +173,8 @@ func mysqlCauses(c config.MySQL) []cause {
 		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
-		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), as[net.Error]), address, "no server answers there"},
+		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), as[net.Error]),
+			address, "no server answers there"},
 	)...)
 }
 

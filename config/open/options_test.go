@@ -128,7 +128,7 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 	}
 }
 
-func TestTheJournalIsAsLongAsTheConfigurationSays(t *testing.T) {
+func TestTheWriteBackQueueIsAsLongAsTheConfigurationSays(t *testing.T) {
 	t.Parallel()
 	c := unusual()
 	c.MaxPendingWrites = 7

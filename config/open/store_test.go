@@ -36,13 +36,13 @@ func works(t *testing.T, c config.Config) {
 		t.Fatalf("Store: %v", err)
 	}
 	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
-	token := store.NewOwner()
+	owner := store.NewOwner()
 	one := single.Of(s)
-	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
+	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Errorf("claim: got %v, %v, want claimed", v.State, err)
 	}
-	if got, err := one.Complete(ctx, k, token, time.Minute); err != nil || got != store.Completed {
+	if got, err := one.Complete(ctx, k, owner, time.Minute); err != nil || got != store.Completed {
 		t.Errorf("complete: got %v, %v, want completed", got, err)
 	}
 	if err := closeStore(); err != nil {
@@ -51,7 +51,7 @@ func works(t *testing.T, c config.Config) {
 	if _, isRedis := store.As[interface{ Check(context.Context) error }](s); !isRedis {
 		return
 	}
-	if _, err := one.Complete(ctx, k, token, time.Minute); err == nil {
+	if _, err := one.Complete(ctx, k, owner, time.Minute); err == nil {
 		t.Error("the closed store still answers")
 	}
 }
