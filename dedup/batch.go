@@ -109,24 +109,33 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 	return pending
 }
 
-// deliverDistinct delivers messages that all have different keys. Transactions, messages for the
-// batch handler and all other messages form three groups, which run concurrently.
+// deliverDistinct delivers messages that all have different keys.
 func (b *batch) deliverDistinct(ctx context.Context, indices []int) {
-	if len(indices) == 1 {
+	mixed := slices.ContainsFunc(indices, func(i int) bool {
+		return b.deliveries[i].Tx != nil || b.BatchHandler != nil && b.deliveries[i].Redelivered
+	})
+	switch {
+	case len(indices) == 1:
 		b.deliverOne(ctx, indices[0])
-		return
-	}
-	if b.BatchHandler == nil && !slices.ContainsFunc(indices, func(i int) bool { return b.deliveries[i].Tx != nil }) {
+	case mixed:
+		b.deliverMixed(ctx, indices)
+	case b.BatchHandler != nil:
+		b.deliverTogether(ctx, indices)
+	default:
 		b.deliverEach(ctx, indices)
-		return
 	}
+}
+
+// deliverMixed splits messages into three groups and delivers those concurrently: transactions, messages for
+// one call of the batch handler, and messages that get a call of their own.
+func (b *batch) deliverMixed(ctx context.Context, indices []int) {
 	var transactions, together, each []int
 	for _, i := range indices {
 		switch d := &b.deliveries[i]; {
 		case d.Tx != nil:
 			transactions = append(transactions, i)
 		case b.BatchHandler != nil && !d.Redelivered:
-			together = append(slices.Grow(together, len(indices)-len(together)), i)
+			together = append(together, i)
 		default:
 			each = append(each, i)
 		}
