@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,9 +33,11 @@ import (
 //     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
 //     retry gets all its retries again, up to 3 times.
 //
-// This also holds if you call the consumer's Start instead of [DedupConcurrentListener.Run]; stop it with
-// [DedupConcurrentListener.Shutdown] then. Subscribe and Run refuse options that differ from those of l,
-// broadcasting, orderly consumption and ConsumeFromTimestamp.
+// [DedupConcurrentListener.Run] and the listener's Subscribe refuse options that differ from those of l,
+// broadcasting, orderly consumption and ConsumeFromTimestamp. One listener serves one consumer.
+//
+// You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
+// options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
 //
 // Unless ROCKETMQ_GO_LOG_LEVEL is set, the client's log is limited to errors, for the whole process. For more, call
 // rlog.SetLogLevel afterwards, or use [LogTo].
@@ -64,10 +67,17 @@ func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Optio
 		listener: l, settings: given, err: given.validate(l), brokers: brokers,
 		monitor: newMonitor(brokers),
 	}
-	l.client.Store(c)
-	l.sendWith(brokers.Send)
-	// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.
-	return []consumer.Option{consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithStrategy(c.assign)}
+	if earlier := l.client.Load(); earlier == nil || !earlier.isRunning() {
+		l.client.Store(c)
+		l.sendWith(brokers.Send)
+	}
+	return []consumer.Option{
+		// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+		// A broadcasting consumer would bypass the strategy, which keeps a refused consumer from getting messages.
+		consumer.WithConsumerModel(consumer.Clustering),
+		consumer.WithStrategy(c.assign),
+	}
 }
 
 // client prepares and monitors the offsets of a push consumer that was made with ConsumerOptions.
@@ -78,8 +88,9 @@ type client struct {
 	brokers  rmq.GroupClient
 	monitor  *monitor
 
-	mu          sync.Mutex // guards the fields below, and is held while a topic is prepared
-	stopMonitor func()     // nil until the consumer has started
+	mu          sync.Mutex            // guards the fields below, and is held while a topic is prepared
+	stopMonitor func()                // nil until the consumer has started
+	push        rocketmq.PushConsumer // nil unless Run has started it
 	stopped     bool
 }
 
@@ -88,13 +99,10 @@ func (c *client) start(ctx context.Context, push rocketmq.PushConsumer, topics m
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopMonitor != nil || c.stopped {
-		return errors.New("the consumer was started already: call either Run or the consumer's Start")
+		return errors.New("the consumer was started or stopped before: make a new one, and call only Run, not its Start")
 	}
 	var names []string
 	for topic, selector := range topics {
-		if err := checkSelector(selector); err != nil {
-			return fmt.Errorf("topic %s: %w", topic, err)
-		}
 		name := rmq.InNamespace(c.settings.Namespace, topic)
 		if err := c.prepare(ctx, name, selector); err != nil {
 			return err
@@ -105,8 +113,10 @@ func (c *client) start(ctx context.Context, push rocketmq.PushConsumer, topics m
 		return err
 	}
 	if err := push.Start(); err != nil {
+		c.stopped = true
 		return fmt.Errorf("%w; the client cannot start twice, so make a new consumer", err)
 	}
+	c.push = push
 	c.monitor.subscribed = func(topic string) bool {
 		all := subscriptions(push)
 		_, subscribed := all[topic]
@@ -114,6 +124,12 @@ func (c *client) start(ctx context.Context, push rocketmq.PushConsumer, topics m
 	}
 	c.stopMonitor = c.monitor.start()
 	return nil
+}
+
+func (c *client) isRunning() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stopMonitor != nil && !c.stopped
 }
 
 // checkNewTopic returns an error if the consumer's settings are wrong. If the consumer is running already, it also
@@ -146,23 +162,29 @@ func (c *client) assign(group, id string, all []*primitive.MessageQueue, ids []s
 
 // ensurePrepared prepares a topic that Run has not seen: the user has started the consumer, or subscribed later.
 func (c *client) ensurePrepared(topic string) error {
+	if c.listener.client.Load() != c {
+		return errors.New("its listener serves another consumer: give each consumer a listener of its own")
+	}
 	if _, prepared := c.monitor.topics.Load(topic); prepared {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil || c.stopped {
-		return c.err
+		return cmp.Or(c.err, errors.New("the listener was shut down"))
 	}
 	if c.stopMonitor == nil {
 		c.stopMonitor = c.monitor.start()
 	}
-	return c.prepare(context.Background(), topic, consumer.MessageSelector{Type: consumer.TAG})
+	return c.prepare(context.Background(), topic, cmp.Or(subscriptions(c.push)[topic], Tags()))
 }
 
 // prepare stores the offsets of a first start, checks that the brokers support the selector, and has the topic
 // monitored. The name of the topic includes the namespace.
 func (c *client) prepare(ctx context.Context, topic string, selector consumer.MessageSelector) error {
+	if err := checkSelector(selector); err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
 	prepared, err := c.brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
@@ -191,7 +213,7 @@ func (c *client) prepareRetries(ctx context.Context, topics []string) error {
 		c.listener.core.Log.Warn("dedup: the retry topic could not be created, so the first retry can take a minute",
 			"topic", topic, "error", err)
 	}
-	err := c.prepare(ctx, topic, consumer.MessageSelector{Type: consumer.TAG})
+	err := c.prepare(ctx, topic, Tags())
 	if rmq.IsTopicMissing(err) {
 		c.monitor.watch(topic, rmq.Prepared{})
 		return nil
@@ -199,20 +221,21 @@ func (c *client) prepareRetries(ctx context.Context, topics []string) error {
 	return err
 }
 
-// hasStarted reports whether a push consumer has been started, which subscribes it to its retry topic. It returns
-// true if the subscriptions cannot be read.
-func (c *client) hasStarted(push any) bool {
-	all := subscriptions(push)
-	_, started := all[rmq.RetryPrefix+c.brokers.Group]
-	return started || all == nil || c.err != nil
-}
-
-// stop stops the monitor. Call it after the push consumer's shutdown, which overwrites offsets that are being moved.
-func (c *client) stop() {
+// stop shuts the push consumer down, and then the monitor, which repeats the offset resets that the shutdown has
+// overwritten. It waits for a start that is in progress, and prevents a later one.
+func (c *client) stop(push Stopper) error {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.stopped = true
-	if c.stopMonitor != nil {
-		c.stopMonitor()
+	stopMonitor := c.stopMonitor
+	c.mu.Unlock()
+	if stopMonitor != nil {
+		defer stopMonitor()
 	}
+	// A start subscribes the consumer to its retry topic. Without a start, the client would panic in Shutdown.
+	all := subscriptions(push)
+	_, started := all[rmq.RetryPrefix+rmq.InNamespace(c.settings.Namespace, c.settings.GroupName)]
+	if all != nil && !started {
+		return nil
+	}
+	return push.Shutdown()
 }

@@ -3,6 +3,7 @@ package listener_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -184,5 +185,59 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	skipRacyClient(t, "Shutdown")
+	broker, group, log := rmqtest.Start(t), store.NewOwner().String(), make(logLines, 100)
+	records, err := memstore.New(memstore.Options{})
+	err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", primitive.NewMessage("orders", []byte("A1"))))
+	l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{
+		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))},
+	})
+	if err := errors.Join(err, errNew); err != nil {
+		t.Fatal(err)
+	}
+	c := newPushConsumer(t, l.ConsumerOptions([]string{broker.NameServer()}, consumer.WithConsumerModel(consumer.BroadCasting))...)
+	if err := errors.Join(c.Subscribe("orders", listener.Tags(), l.Each(succeed)), c.Start()); err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, errors.New(<-log), "broadcasting")
+	if err := l.Shutdown(t.Context(), c); err != nil || len(broker.DeliveriesTo(group)) > 0 {
+		t.Errorf("got %v and the deliveries %v, want none", err, broker.DeliveriesTo(group))
+	}
+}
+
+// logLines passes on the lines of a log.
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+func TestMiddlewareMayCallTheCallbackTwice(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, listener.Options{})
+	newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	runs := 0
+	callback := r.Each(func(context.Context, *primitive.MessageExt) error {
+		runs++
+		return errBoom
+	})
+	m := &primitive.MessageExt{OffsetMsgId: "place", ReconsumeTimes: 1}
+	m.Topic = "orders"
+	m.WithKeys([]string{"A1"})
+	ctx := primitive.WithConcurrentlyCtx(t.Context(), primitive.NewConsumeConcurrentlyContext())
+	for range 2 {
+		if result, _ := callback(ctx, m); result != consumer.ConsumeRetryLater {
+			t.Errorf("got %v, want a retry", result)
+		}
+	}
+	if runs != 2 || m.ReconsumeTimes != 1 {
+		t.Errorf("got %d runs and %d retries, want 2 and 1", runs, m.ReconsumeTimes)
 	}
 }

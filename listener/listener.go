@@ -53,6 +53,7 @@ type DedupConcurrentListener struct {
 	core    *core.Consumer[*primitive.MessageExt]
 	gate    *gate
 	ready   chan struct{} // closed when Run has started the consumer
+	done    chan struct{} // closed when Shutdown has ended
 
 	client atomic.Pointer[client]   // nil unless the consumer was made with ConsumerOptions
 	send   atomic.Pointer[sendFunc] // nil unless the consumer was made with ConsumerOptions
@@ -70,7 +71,9 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
 		return nil, err
 	}
-	l := &DedupConcurrentListener{group: group, options: o, store: s, gate: newGate(), ready: make(chan struct{})}
+	l := &DedupConcurrentListener{
+		group: group, options: o, store: s, gate: newGate(), ready: make(chan struct{}), done: make(chan struct{}),
+	}
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,

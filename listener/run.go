@@ -49,13 +49,17 @@ func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsum
 		}
 		close(l.ready)
 		select {
-		case <-l.gate.stopped: // The user has called Shutdown.
+		case <-l.done: // The user has called Shutdown.
 			return nil
 		case <-ctx.Done():
 		}
 		drain, cancel := context.WithTimeout(context.Background(), l.core.DrainTimeout())
 		defer cancel()
-		return l.Shutdown(drain, c)
+		if err := l.Shutdown(drain, c); !errors.Is(err, errShutDown) {
+			return err
+		}
+		<-l.done // The user's own Shutdown is in progress, and still needs the store.
+		return nil
 	})
 }
 
@@ -101,8 +105,9 @@ func (l *DedupConcurrentListener) Shutdown(ctx context.Context, c Stopper) error
 		return errors.New("listener: shutdown: the consumer is nil")
 	}
 	if !l.gate.close() {
-		return errors.New("listener: shutdown was called before")
+		return errShutDown
 	}
+	defer close(l.done)
 	if s, ok := c.(interface{ Suspend() }); ok {
 		s.Suspend() // The client panics if a pull returns while its Shutdown closes the queues.
 	}
@@ -111,6 +116,8 @@ func (l *DedupConcurrentListener) Shutdown(ctx context.Context, c Stopper) error
 	return errors.Join(errDrain, errStop, l.core.Guard.Flush(ctx))
 }
 
+var errShutDown = errors.New("listener: shutdown was called before")
+
 // offsetPause is how long the client gets to note the offsets of the last callbacks, because it gives no sign of
 // having done so. With this pause, no message was delivered twice in measurements.
 const offsetPause = 100 * time.Millisecond
@@ -118,14 +125,12 @@ const offsetPause = 100 * time.Millisecond
 // stop shuts the push consumer down, and then releases the callbacks that hold back their answers.
 func (l *DedupConcurrentListener) stop(c Stopper) error {
 	defer close(l.gate.stopped)
-	if managed := l.client.Load(); managed != nil {
-		defer managed.stop()
-		if !managed.hasStarted(c) {
-			return nil // The client panics in a Shutdown without a Start.
-		}
-	}
 	time.Sleep(offsetPause)
-	if err := c.Shutdown(); err != nil {
+	shutdown := c.Shutdown
+	if managed := l.client.Load(); managed != nil {
+		shutdown = func() error { return managed.stop(c) }
+	}
+	if err := shutdown(); err != nil {
 		return fmt.Errorf("listener: shutdown of the consumer: %w", err)
 	}
 	return nil

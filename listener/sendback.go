@@ -42,7 +42,7 @@ func (l *DedupConcurrentListener) prepareSendBack(
 		return consumer.ConsumeSuccess
 	}
 	for _, m := range msgs {
-		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level))
+		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level, " ", m.ReconsumeTimes))
 	}
 	return consumer.ConsumeRetryLater
 }
@@ -54,14 +54,16 @@ func hasForeignRetryTopic(m *primitive.MessageExt) bool {
 	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, rmq.RetryPrefix)
 }
 
-// refusedLevel reports whether the broker has refused to take m back, and with which delay level.
+// refusedLevel reports whether the broker has refused to take a message back, and with which delay level. After
+// a refusal the client delivers the same stored message again and counts one more retry.
 func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 	if m.ReconsumeTimes == 0 {
 		return 0, false
 	}
 	var id string
-	n, _ := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level) // n < 2 if the property is not set
-	return level, n == 2 && id == m.OffsetMsgId
+	var retries int32
+	_, err := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level, &retries)
+	return level, err == nil && id == m.OffsetMsgId && m.ReconsumeTimes == retries+1
 }
 
 // sendAllBack sends each message of a batch back for a retry, and stops at the first failure. The client then sends

@@ -117,6 +117,9 @@ func (s *clientSettings) validate(l *DedupConcurrentListener) error {
 // subscriptions returns the selectors of a push consumer by topic, with the namespace. It takes reflection, because
 // the client's method returns a type that cannot be imported. It returns nothing for other types.
 func subscriptions(c any) map[string]consumer.MessageSelector {
+	if c == nil {
+		return nil
+	}
 	list := reflect.ValueOf(c).MethodByName("SubscriptionDataList")
 	if !list.IsValid() {
 		return nil

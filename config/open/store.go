@@ -30,6 +30,7 @@ const startTimeout = 10 * time.Second
 // error that names the setting to check.
 //
 // With store.mysql.migrate it creates or updates the table, for as long as ctx allows.
+// Expired records are deleted by the listener's Run, not by the store itself.
 // Use [store.As] to find its abilities, or the driver's own type.
 func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func() error, err error) {
 	if err := c.Validate(); err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -124,9 +123,7 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
 		p.BusyWait = cmp.Or(p.BusyWait, defaultBusyWait)
 	}
-	if p.AttemptRetention == 0 && len(o.Retries) > 0 {
-		p.AttemptRetention = max(settings.AttemptRetention, slices.Max(o.Retries)+p.WithDefaults().Lease)
-	}
+	p.AttemptRetention = cmp.Or(p.AttemptRetention, settings.KafkaAttemptRetention(o.Retries, p.WithDefaults().Lease))
 	return p.WithDefaults()
 }
 

@@ -16,8 +16,8 @@ const (
 	// RepublishedProperty counts how often a message was published again with a full set of retries.
 	RepublishedProperty = "DEDUP_COPIES"
 	// SentBackProperty is set before the client sends a message back for a retry. It holds the message's
-	// OffsetMsgId and the delay level. The broker gives a retry a new OffsetMsgId, so if a message is delivered
-	// with its own OffsetMsgId in this property, sending it back has failed.
+	// OffsetMsgId, the delay level and the number of retries. The broker gives a retry a new OffsetMsgId, so if a
+	// message is delivered with its own OffsetMsgId in this property, sending it back has failed.
 	SentBackProperty = "DEDUP_SENT_BACK"
 	// TxProperty identifies the database transaction that a transactional message belongs to.
 	TxProperty = "DEDUP_TX"
