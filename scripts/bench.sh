@@ -26,14 +26,15 @@ redis=$(redis-server --version | grep -oE 'v=[0-9.]+')
 mariadb=$(PATH=$PATH:/usr/sbin mariadbd --version | grep -oE '[0-9.]+-MariaDB')
 machine="$(date -u +%F), $cpu, $(nproc) cores, $(go env GOVERSION), Redis ${redis#v=}, MariaDB ${mariadb%-*}."
 
-# publish MARK PAGE prints a table, with commas in large numbers, and puts it between the marks in the page.
+# publish MARK PAGE prints the table on standard input with thousands separators. With -write it also replaces
+# the text between the comments MARK:begin and MARK:end in the page.
 publish() {
   { sed -E '/^\|/{:a;s/([ –][0-9]+)([0-9]{3})([ ,–])/\1,\2\3/;ta}'; printf '%s\n' "$machine"; } >"$work/table"
   cat "$work/table"
   [ -z "$write" ] || sed -i -e "/<!-- $1:begin -->/,/<!-- $1:end -->/{//!d}" -e "/<!-- $1:begin -->/r $work/table" "$2"
 }
 
-# consume FLAG... runs dedupbench with the flags in each line of its input, and makes one table of all.
+# consume FLAG... runs dedupbench once for each line of flags on standard input, and joins the results in one table.
 consume() {
   local flags
   while read -r -a flags; do
@@ -53,7 +54,7 @@ consume -redis "$DEDUP_TEST_REDIS" >"$work/redis" <<'END'
 END
 publish dedupbench docs/benchmarks.md <"$work/redis"
 
-# Its commits wait for the disk, so that fewer messages take as long.
+# MySQL gets a quarter of the messages, because each commit waits for the disk.
 consume -store mysql -mysql "$DEDUP_TEST_MARIADB" -messages $((messages / 4)) >"$work/mysql" <<'END'
 -callbacks 1
 -work 1ms -rate 1000
@@ -75,7 +76,7 @@ awk -F '|' 'BEGIN { print "| batch | consumers | Redis | MariaDB |\n|--:|--:|--:
   END { print "" }' "$work/layers" >"$work/scale"
 publish scale docs/layers.md <"$work/scale"
 
-# go test has no low and high: each run is a line.
+# go test prints one line for each run; awk takes the median, the lowest and the highest.
 (cd listener/kafkalistener &&
   go test -run '^$' -bench '^BenchmarkConsume$' -benchtime "$((messages * 10))x" -count "${DEDUP_BENCH_RUNS:-5}" .) |
   sed -nE 's/^BenchmarkConsume.([a-z]+)[^ \t]*[ \t]+[0-9]+[ \t]+([0-9.]+) ns.*/\1 \2/p' | sort -k 1,1r -k 2,2g |

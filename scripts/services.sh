@@ -31,9 +31,9 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 conf=$root/scripts/services
 data=$root/.services
 prometheus=$data/prometheus
-patience=${DEDUP_SERVICES_PATIENCE:-180} # seconds until a server must work
+start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
-# In the order of their start. They start side by side, except where "prerequisite" names another service.
+# The services, in the order in which they start. They start concurrently unless "prerequisite" says otherwise.
 services=(redis cluster sentinel namesrv namesrv4 namesrv5 broker5 broker4 broker kafka mariadb proxy5)
 
 say() { printf 'services: %s\n' "$*" >&2; }
@@ -57,7 +57,7 @@ if [ -n "$redis" ]; then
   [ -x "$newest/$redis/redis-server" ] ||
     die "no newest $redis: set DEDUP_SERVICES_REDIS to redis or valkey, and run 'services.sh up' without it first"
   services=(redis cluster sentinel) data=$data/newest_$redis PATH=$newest/$redis:$PATH
-  unset DEDUP_SERVICES_PORT # which the others have
+  unset DEDUP_SERVICES_PORT # that block of ports belongs to the main set of servers
 fi
 
 use_base() {
@@ -66,7 +66,7 @@ use_base() {
   kafka_port=$(($1 + 60)) namesrv4_port=$(($1 + 70)) namesrv5_port=$(($1 + 80)) proxy5_port=$(($1 + 90))
 }
 
-# ports SERVICE prints the ports for its clients.
+# ports SERVICE prints the ports that clients of the service connect to.
 ports() {
   case $1 in
     cluster) seq $((base + 30)) $((base + 32)) ;;
@@ -80,7 +80,7 @@ ports() {
 
 addresses() { ports "$1" | sed 's/^/127.0.0.1:/' | paste -s -d ,; }
 
-# members SERVICE prints the names of its processes. Each has a folder of its own.
+# members SERVICE prints the names of the service's processes. Each process has a data folder of that name.
 members() {
   case $1 in
     cluster) echo cluster-{1,2,3} ;;
@@ -103,8 +103,9 @@ prerequisite() {
 start() { "start_${1%[0-9]}" "$2"; }
 works() { "works_${1%[0-9]}" "$1"; }
 
-# forget_set SERVICE removes what a set of servers has left if none of them runs, so that it begins anew.
-forget_set() {
+# reset_if_stopped SERVICE deletes the data of a service with several processes if none of them is running,
+# so that the service starts from scratch.
+reset_if_stopped() {
   local member
   case $1 in
     cluster | sentinel | broker4 | broker5) ! any_alive "$1" || return 0 ;;
@@ -122,7 +123,7 @@ block_is_free() {
   done
 }
 
-# known_base takes the ports in use, or those that the next start would try first.
+# known_base selects the block of ports of the running servers or, if none runs, the block to try first.
 known_base() {
   local kept=''
   [ ! -f "$data/base" ] || kept=$(<"$data/base")
@@ -131,7 +132,7 @@ known_base() {
   use_base "$kept"
 }
 
-# choose_base settles the ports before anything starts; a block that anybody else uses is left to them.
+# choose_base selects and saves a block of ports before any server starts. It skips blocks with a port in use.
 choose_base() {
   known_base
   ! any_alive || return 0
@@ -143,8 +144,8 @@ choose_base() {
   echo "$base" >"$data/base"
 }
 
-# identity PID prints what no other process shares: its number, its start time and the machine's
-# start. It fails for a process that is gone or only waits to be reaped.
+# identity PID prints the process ID, the start time of the process and the machine's boot ID, which together
+# tell the process from a later one with the same ID. It fails if the process has exited.
 identity() {
   local stat
   stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
@@ -166,7 +167,7 @@ all_alive() {
   for member in $(members "$1"); do alive "$member" || return 1; done
 }
 
-# any_alive [SERVICE...] reports whether a process of these services runs, without arguments: of any.
+# any_alive [SERVICE...] reports whether a process of these services is running. The default is all services.
 any_alive() {
   local service member
   for service in "${@:-${services[@]}}"; do
@@ -183,7 +184,7 @@ launch() {
   shift
   say "starting $name"
   (cd "$data/$name" && exec setsid "$@" </dev/null >out.log 2>&1 9>&-) &
-  identity $! >"$data/$name/pid" || true # it may be dead already; await will tell
+  identity $! >"$data/$name/pid" || true # if the server has already exited, await reports that
 }
 
 # stop NAME... ends these servers side by side, by force after 20 seconds.
@@ -203,9 +204,9 @@ stop() {
 
 pid_of() { cut -d ' ' -f 1 "$data/$1/pid"; }
 
-# await SERVICE waits until it works, and shows its last words if it does not.
+# await SERVICE waits until the service works. If it does not, await prints the end of its logs and exits.
 await() {
-  local service=$1 member until=$((SECONDS + patience))
+  local service=$1 member until=$((SECONDS + start_timeout))
   until works "$service"; do
     if ! all_alive "$service" || [ $SECONDS -ge $until ]; then
       say "$service does not work; the end of its logs:"
@@ -262,7 +263,7 @@ logged() {
   die "failed: $*"
 }
 
-# fetch takes the lock and keeps it until the script ends.
+# fetch installs and downloads the missing servers. It takes a file lock that is held until the script ends.
 fetch() {
   mkdir -p "$data"
   exec 9>"$data/lock"
@@ -284,7 +285,7 @@ up() {
   choose_base
   for service in "${services[@]}"; do
     for first in $(prerequisite "$service"); do await "$first"; done
-    forget_set "$service"
+    reset_if_stopped "$service"
     for member in $(members "$service"); do
       mkdir -p "$data/$member"
       alive "$member" || start "$service" "$member"
@@ -298,7 +299,7 @@ down() {
   [ -d "$data" ] || return 0
   exec 9>"$data/lock"
   flock -w 600 9 || die "a 'services.sh up' has been running for ten minutes"
-  # Sentinels go before what they watch, so that they do not promote while everything ends.
+  # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
   stop kafka proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql newest_mysql
   stop namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
 }
@@ -352,7 +353,7 @@ print_env() {
   printf 'export DEDUP_TEST_JAVA=%q\nexport DEDUP_TEST_JAVA_JARS=%q\n' "$(find_java)" "$lib"
 }
 
-# versions leaves out the last part of a version, which changes with every fix.
+# versions prints the major and minor version of each server. The patch level changes too often to be listed.
 versions() {
   local server
   known_base

@@ -13,15 +13,15 @@ start_kafka() {
     echo "advertised.listeners=PLAINTEXT://127.0.0.1:$kafka_port"
     echo "log.dirs=$folder/data"
   } >"$folder/kafka.conf"
-  # The folder knows the ports, which may be others than last time. No test needs its old records.
+  # Kafka stores its ports in the data folder, and they may have changed. No test needs the old records.
   rm -rf "$folder/data"
   logged kafka-format "$java" -cp "$kafka_lib/*" kafka.tools.StorageTool format --standalone \
     -t "$(head -c 16 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=')" -c "$folder/kafka.conf"
   launch kafka "$java" -Xmx512m -XX:+UseSerialGC -cp "$kafka_lib/*" kafka.Kafka "$folder/kafka.conf"
 }
 
-# A request for the API versions: 10 bytes, number 18, version 0, correlation 1, no client name. The
-# reply has its length, the correlation and an error number.
+# works_kafka sends an ApiVersions request (10 bytes, API key 18, version 0, correlation ID 1, no client ID).
+# The reply begins with its length, the correlation ID and an error code, which must be 0.
 works_kafka() {
   local reply
   reply=$({

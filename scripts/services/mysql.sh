@@ -10,13 +10,13 @@ mysql_sum=ecf411906e2c2ae0c85cd5c365ff1daa66f13fa496a4cc9d40d395c805ce1a14
 mysql_sum+=4fd1bd1f2d8f6f4ed1ec395dcd234001d570320bd6da86346b4071cf4189e8e2 # SHA-512
 mysql_home=$data/mysql-$mysql_version
 
-# Where mariadbd is, and where only root looks.
+# mariadbd is in /usr/sbin, which by default is only on root's PATH.
 PATH=$PATH:/usr/sbin
 
-# MySQL 5.6 was built for no other machine; without it "env" leaves its variables out.
+# This build of MySQL 5.6 exists only for x86-64. Elsewhere "services.sh env" omits its variables.
 has_mysql() { [ "$(uname -m)" = x86_64 ]; }
 
-# fetch_mysql leaves the folder of the server complete or not there at all.
+# fetch_mysql unpacks MySQL 5.6 into a temporary folder and renames it, so a failed download leaves no half server.
 fetch_mysql() {
   local part=$mysql_home.part file=$mysql_package-$mysql_build.tgz
   has_mysql && [ ! -d "$mysql_home" ] || return 0
@@ -30,16 +30,16 @@ fetch_mysql() {
   mv "$part" "$mysql_home"
 }
 
-# A server that root starts must be told so.
+# MySQL and MariaDB refuse to run as root unless they get --user=root.
 sql_user() { [ "$(id -u)" != 0 ] || echo --user=root; }
 
-# launch_sql NAME PORT COMMAND... It listens on TCP alone, since the path of a Unix socket must not be longer
-# than 107 bytes, and root needs no password. Commits are durable, as they must be in production.
+# launch_sql NAME PORT COMMAND... starts an SQL server whose root user has no password. It listens only on TCP,
+# since the path of a Unix socket is limited to 107 bytes. Commits are durable, as they must be in production.
 launch_sql() {
   local name=$1 port=$2
   shift 2
   echo 'CREATE DATABASE IF NOT EXISTS dedup;' >"$data/$name/init.sql"
-  # shellcheck disable=SC2046 # no user is no argument
+  # shellcheck disable=SC2046 # an empty result must not become an argument
   launch "$name" "$@" --bind-address=127.0.0.1 --port="$port" --socket= --skip-name-resolve $(sql_user) \
     --datadir="$data/$name/data" --tmpdir="$data/$name" --secure-file-priv="$data/$name" \
     --init-file="$data/$name/init.sql" --innodb-flush-log-at-trx-commit=1 --performance-schema=OFF \
@@ -50,7 +50,7 @@ start_mariadb() {
   local part=$data/mariadb/data.part
   if [ ! -d "$data/mariadb/data" ]; then
     rm -rf "$part"
-    # shellcheck disable=SC2046 # no user is no argument
+    # shellcheck disable=SC2046 # an empty result must not become an argument
     logged mariadb-install mariadb-install-db --no-defaults --datadir="$part" $(sql_user) \
       --auth-root-authentication-method=normal --skip-test-db
     mv "$part" "$data/mariadb/data"
@@ -58,7 +58,7 @@ start_mariadb() {
   launch_sql mariadb "$mariadb_port" mariadbd --no-defaults
 }
 
-# start_mysql adds the mode that the configuration file of MySQL 5.6 has.
+# start_mysql sets the same sql_mode as the configuration file that comes with MySQL 5.6.
 start_mysql() {
   local part=$data/mysql/data.part
   if [ ! -d "$data/mysql/data" ]; then
@@ -71,7 +71,8 @@ start_mysql() {
     --sql-mode=NO_ENGINE_SUBSTITUTION,STRICT_TRANS_TABLES
 }
 
-# sql_version PORT needs the database, too. Newer clients insist on TLS unless told otherwise.
+# sql_version PORT prints the server's version, and fails until the database "dedup" exists.
+# Newer clients require TLS unless they get --skip-ssl.
 sql_version() {
   timeout 5 mariadb --no-defaults --protocol=tcp --host=127.0.0.1 --port="$1" --user=root --skip-ssl \
     --batch --skip-column-names --execute='SELECT VERSION()' dedup 2>/dev/null

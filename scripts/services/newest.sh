@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2154 # services.sh sets what is not set here
 # The newest MySQL, Redis and Valkey for services.sh, which reads this file: packages of Debian's unstable
-# suite, unpacked beside what the machine has. Nothing is installed, and no root is needed. They need a newer
-# C library than the machine's, which comes along: each server gets a script that starts it with that.
+# suite, unpacked into .services. Nothing is installed, and no root is needed. They need a newer
+# C library than the machine's, so that is unpacked too, and a wrapper script starts each server with it.
 #
-# Without them everything else works: "env" leaves their variables out. Delete .services/newest to get what
-# is the newest by then.
+# Without them everything else works: "env" leaves their variables out. Delete .services/newest to download
+# the current versions.
 
 newest=$data/newest
 newest_packages=(mysql-server-core redis-server valkey-server)
@@ -12,8 +12,8 @@ debian_keys=/usr/share/keyrings/debian-archive-keyring.gpg
 
 has_newest() { [ -d "$newest" ]; }
 
-# fetch_newest leaves the folder complete or not there at all. The suite changes every day, and now and then
-# its packages do not fit each other: that must not keep the other servers from starting.
+# fetch_newest creates .services/newest only if the whole download succeeds. A failure is only a warning, because
+# the dependencies in Debian unstable are sometimes broken, and the other servers must start all the same.
 fetch_newest() {
   local mirror=${DEDUP_SERVICES_DEBIAN:-$(debian_mirror)}
   if [ -z "$mirror" ]; then
@@ -36,7 +36,7 @@ fetch_newest() {
 
 without_newest() { say "the newest MySQL, Redis and Valkey are missing, so their tests will fail or be skipped: $*"; }
 
-# debian_mirror prints the first one that apt uses on this machine.
+# debian_mirror prints the URL of the first Debian mirror that apt uses on this machine.
 debian_mirror() {
   # shellcheck disable=SC2016 # apt fills it in
   apt-get indextargets --format '$(REPO_URI)' 2>/dev/null | awk '/\/debian(\.list)?\/?$/ && !n++' || true
@@ -62,7 +62,7 @@ unpack_newest() {
   ln -s ../system/usr/share/mysql "$part/mysql/share"
   mkdir "$part/mysql/data"
   echo "RENAME USER root@localhost TO root@'127.0.0.1';" >"$part/mysql/init.sql" # names are not resolved
-  # shellcheck disable=SC2046 # no user is no argument
+  # shellcheck disable=SC2046 # an empty result must not become an argument
   "$part/mysql/mysqld" --no-defaults --initialize-insecure --datadir="$part/mysql/data/mysql" \
     --lc-messages-dir="$part/mysql/share" --init-file="$part/mysql/init.sql" --innodb-redo-log-capacity=8M $(sql_user)
 }
@@ -74,7 +74,7 @@ unstable_apt() {
     -o Acquire::AllowInsecureRepositories=false -o APT::Get::AllowUnauthenticated=false "$@"
 }
 
-# newest_program SCRIPT PROGRAM writes the script that starts a program with the libraries beside it.
+# newest_program SCRIPT PROGRAM writes the script that starts a program with the unpacked libraries, not the machine's.
 newest_program() {
   local script=$newest.part/$1
   mkdir -p "${script%/*}"

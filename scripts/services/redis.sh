@@ -1,16 +1,16 @@
 # shellcheck shell=bash disable=SC2154 # services.sh sets what is not set here
 # The Redis servers of services.sh, which reads this file: how each is started and what "works" means.
 #
-# A set, cluster or sentinel, is built anew when none of it runs, so that it always begins the same:
-# slots in thirds, the master on its port. A member that ended alone starts with what it had, and
-# "works" then waits until the others have taken it back.
+# The cluster and the sentinel setup are rebuilt when none of their processes runs, so that they always start in
+# the same state: a third of the slots on each node, the master on its usual port. A single process that has
+# exited restarts with its data, and the health check waits until it has rejoined the others.
 
 master_name=records
 
 cli() { timeout 3 redis-cli -p "$@" 2>/dev/null; }
 
-# redis_conf MEMBER PORT writes the configuration of a server, which is its own to rewrite: what a
-# sentinel changes must not end up in the repository.
+# redis_conf MEMBER PORT writes a server's own copy of the configuration file, because a sentinel makes
+# the server rewrite that file, and the change must not end up in the repository.
 redis_conf() {
   { cat "$conf/redis.conf"; printf 'port %s\ndir %s\n' "$2" "$data/$1"; } >"$data/$1/redis.conf"
 }
@@ -22,8 +22,8 @@ start_redis() {
 
 works_redis() { [ "$(cli "$redis_port" ping)" = PONG ]; }
 
-# start_cluster MEMBER: each node is told the whole cluster at its first start, as if it had been part
-# of it before.
+# start_cluster MEMBER starts a cluster node. At the first start it writes a nodes.conf that lists all three
+# nodes and their slots, so that the cluster need not be created with commands.
 start_cluster() {
   local n=${1#cluster-} i line slots=('' 0-5460 5461-10922 10923-16383)
   if [ ! -e "$data/$1/redis.conf" ]; then
@@ -63,7 +63,8 @@ start_sentinel() {
   esac
 }
 
-# sentinel_conf PORT MASTER REPLICA names the replica, too: asking the master for it takes a while.
+# sentinel_conf PORT MASTER REPLICA prints a sentinel's configuration. It names the replica, because
+# discovering the replica through the master takes a while.
 sentinel_conf() {
   cat <<END
 bind 127.0.0.1
@@ -75,7 +76,7 @@ sentinel failover-timeout $master_name 10000
 END
 }
 
-# works_sentinel wants every sentinel to see the others, and a replica that follows the master.
+# works_sentinel checks that every sentinel sees the other two, and that the master has a connected replica.
 works_sentinel() {
   local port master
   for port in $(ports sentinel); do

@@ -24,7 +24,7 @@ find_java() {
   return 1
 }
 
-# fetch_jars FOLDER POM [MAVEN-OPTION...] leaves the folder of jars complete or not there at all.
+# fetch_jars FOLDER POM [MAVEN-OPTION...] downloads the dependencies of a POM. FOLDER appears only when complete.
 fetch_jars() {
   [ ! -d "$1" ] || return 0
   say "fetching ${1##*/} (up to 100 MB, once)"
@@ -108,13 +108,13 @@ succeeds() { [[ $(ask "$@" || true) == *'"code":0,'* ]]; }
 # refuses PORT CODE FIELDS reports whether the server answers a request without a signature with an error.
 refuses() { [[ $(ask "$@" || true) =~ \"code\":[1-9] ]]; }
 
-# 106: list the brokers.
+# Request 106 lists the brokers.
 works_namesrv() { succeeds "$(ports "$1")" 106 ''; }
 
 works_broker() { if [ "$1" = broker ]; then works_open_broker; else works_managed_brokers "$1"; fi; }
 
-# 10: send a message to a topic that the broker is to create; 105: ask the name server where that
-# topic is, which it knows only from a broker that registered.
+# works_open_broker sends a message (request 10) to a topic that the broker creates, and asks the name server for
+# the topic's route (105). The name server has the route only after the broker has registered.
 works_open_broker() {
   local topic=services-probe
   succeeds "$broker_port" 10 '"producerGroup":"services","topic":"'$topic'","defaultTopic":"TBW102",
@@ -123,8 +123,8 @@ works_open_broker() {
     succeeds "$namesrv_port" 105 '"topic":"'$topic'"'
 }
 
-# works_managed_brokers SERVICE wants the name server to list both brokers (106), and each broker to keep its
-# settings (26) from a stranger.
+# works_managed_brokers SERVICE checks that the name server lists both brokers (request 106), and that each
+# broker refuses an unsigned request for its settings (26).
 works_managed_brokers() {
   local known port
   known=$(ask "$(ports "namesrv$(cluster_of "$1")")" 106 '') || return 1
@@ -133,5 +133,5 @@ works_managed_brokers() {
   done
 }
 
-# works_proxy asks for a route (105) that exists, which the proxy must keep from a stranger.
+# works_proxy checks that the proxy refuses an unsigned request (105) for the route of an existing topic.
 works_proxy() { refuses "$proxy5_port" 105 '"topic":"dedup-test"'; }
