@@ -34,7 +34,8 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 	// serves as a second proxy, for the dependencies.
 	downloads := filepath.Join(goCommand(t, ".", nil, "env", "GOMODCACHE"), "cache", "download")
 	env := []string{
-		"GOWORK=off", "GOSUMDB=off", "GONOPROXY=none", "GOBIN=" + bin, "GOMODCACHE=" + t.TempDir(),
+		"GOENV=off", "GOPRIVATE=", "GONOPROXY=", // the user's settings must not bypass the proxy
+		"GOWORK=off", "GOSUMDB=off", "GOBIN=" + bin, "GOMODCACHE=" + t.TempDir(),
 		"GOPROXY=" + fileURL(proxy) + "," + fileURL(downloads) + "," + goCommand(t, ".", nil, "env", "GOPROXY"),
 		// -trimpath lets the build cache serve dependencies that were compiled in another module cache.
 		"GOFLAGS=-modcacherw -trimpath",
