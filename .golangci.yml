@@ -26,8 +26,8 @@ linters:
         store-contract:
           list-mode: strict
           files: ["${config-path}/store/*.go", "!$test"]
-          allow: [$gostd]
-        no-clock-no-goroutines-no-io:
+          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits]
+        pure-logic-without-io:
           list-mode: strict
           files: ["${config-path}/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]
           allow:
@@ -37,7 +37,9 @@ linters:
             - fmt
             - math
             - slices
+            - sync$
             - time
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits
             - github.com/rocketmq-dedup/rocketmq-dedup-go/store$
         keys-know-no-broker:
           list-mode: strict
@@ -58,7 +60,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/store/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,lossdetector,pool,protocol,report,writeback}/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,writeback}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup, desc: imports point downward}
@@ -66,7 +68,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/{dedup,store}/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,lossdetector,pool,protocol,report,writeback}/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,writeback}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: imports point downward}

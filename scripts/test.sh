@@ -30,7 +30,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testserver))(/|$)'
 # The tests of these packages mostly wait, and they have their brokers to themselves.
 own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
-# These packages need no server and keep every core busy. They have no concurrent code.
+# These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(internal/protocol|scripts)(/|$)'
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
