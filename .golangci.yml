@@ -110,7 +110,7 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest, desc: only for tests}
   exclusions:
     rules:
-      - {path: _test\.go, linters: [lll, revive]}
+      - {path: _test\.go, linters: [gocritic, lll, revive]}
 
 formatters:
   enable: [gofmt, goimports]
