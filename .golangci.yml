@@ -111,6 +111,7 @@ linters:
   exclusions:
     rules:
       - {path: _test\.go, linters: [gocritic, lll, revive]}
+      - {source: "^//\t", linters: [lll]} # a command or a table in a doc comment cannot be wrapped
 
 formatters:
   enable: [gofmt, goimports]

@@ -13,7 +13,6 @@ require (
 	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.1.0
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/tidwall/gjson v1.20.3
 	github.com/twmb/franz-go v1.22.4
 	gorm.io/driver/mysql v1.6.0
 	gorm.io/gorm v1.31.2
@@ -21,7 +20,6 @@ require (
 
 require (
 	filippo.io/edwards25519 v1.2.0 // indirect
-	github.com/anishathalye/porcupine v1.3.1 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/davecgh/go-spew v1.1.1 // indirect
@@ -54,6 +52,7 @@ require (
 	github.com/rcrowley/go-metrics v0.0.0-20250401214520-65e299d6c5c9 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	github.com/sirupsen/logrus v1.10.2 // indirect
+	github.com/tidwall/gjson v1.20.3 // indirect
 	github.com/tidwall/match v1.1.1 // indirect
 	github.com/tidwall/pretty v1.3.0 // indirect
 	github.com/twmb/franz-go/pkg/kadm v1.20.1 // indirect

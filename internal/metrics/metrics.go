@@ -59,8 +59,10 @@ func Counters() []Counter { return slices.Clone(counters[:]) }
 
 // The two histograms that adapters keep for each topic.
 const (
-	ClaimTime, ClaimTimeHelp = "claim_duration", "Time to claim a key, retries and outages included."
-	RunTime, RunTimeHelp     = "run_duration", "Time in the handler and the Verifier."
+	ClaimTime     = "claim_duration"
+	ClaimTimeHelp = "Time to claim a key, retries and outages included."
+	RunTime       = "run_duration"
+	RunTimeHelp   = "Time in the handler and the Verifier."
 )
 
 // Buckets returns the upper bounds of both histograms, in seconds.

@@ -18,15 +18,6 @@ func request() store.Claim {
 	return store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour}
 }
 
-func wantMention(t *testing.T, text string, words ...string) {
-	t.Helper()
-	for _, w := range words {
-		if !strings.Contains(text, w) {
-			t.Errorf("got %q, want it to mention %q", text, w)
-		}
-	}
-}
-
 func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults := &storetest.Faults{}
 	s := single.Of(faults.Wrap(newReference()))
