@@ -34,10 +34,10 @@ func TestCallsShareADeadlineAndNothingElse(t *testing.T) {
 		brief, cancel := context.WithCancel(life)
 		time.AfterFunc(50*ms, cancel)
 		callers := []struct {
-			name                 string
-			ctx                  context.Context
+			name                   string
+			ctx                    context.Context
 			begins, duration, took time.Duration
-			err                  error
+			err                    error
 		}{
 			{"the first", life, 0, 8 * ms, 8 * ms, nil},
 			{"one without the value of the first", life, ms, 0, 0, nil},
