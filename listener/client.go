@@ -95,7 +95,9 @@ type client struct {
 }
 
 // start prepares the group on the brokers, and then starts the push consumer and the monitor.
-func (c *client) start(ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector) error {
+func (c *client) start(
+	ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector,
+) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopMonitor != nil || c.stopped {

@@ -44,7 +44,8 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	var marking sync.WaitGroup
 	defer marking.Wait()
 	for _, it := range items {
-		final := requested || it.Result.Dead() || it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
+		noRetry := it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
+		final := requested || noRetry || it.Result.Dead()
 		if final && !it.Finished() {
 			d := it.Delivery
 			d.Message = storedNumber(it.Source)

@@ -22,7 +22,7 @@ var (
 type Message struct {
 	Fields      key.Message                                  // what key functions see
 	Topic       string                                       // the topic that it was first sent to, without a namespace
-	Number      uint64                                       // the same for all deliveries of this message, and for no other message
+	Number      uint64                                       // identifies the message across its deliveries
 	Properties  interface{ GetProperty(name string) string } // for tracing
 	Redelivered bool
 	Last        bool  // the broker has no retry left for it

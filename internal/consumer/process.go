@@ -80,7 +80,8 @@ func (c *Consumer[M]) Release(b *Batch[M]) {
 func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel int) {
 	if len(items) == 1 {
 		it := items[0]
-		it.Result = c.Guard.Deliver(ctx, it.Delivery, func(ctx context.Context) error { return it.handler.One(ctx, it.Source) })
+		handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
+		it.Result = c.Guard.Deliver(ctx, it.Delivery, handle)
 		return
 	}
 	c.processGroups(ctx, items, parallel)

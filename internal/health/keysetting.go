@@ -150,5 +150,7 @@ func (k *topicKey) register(ctx context.Context, to store.Monitor, retention tim
 	text, _ := json.Marshal(k.KeySetting) // Strings can always be encoded.
 	retention = min(retention+k.margin(), store.MaxDuration)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", text, retention))
-	return to.PutMetadata(ctx, []store.Metadata{{Group: k.metadataGroup, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: retention}})
+	return to.PutMetadata(ctx, []store.Metadata{
+		{Group: k.metadataGroup, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: retention},
+	})
 }
