@@ -99,7 +99,7 @@ func (a *Admin) covers(application string) bool {
 	return a.options.Application == "" || a.options.Application == application
 }
 
-// latestReports returns the latest report of each consumer process, by node ID.
+// latestReports returns the latest status report that each consumer process has saved in the store, by node ID.
 func (a *Admin) latestReports(ctx context.Context) (map[string]*report.Report, error) {
 	all, err := a.reports(ctx)
 	return latest(all), err

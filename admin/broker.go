@@ -26,7 +26,7 @@ type Broker interface {
 // ErrNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.
 var ErrNoConsumer = errors.New("no consumer would run it")
 
-// checkGroup sets an error on each key whose replayed message no consumer of the group would receive.
+// checkGroup sets an error on each key whose topic has no consumer in the group to receive a replayed message.
 func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 	refusals := map[string]error{} // by topic
 	for i := range changes {
@@ -120,8 +120,8 @@ func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange)
 	return err
 }
 
-// consider keeps a found message if it is the best candidate so far. It reports whether the message is exactly the
-// one that the record or the operator names.
+// consider picks m as the message to replay if the operator or the record names it (exact is then true), or if m is
+// the newest found so far.
 func (s *keyChange) consider(m Message, id string) (exact bool) {
 	exact = m.ID == id
 	if id == "" {

@@ -100,17 +100,17 @@ func (a *Admin) evict(ctx context.Context, e Entry) error {
 	return err
 }
 
-// foreignCaches are the caches of an application's consumers that an Admin cannot clear.
+// foreignCaches describes the consumers' caches of done keys that this Admin cannot clear.
 type foreignCaches struct {
 	shared    bool          // the consumers use a Redis cache that this Admin is not configured with
 	memories  []string      // the IDs of the consumers' in-memory caches
 	retention time.Duration // the longest retention of the in-memory caches
 }
 
-// anyMemory replaces the list of in-memory cache IDs if the IDs are unknown or too many to save.
+// anyMemory is saved instead of a list of cache IDs. It means that any in-memory cache may still hold the key.
 const anyMemory = "*"
 
-// foreignCaches compares the Admin's own cache with those that the consumers report.
+// foreignCaches finds, in the consumers' status reports, the caches of done keys that this Admin cannot clear.
 func (a *Admin) foreignCaches(nodes map[string]*report.Report, application string) (f foreignCaches) {
 	var own report.Cache
 	if c, ok := store.As[report.Cacher](a.store); ok {

@@ -145,7 +145,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	return nil
 }
 
-// keyChange tracks the change of one key.
+// keyChange holds the progress and the result of an operator's action, such as a replay, on one key.
 type keyChange struct {
 	Result
 	caches foreignCaches
@@ -177,8 +177,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	return changes, nil
 }
 
-// applyAll changes the keys at the configured rate until ctx ends. It returns the keys whose messages were replayed,
-// so that the caller can wait for their runs, and reports the results of all other keys at once.
+// applyAll applies the action to the keys at Change.Rate until ctx ends. It returns the keys whose messages were
+// resent, so that the caller can wait for their handlers, and passes the results of the other keys to finish.
 func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, finish func(Result)) (sent []*keyChange) {
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()

@@ -100,7 +100,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 	})
 }
 
-// annotate reads the metadata of the wanted entries, and fills in their Error, Operator and Cached.
+// annotate fills in Error, Operator and Cached from the store's metadata, for the entries that wanted accepts.
 func (a *Admin) annotate(
 	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
 ) error {

@@ -27,7 +27,7 @@ func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
 	return slices.Concat([]Finding{a.latency(ctx, lease)}, s.Findings(), a.resets(ctx))
 }
 
-// resets returns a warning for each queue whose offset a consumer has reset within the last day.
+// resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
 func (a *Admin) resets(ctx context.Context) (all []Finding) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -35,8 +35,8 @@ func (s Selection) Validate() error {
 	return nil
 }
 
-// matches reports whether an entry fits the selection. It ignores Selection.Error, because the error class is read
-// later with a separate store call.
+// matches reports whether an entry passes the selection's filters, except Selection.Error: the entry's error is not
+// known yet, because reading it takes another store call.
 func (s Selection) matches(e *Entry) bool {
 	return (s.Status == "" || s.Status == e.Status) && (s.Topic == "" || s.Topic == e.Key.Topic) &&
 		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
@@ -67,7 +67,7 @@ func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) e
 	return a.scan(ctx, s, visit, stored...)
 }
 
-// scan lists the store once for each status, and visits the selected entries until visit returns false.
+// scan pages through the records with the given statuses, and calls visit for each match until it returns false.
 func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
 	nodes, err := a.latestReports(ctx)
 	if err != nil {
@@ -175,8 +175,8 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 
 func hasRecord(e Entry) bool { return e.Status != Absent }
 
-// candidateKeys returns the untagged keys that a business ID could have in the known applications and topics.
-// complete is true if the consumers' reports show that no other key is possible.
+// candidateKeys returns the keys to look up for a business ID: one without a tag for each known application and
+// topic. complete is true if the consumers' status reports rule out any other key.
 func (a *Admin) candidateKeys(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
 	add := func(application, name string) {
 		k := store.Key{Application: application, Topic: name, ID: id}

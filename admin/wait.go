@@ -24,8 +24,8 @@ var errNoneRan = errors.New("none of the messages has run so far, so no more wer
 // pollInterval is how often a replay polls the store to see whether its messages have run.
 const pollInterval = 250 * time.Millisecond
 
-// waitForRuns polls the records of replayed messages until their runs end or Change.Wait is over, and reports the
-// result for each key. It returns whether any run has ended.
+// waitForRuns polls the records of replayed messages until their handlers have finished or Change.Wait is over, and
+// passes each key's result to finish. It reports whether any handler has finished.
 func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
@@ -53,7 +53,7 @@ func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, fi
 
 var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
 
-// pollRun reads the record of a replayed key, updates the key's result, and reports whether the run has ended.
+// pollRun reads the record of a replayed key, sets s.Err from it, and reports whether the handler has finished.
 func (a *Admin) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 	r, err := a.record(ctx, s.Entry.Key)
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
@@ -73,8 +73,8 @@ func (a *Admin) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 	return !errors.Is(s.Err, ErrNotRun)
 }
 
-// failedSince reports whether a consumer has saved an error class for the key since its message was replayed. A
-// failed transaction rolls its record back, so the error class is the only trace.
+// failedSince reports whether a consumer has saved a handler error in the key's metadata since the replay. A failed
+// transaction rolls the record back, so that metadata is the only trace of the failure.
 func (a *Admin) failedSince(ctx context.Context, s *keyChange) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

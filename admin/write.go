@@ -70,7 +70,7 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 	return nil
 }
 
-// lease is the lease of the claims that an Admin takes itself. It is longer than the change of one key can take.
+// lease is how long an Admin's own claims last. It exceeds the time limit for changing one key.
 const lease = callTimeout + 10*time.Second
 
 // lock stops other operators from changing a key at the same time, by claiming a separate lock record.
@@ -155,8 +155,8 @@ func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 	return nil
 }
 
-// restore makes a key done or dead again after its change failed half way. No done record is lost that way, and
-// repeating the command finds the key again. It returns the cause with advice for the operator.
+// restore sets a key back to done or dead after a forget or replay failed half way, so that the operator can repeat
+// the command. It returns cause with that advice added.
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
 	defer cancel()
@@ -199,9 +199,8 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 	return nil
 }
 
-// reopen sets a key to retrying and records which message is replayed, so that the key is listed as stuck if that
-// message gets lost. A key that is not done is claimed instead of deleted, because a claim cannot undo a success
-// that happened in the meantime.
+// reopen sets a key to retrying before its message is resent, so that dedupctl stuck lists the key if the message
+// gets lost. It claims a dead or retrying key where it can: deleting might erase a success that has just happened.
 func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 	e, retention := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
 	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {

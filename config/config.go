@@ -106,7 +106,7 @@ type Policy struct {
 	BusyWait         time.Duration `yaml:"busy_wait"` // 0: off; in a topic, -1 turns off that of the defaults
 }
 
-// off is the value of a topic's MaxAttempts or BusyWait that turns off the setting of the defaults.
+// off in a topic's MaxAttempts or BusyWait disables that feature. Zero would inherit the value from "defaults".
 const off = -1
 
 // Topic is one subscription.

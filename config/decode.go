@@ -52,8 +52,8 @@ func decode(tree map[string]any, c *Config, r *report) error {
 	return reportMismatches(err, r)
 }
 
-// zeroWords lists, by key, the words that set the key to zero or turn it off. Other duration keys refuse zero,
-// because zero would be read as "not set".
+// zeroWords lists, by configuration key, the values such as "off" that set the key to zero. Other duration keys
+// refuse zero, because zero would be read as "not set".
 var zeroWords = map[string][]string{
 	"linger":               {"off", "0", "0s", "0ms", "0us"},
 	"defaults.busy_wait":   {"off", "0", "0s", "0ms", "0us"},
@@ -61,12 +61,12 @@ var zeroWords = map[string][]string{
 	"kafka.sasl.mechanism": {"none"},
 }
 
-// zero is a marker that the decoder turns into the zero value of the key's type.
+// zero stands in for a value such as "off" until the decoder replaces it by the zero value of the field's type.
 type zero struct{}
 
 func meansZero(path string, raw any) bool { return slices.Contains(zeroWords[path], fmt.Sprint(raw)) }
 
-// reportMismatches reports each wrong value in the decoder's error as a problem. It returns the remaining errors,
+// reportMismatches adds each value of the wrong type in the decoder's error to r. It returns the remaining errors,
 // which are not the file's fault.
 func reportMismatches(err error, r *report) error {
 	if place, ok := err.(*mapstructure.DecodeError); ok {
@@ -94,7 +94,7 @@ type mismatch struct{ value, want string }
 
 func (m *mismatch) Error() string { return m.value + ": " + m.want }
 
-// secretLine matches a value that has swallowed a following password line through wrong indentation or quotes.
+// secretLine matches a value that includes the next line's password because of wrong indentation or quotes.
 var secretLine = regexp.MustCompile(`\s"?(password|secret_key|dsn)"?\s*[:=]`)
 
 // convert is the decoder's hook: it turns a value of the file or the environment into exactly the type of its key,

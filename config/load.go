@@ -51,7 +51,7 @@ func LoadStore(file string) (Store, error) {
 }
 
 // readConfig decodes the file and the environment without validating the result. The function part selects the
-// sections of the file to decode. Values that cannot be decoded are problems in the returned report.
+// sections of the file to decode. The returned report lists the values that could not be decoded.
 func readConfig(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
 	unreadable := func(err error) (Config, *report, error) {
 		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
@@ -154,8 +154,7 @@ func isSet(tree map[string]any, path string) bool {
 // maxSecret is the size limit of a file that holds a secret, in bytes.
 const maxSecret = 64 << 10
 
-// readSecrets reads every secret whose …_file key is set and makes the paths of
-// all …_file keys relative to dir.
+// readSecrets loads the secrets named by keys such as password_file. Relative paths are resolved against dir.
 func readSecrets(section reflect.Value, path, dir string, r *report) {
 	for i := range section.NumField() {
 		field, info := section.Field(i), section.Type().Field(i)
@@ -201,7 +200,7 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 var foreignVariable = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|KEY|MESSAGE_ID|` +
 	`RECONSUME_TIMES|ATTEMPT)$|_SERVICE_HOST$|_SERVICE_PORT(_|$)|_PORT$|_PORT_[0-9]`)
 
-// behindName matches a value that was written into the name of its variable, as in NAME:secret.
+// behindName matches the ":secret" in a mistyped variable name such as NAME:secret, so that warnings can hide it.
 var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 
 // warnOfUnknownVariables warns of DEDUP_ environment variables that match no configuration key.

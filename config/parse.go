@@ -81,7 +81,7 @@ func topSection(tree any, err error) (map[string]any, error) {
 
 var quoted = regexp.MustCompile("`[^`]*`|\"[^\"]*\"|'[^']*'")
 
-// oddName matches the name in TOML's errors about repeated keys, if it may hold a secret.
+// oddName matches a key name containing :, = or @ in a TOML error. Such a name may hold a secret and is hidden.
 var oddName = regexp.MustCompile(`(?s)\b(key|table) .*[:=@].* (is already|already|should)`)
 
 // withoutQuotes removes quoted parts of the file from a parser's error, because they may be secrets. For example,

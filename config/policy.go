@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// checkPolicy validates the policy in effect for a topic. The rules are those of package dedup and the
-// listeners; their errors are reported under the keys that set the values.
+// checkPolicy validates a topic's effective lease, retention and other policy values by the rules of package dedup
+// and the listeners. Each error names the configuration key that set the value.
 func (c Config) checkPolicy(path string, t Topic, r *report) {
 	p := c.PolicyOf(t)
 	for _, e := range settings.FieldErrors(p.Validate()) {
@@ -39,7 +39,7 @@ func (c Config) checkPolicy(path string, t Topic, r *report) {
 // redisTries is how often the Redis client sends a command that gets no answer.
 const redisTries = 4
 
-// checkConflicts reports where the policy of a topic does not fit the settings of the RocketMQ consumer.
+// checkConflicts reports policy values, such as a topic's lease, that conflict with the RocketMQ consumer settings.
 func (c Config) checkConflicts(path string, t Topic, r *report) {
 	if !r.valid("rocketmq.consume_message_batch_max_size", "rocketmq.max_reconsume_times", "rocketmq.delay_levels",
 		"rocketmq.consume_timeout") {
@@ -79,7 +79,7 @@ func keyOf[T any](field string) string {
 	return f.Tag.Get("yaml")
 }
 
-// fieldError reports an error about a Go option as a problem of the configuration key.
+// fieldError adds a validation error about a Go option to the report, reworded to name configuration keys.
 func (r *report) fieldError(key string, e *settings.FieldError) {
 	value := shown(e.Value)
 	if d, ok := e.Value.(time.Duration); ok {
@@ -88,7 +88,7 @@ func (r *report) fieldError(key string, e *settings.FieldError) {
 	r.wrong(key, value, "%s", inKeys.Replace(e.Text))
 }
 
-// inKeys replaces the names of Go options in an error text by configuration keys, and shortens durations.
+// inKeys rewrites an error text for the configuration file: MaxAttempts becomes max_attempts, 10m0s becomes 10m.
 var inKeys = strings.NewReplacer(
 	"MaxReconsumeTimes", "rocketmq.max_reconsume_times", "ConsumeTimeout", "rocketmq.consume_timeout",
 	"BatchSize", "rocketmq.consume_message_batch_max_size", "Retries", "kafka.retries",

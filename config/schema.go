@@ -109,7 +109,7 @@ func (n *node) knownKeys(section map[string]any, path string, r *report) any {
 	return clean
 }
 
-// hasSecret matches a key and its value that were read as one name.
+// hasSecret matches a key name that may contain a secret, as when password:SECRET lacks the space after the colon.
 var hasSecret = regexp.MustCompile(`[:=@ ]`)
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)

@@ -198,13 +198,13 @@ func areTags(text string) bool {
 	})
 }
 
-// keyProblem removes the quoted expression from an error of package key, because the problem already shows it.
+// keyProblem returns the text of a key.Parse error without the quoted expression, which the caller prints itself.
 func keyProblem(err error) string {
 	_, problem, _ := strings.Cut(err.Error(), `": `)
 	return problem
 }
 
-// check reports a mode or an on_store_down that is not one of the known words.
+// check reports an invalid value of the settings "mode" and "on_store_down".
 func (p Policy) check(path string, r *report) {
 	if p.Mode != "" {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())

@@ -4,8 +4,8 @@ import (
 	"fmt"
 )
 
-// checkKey warns of a topic whose key setting misses some duplicates. If records are shared with the Java library,
-// the key must be set explicitly: Java's default key loses messages, and Java cannot compute our default.
+// checkKey warns if a topic's "key" setting would miss duplicates or skip distinct messages. With records shared
+// with the Java library the setting is required: Java's default can lose messages, and Java cannot compute ours.
 func (c Config) checkKey(field string, t Topic, r *report) {
 	const fits = "want the key that the Java consumers use, such as keys; message_id, their default, " +
 		"only if no Java producer sends batches"

@@ -55,7 +55,7 @@ var (
 	errStale    = errors.New("nothing was changed, because these keys have changed since you looked: look again")
 )
 
-// change is the data of the confirmation page and of the result page of a change.
+// change is the data of the pages that confirm an action on keys, such as a replay, and show its result.
 type change struct {
 	Action      admin.Action
 	Count, Made int
@@ -91,8 +91,8 @@ func (c *console) confirm(ctx context.Context, v *view) error {
 	return err
 }
 
-// change applies a confirmed change. It refuses the form if the records differ from those that the visitor
-// confirmed, which also catches a form that is submitted twice.
+// change applies an action, such as a replay, that the visitor has confirmed. It refuses if the records have changed
+// since the confirmation page was shown, which also catches a form that is submitted twice.
 func (c *console) change(ctx context.Context, v *view) error {
 	entries, err := c.choose(ctx, v)
 	if err != nil {

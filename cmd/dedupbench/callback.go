@@ -14,11 +14,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// callbackFactory wraps a handler in a candidate's deduplication, for the consumer group of a workload.
+// callbackFactory builds a consumer's callback: the handler wrapped in the deduplication being benchmarked.
 type callbackFactory func(s workload, handle listener.Handler) (listener.Callback, error)
 
-// newCallbackFactory connects a built-in candidate to its store. The warm-up and the measured run share the
-// connections.
+// newCallbackFactory connects to the store once, and returns a factory whose callbacks share those connections: one
+// callback for the warm-up and one for the measured run.
 func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (callbackFactory, error) {
 	rows, err := openOrders(ctx, s, calls)
 	if err != nil {

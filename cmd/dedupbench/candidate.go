@@ -19,7 +19,7 @@ type candidate struct {
 	Invalid       bool
 }
 
-// report is the JSON line that a candidate may print last. docs/benchmarks.md describes the fields.
+// report is the JSON result that a benchmarked consumer may print as its last line. See docs/benchmarks.md.
 type report struct {
 	Messages int     `json:"messages"`
 	Lost     int     `json:"lost"`
@@ -33,7 +33,7 @@ type report struct {
 	Trips    int     `json:"trips"`
 }
 
-// start runs the candidate's process until it exits, and returns its report and its CPU time.
+// start runs a benchmarked consumer as a child process until it exits, and returns its result and CPU time.
 func (c *candidate) start(ctx context.Context, env []string) (r report, cpu time.Duration, err error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -35,7 +35,6 @@ func consume(ctx context.Context, args []string, out, log io.Writer) int {
 	return 0
 }
 
-// bench holds the state of a running benchmark.
 type bench struct {
 	settings
 	temp    string // the temporary folder of the candidates' processes
@@ -43,7 +42,7 @@ type bench struct {
 	log     io.Writer
 }
 
-// measure fills a topic, has all candidates consume it, and prints the table.
+// measure fills a topic, has each consumer under comparison read all of it, and prints the table of results.
 func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	temp, err := os.MkdirTemp("", "dedupbench-")
 	if err != nil {
@@ -82,8 +81,8 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	return err
 }
 
-// runRounds runs every candidate once in each round. Each round starts with a different candidate, so that noise
-// on the machine affects all alike. A candidate with an invalid run is left out of later rounds.
+// runRounds runs every benchmarked consumer once per round, starting each round with a different one so that machine
+// noise affects all alike. A consumer whose run fails is left out of later rounds.
 func runRounds(candidates []*candidate, reps int, run func(*candidate)) {
 	for rep := range reps {
 		for i := range candidates {
@@ -94,8 +93,8 @@ func runRounds(candidates []*candidate, reps int, run func(*candidate)) {
 	}
 }
 
-// runOnce has a candidate consume the topic with a new consumer group and no records, and saves the measurements.
-// It returns an error if the run is invalid.
+// runOnce has one benchmarked consumer read the topic with a new group and no records, and saves the measurements.
+// It returns an error if the consumer fails, loses messages or runs an unexpected number of duplicates.
 func (b *bench) runOnce(ctx context.Context, c *candidate) error {
 	s, id := b.workload, store.NewOwner().String()
 	s.Candidate, s.Group, s.Table = c.Name, "dedupbench-"+id, "dedupbench_"+id

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// settings holds the flags of the subcommand "consume". The embedded workload is the same for all candidates.
+// settings holds the flags of "dedupbench consume". The embedded workload is the same for all compared consumers.
 type settings struct {
 	workload
 	Size, Reps        int
@@ -83,7 +83,6 @@ func parse(args []string, log io.Writer) (settings, error) {
 	return s, errors.Join(s.problems(f.Args())...)
 }
 
-// help prints the usage text.
 func help(f *flag.FlagSet) {
 	fmt.Fprintln(f.Output(), "usage: dedupbench consume [flags]")
 	f.PrintDefaults()
@@ -99,7 +98,7 @@ func (s *settings) add(text string) error {
 	return nil
 }
 
-// has reports whether the built-in candidate with this name takes part.
+// has reports whether the built-in consumer with this name, such as "plain", is among those to benchmark.
 func (s *settings) has(name string) bool {
 	return slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return c.Command == "" && c.Name == name })
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// orders is the business table into which the handler inserts a row when -tx is set. The table has no unique index
-// on the order. The zero value inserts nothing.
+// orders is the business table into which the handler inserts a row when -tx is set. It has no unique index on the
+// order, so it does not reject duplicates. The zero value inserts nothing.
 type orders struct {
 	db     *sql.DB
 	insert string

@@ -101,7 +101,7 @@ func (t *recorder) acknowledge(msgs []*primitive.MessageExt) {
 	}
 }
 
-// handle is the handler that every candidate calls. It counts the run, simulates the work and never fails.
+// handle is the benchmark's handler. It counts calls per key to detect duplicates and losses, and simulates work.
 func (t *recorder) handle(ctx context.Context, m *primitive.MessageExt) error {
 	_, key := parseBody(m.Body)
 	t.runs[key].Add(1)
@@ -111,7 +111,7 @@ func (t *recorder) handle(ctx context.Context, m *primitive.MessageExt) error {
 	return nil
 }
 
-// report returns the results of a finished run.
+// report returns the measurements after the last message is acknowledged.
 func (t *recorder) report() report {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-// openStore opens the store of the candidates "ours" and "layered" with the recommended settings.
+// openStore opens this library's store for the benchmark, with the recommended settings.
 func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store, error) {
 	switch s.Store {
 	case inRedis:

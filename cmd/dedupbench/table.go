@@ -57,7 +57,7 @@ func (s *settings) table(out io.Writer) {
 		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
 }
 
-// describeLoad returns the table cell that shows the handler's duration, the message rate and the linger time.
+// describeLoad returns the table cell for the handler's duration, the message rate and the -claim-delay flag.
 func (s *settings) describeLoad() string {
 	text := "no-op"
 	if s.Work > 0 {
@@ -88,8 +88,8 @@ func (c *candidate) column(n int) (values []float64) {
 	return values
 }
 
-// row returns the table cells with a candidate's medians. Each run's speed is divided by the speed of "plain" in
-// the same round, which saw the same noise.
+// row returns a consumer's medians as table cells. plain holds each round's speed without deduplication; the
+// relative speed is computed round by round, so that machine noise cancels out.
 func (c *candidate) row(plain []float64) []string {
 	cells := slices.Repeat([]string{"–"}, len(titles))
 	if c.Invalid {

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
-// queues is the number of queues that get messages.
+// queues is the number of queues of the benchmark topic that get messages.
 const queues = 8
 
 // headerSize is the length of the body prefix that holds the message number and the key number.

@@ -17,8 +17,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// workerCommand is the hidden subcommand that runs one built-in candidate in a child process. Its name must not
-// change, because -against passes it to builds of older revisions.
+// workerCommand is the hidden subcommand that runs one built-in consumer in a child process. Its name must not
+// change, because the flag -against passes it to dedupbench binaries built from older git revisions.
 const workerCommand = "contend"
 
 // runWorker consumes the workload described by the environment variables and prints a JSON report. It leaves

@@ -21,8 +21,8 @@ type workload struct {
 	Candidate, Profile       string
 }
 
-// variables binds each field to a flag that is named like its environment variable. The flags do the parsing and
-// formatting. Builds of other revisions and users' programs read the variables too, so never rename one.
+// variables maps each DEDUPBENCH_ environment variable to a field, using a FlagSet only to parse and format the
+// values. Never rename a variable: older builds and users' own benchmark programs read them too.
 func (s *workload) variables() *flag.FlagSet {
 	f := flag.NewFlagSet("", flag.ContinueOnError)
 	for name, field := range map[string]*string{

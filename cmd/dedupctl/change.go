@@ -154,7 +154,7 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 	})
 }
 
-// outcomes counts the results of a change, for its summary line.
+// outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
 type outcomes struct{ total, fine, stillCached, failed, notRun int }
 
 func (n *outcomes) count(r admin.Result) {

@@ -24,7 +24,7 @@ type message struct {
 	body  []byte
 }
 
-// handle runs the command for one message.
+// handle runs the --exec command for one message, and turns its exit code into the handler's result.
 func (c *command) handle(ctx context.Context, m message) error {
 	claim, _ := dedup.FromContext(ctx)
 	state, stopCause, err := c.run(ctx, append(c.env, messageEnv(claim, m)...), m.body)
@@ -47,8 +47,8 @@ func exitError(state *os.ProcessState) error {
 	return fmt.Errorf("command: %s", state)
 }
 
-// errorAfterStop interprets the exit code of a command that got SIGTERM. Only 199 means done: a 0 may come from a
-// shell trap and a 65 from a killed child, so neither shows whether the work happened.
+// errorAfterStop returns the handler's result for a command that got SIGTERM. Only exit code 199 counts as success.
+// The usual 0 (done) may come from a shell trap and 65 (dead letter) from a killed child, so both are retried.
 func errorAfterStop(state *os.ProcessState, stopCause error) error {
 	switch state.ExitCode() {
 	case exitDoneAfterStop:

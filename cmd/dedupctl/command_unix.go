@@ -18,9 +18,9 @@ import (
 
 const shell = "/bin/sh"
 
-// prelude is shell code that runs before the user's command line. It first sends the session ID to the watchdog. Its
-// trap makes the shell, on SIGTERM, wait for the running program, pass on an exit code of 199, and start no further
-// program.
+// prelude is shell code that runs before the --exec command. It sends its session ID to the watchdog, the process
+// that kills the command if dedupctl dies. On SIGTERM the shell waits for the running program and then exits: with
+// 199 ("done despite SIGTERM") if the program did, otherwise with 143.
 const prelude = `echo $$ >&3; exec 3>&-; trap '[ $? = 199 ] && exit 199; exit 143' TERM; `
 
 // errAllStopped explains why a command's exit code is ignored when SIGTERM was sent to all processes at once.
@@ -45,8 +45,8 @@ func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
 	return &command{line: line, grace: grace, stdout: t.stdout, stderr: t.stderr, env: inheritedEnv(t.env)}, nil
 }
 
-// run runs the command once and kills any processes that it leaves behind. stopCause is the reason why the command
-// got SIGTERM, or nil. err is set only if the command could not start, and is a [dedup.NotStarted].
+// run runs the command once and kills any processes that it leaves behind. stopCause says why the command got
+// SIGTERM, and is nil if it got none. err, a [dedup.NotStarted], is set only if the command could not start.
 func (c *command) run(
 	ctx context.Context, env []string, body []byte,
 ) (state *os.ProcessState, stopCause, err error) {
@@ -110,8 +110,8 @@ func (c *command) acquireWatchdog() (*watchdog, error) {
 	return newWatchdog()
 }
 
-// releaseWatchdog returns a watchdog to the idle pool. It reports whether a stop signal may have been sent to all
-// processes while the command ran.
+// releaseWatchdog keeps a finished command's watchdog process for reuse. It reports whether the watchdog got a stop
+// signal or died, in which case the command was probably signalled too.
 func (c *command) releaseWatchdog(w *watchdog) bool {
 	signalled, err := w.end()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// recordTime is how long dedupctl waits, at a stop, for the result of a killed command to reach the store.
+// recordTime is how long dedupctl waits at shutdown for the result of a killed command to reach the store.
 const recordTime = 5 * time.Second
 
 const defaultGrace = 5 * time.Second
@@ -99,7 +99,7 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	return grace, nil
 }
 
-// serve opens the store and consumes until ctx ends, then drains.
+// serve opens the store and consumes until ctx ends, then waits for the running commands.
 func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err error) {
 	records, closeRecords, err := open.Store(ctx, c)
 	if err != nil {
@@ -129,8 +129,8 @@ type anyListener interface {
 	Stats() dedup.Stats
 }
 
-// runListener calls run, and logs when the listener starts, drains and stops. If the drain runs out of time, it
-// waits until the killed commands have released their claims, so that other consumers can take over at once.
+// runListener calls run, and logs when consuming starts and stops. If commands had to be killed at shutdown, it
+// waits until their claims are released, so that other consumers can take over at once.
 func (t *tool) runListener(
 	ctx context.Context, c config.Config, l anyListener, counts *counter, grace time.Duration, run func() error,
 ) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// counter counts the outcomes of deliveries for the summary line, and the commands whose result is not recorded yet.
+// counter counts delivery outcomes for the final log line, and running commands so that shutdown can wait for them.
 type counter struct {
 	began time.Time // when the consumer had started
 
@@ -23,7 +23,7 @@ func newCounter() *counter {
 	return &counter{outcomes: map[dedup.Outcome]int{}, ended: make(chan struct{})}
 }
 
-// begin counts a command that has started.
+// begin notes that an --exec command has started, so that wait blocks until its result is in the store.
 func (c *counter) begin() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -42,7 +42,7 @@ func (c *counter) Observe(_ context.Context, e dedup.Event) {
 	}
 }
 
-// wait returns when the result of every started command is recorded, or when ctx ends.
+// wait returns when the results of all started --exec commands are in the store, or when ctx ends.
 func (c *counter) wait(ctx context.Context) {
 	for {
 		c.mu.Lock()

@@ -20,7 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// serveKafka consumes from Kafka until ctx ends, then drains.
+// serveKafka consumes from Kafka until ctx ends, then waits for the running commands.
 func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.Store, cmd *command) error {
 	counts := newCounter()
 	l, kafka, err := kafkaConsumer(c, records, t.guardOptions(counts), func(ctx context.Context, r *kgo.Record) error {
@@ -59,7 +59,7 @@ func kafkaClient(c config.Config) (*kgo.Client, error) {
 	return kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
 }
 
-// openKafka creates the Kafka administration client that replay and doctor use. records may be nil.
+// openKafka creates the Kafka admin client for dedupctl replay and dedupctl doctor. The store may be nil.
 func (op *operator) openKafka(records store.Store) error {
 	if records == nil {
 		records = struct{ store.Store }{} // the listener then only computes keys
@@ -108,8 +108,8 @@ func (t *tool) sendKafka(ctx context.Context, c config.Config, fl produceFlags) 
 	})
 }
 
-// record builds a Kafka test record. The business key becomes the record's key, and also a header if the topic's key
-// setting names one.
+// record builds a Kafka test record. The business key becomes the record's key, and also the header NAME if the
+// topic is configured with "key: property:NAME".
 func (fl produceFlags) record(c config.Config, key string) (*kgo.Record, error) {
 	body, err := fl.bodyFor(key)
 	r := &kgo.Record{Topic: fl.topic, Key: []byte(key), Value: body}

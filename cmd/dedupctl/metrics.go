@@ -29,7 +29,7 @@ func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string
 	return stop, nil
 }
 
-// guardOptions returns the engine options of a consumer: the logger, and observers for the summary and the metrics.
+// guardOptions returns dedup.Options with the logger, and observers for the final log line and the metrics.
 func (t *tool) guardOptions(counts *counter) dedup.Options {
 	if t.metrics == nil {
 		return dedup.Options{Observer: counts, Logger: t.log}

@@ -20,7 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// operator holds the flags and connections that the on-call commands share, such as get, ls and replay.
+// operator holds the flags and connections of the subcommands that read or change keys, such as get and replay.
 type operator struct {
 	*tool
 	file, application, format string
@@ -43,10 +43,10 @@ const (
 		"and others may share the store"
 )
 
-// operation is the body of an on-call command.
+// operation is the body of a subcommand that reads or changes keys, such as get or replay.
 type operation func(ctx context.Context, op *operator, args []string) error
 
-// operate returns an on-call command that loads the configuration, calls run, and closes the connections.
+// operate returns a subcommand that loads the configuration, calls run, and closes the connections.
 func (t *tool) operate(use, short string, run operation) (*cobra.Command, *operator) {
 	s := &operator{tool: t}
 	c := newVerb(use, short, func(ctx context.Context, args []string) (err error) {
@@ -93,7 +93,7 @@ func (op *operator) load() (err error) {
 	return err
 }
 
-// onlyStore reports whether the file describes only a store on purpose: it has neither topics nor a group.
+// onlyStore reports whether the configuration has neither topics nor a group, and so is meant only to name a store.
 func (op *operator) onlyStore() bool {
 	problems, _ := errors.AsType[config.Problems](op.incomplete)
 	missing := func(field string) bool {
@@ -120,7 +120,7 @@ func (op *operator) consumes(k store.Key) bool {
 	return false
 }
 
-// admin connects to the store and returns an Admin for it. For a replay, call openBroker first.
+// admin connects to the store and returns an Admin for it. The Admin can replay only if openBroker ran before.
 func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 	o := admin.Options{Broker: op.broker, Audit: logger(op.stderr, op.config.Log.Format, slog.LevelInfo)}
 	if op.application != everyApplication {
@@ -157,7 +157,7 @@ func (op *operator) auditFlag(c *cobra.Command) {
 	c.Flags().StringVar(&op.auditFile, "audit", "", "append the audit lines to `FILE`, as JSON (default: standard error)")
 }
 
-// longestRetention returns the longest retention of all topics, which is the default for mark-done.
+// longestRetention returns the longest retention of all topics. By default, mark-done keeps its record that long.
 func (op *operator) longestRetention() (retention time.Duration) {
 	for _, t := range op.config.Topics {
 		retention = max(retention, op.config.PolicyOf(t).Retention)

@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 )
 
-// placeholder is replaced by the message's key in --body.
+// placeholder is the text in --body that is replaced by each message's business key.
 const placeholder = "{key}"
 
 // produceFlags are the flags of "dedupctl produce".
@@ -121,7 +121,7 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 	})
 }
 
-// sendAll calls one for each message and each duplicate to send. It prints how many were sent, also after an error.
+// sendAll sends the test messages and their duplicates through one, and prints the counts, even after an error.
 func (t *tool) sendAll(fl produceFlags, one func(key string) error) (err error) {
 	distinct, resent := 0, 0
 	defer func() { fmt.Fprintf(t.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
@@ -149,8 +149,8 @@ func (fl produceFlags) keyOf(i int) string {
 	return fmt.Sprintf("%s-%d", fl.key, i)
 }
 
-// message builds a RocketMQ test message. The business key goes into KEYS, and also into a property if the topic's
-// key setting names one.
+// message builds a RocketMQ test message. The business key goes into KEYS, and also into the property NAME if the
+// topic is configured with "key: property:NAME".
 func (fl produceFlags) message(c config.Config, key string) (*primitive.Message, error) {
 	body, err := fl.bodyFor(key)
 	if err != nil {
@@ -177,7 +177,7 @@ func (fl produceFlags) bodyFor(key string) ([]byte, error) {
 	return json.Marshal(map[string]string{"key": key})
 }
 
-// keyExpression returns the configured key setting of a topic, or "" if it has none.
+// keyExpression returns where a topic's business key is configured to be, such as "json:order.no", or "" if unset.
 func keyExpression(c config.Config, topic string) string {
 	for _, t := range c.Topics {
 		if t.Name == topic {
@@ -197,7 +197,7 @@ func unknownTopicWarning(c config.Config, topic string) string {
 		topic, strings.Join(names, ", "))
 }
 
-// warnOfMissingKey logs the error from computing a test message's key, if the topic expects a business key.
+// warnOfMissingKey logs err, the reason why a test message has no business key, if its topic needs one.
 func (t *tool) warnOfMissingKey(c config.Config, topic string, err error) {
 	if err != nil && isBusinessKey(keyExpression(c, topic)) {
 		t.log.Warn("dedupctl: " + err.Error() + "; see --body")

@@ -35,7 +35,7 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	complete(c, "status", admin.Statuses()...)
 }
 
-// key returns the single key that the argument or the flags name, or the zero key if the flags select by search.
+// key returns the one key that the argument or the flags spell out, or the zero key if the flags are only filters.
 func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 	switch {
 	case len(args) > 0 && *ks != keySelector{}:

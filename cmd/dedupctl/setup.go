@@ -63,7 +63,7 @@ func checkConsumer(c config.Config) error {
 	return nil
 }
 
-// inKeys replaces the names of the Kafka listener's options in an error text by configuration keys.
+// inKeys rewrites Go option names in an error text as configuration keys: Options.RetryTopic as kafka.retry_topic.
 var inKeys = strings.NewReplacer("kafkalistener: ", "", "Options.RetryTopic", "kafka.retry_topic",
 	"Options.DeadLetterTopic", "kafka.dead_letter_topic", "DeadLetterTopic", "kafka.dead_letter_topic")
 
@@ -94,7 +94,7 @@ func logger(w io.Writer, format string, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, o))
 }
 
-// checkPushConsumer makes the RocketMQ listener and client of c and subscribes them, without contacting a server.
+// checkPushConsumer builds the RocketMQ listener and client, without connecting, to see if they accept the settings.
 func checkPushConsumer(c config.Config, records store.Store, guard dedup.Options) error {
 	l, err := open.Listener(c, records, open.Options{Guard: guard})
 	if err != nil {

@@ -84,7 +84,7 @@ func (fl testKeyFlags) key(c config.Config, body []byte) (store.Key, error) {
 	return keyOf(c, fl.topic, m)
 }
 
-// isBusinessKey reports whether a key setting reads a business key, as opposed to the message ID.
+// isBusinessKey reports whether a topic's "key" setting selects a business key rather than the message ID.
 func isBusinessKey(expression string) bool {
 	return expression != "" && expression != "default" && expression != "message_id"
 }

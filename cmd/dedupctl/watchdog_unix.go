@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// watchdogScript is the shell program of a watchdog. It reads a command's session ID, and "end" when the command has
-// exited. It answers "end" with 1 if it got a stop signal in between, which means that the signal went to all
-// processes, as with systemd. If its input closes because dedupctl died, it kills the session.
+// watchdogScript is the shell program that kills a command's session if dedupctl dies, which closes the script's
+// input. It reads the session ID, then "end" when the command has exited. It answers 1 if it got a stop signal in
+// between (as when systemd signals all processes of the service), otherwise 0.
 const watchdogScript = `signalled=0 groups=
 trap "signalled=1 woken=1" HUP INT QUIT TERM
 trap "" ALRM PIPE USR1 USR2

@@ -51,7 +51,7 @@ func PushConsumer(c config.Config, l *listener.DedupConcurrentListener) (rocketm
 	return p, nil
 }
 
-// forRocketMQ refuses a configuration that is wrong or for another broker.
+// forRocketMQ returns an error if the configuration is invalid or is for Kafka.
 func forRocketMQ(c config.Config) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -62,7 +62,7 @@ func forRocketMQ(c config.Config) error {
 	return nil
 }
 
-// consumerOptions returns the client options of c that the listener does not know.
+// consumerOptions returns the RocketMQ client options that the listener does not set, such as the credentials.
 func consumerOptions(c config.Config) []consumer.Option {
 	m := c.RocketMQ
 	from := consumer.ConsumeFromLastOffset

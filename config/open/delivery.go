@@ -22,7 +22,7 @@ func Delivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) 
 	return l.Delivery(m)
 }
 
-// noStore replaces the configured store in a listener that only computes keys.
+// noStore is a placeholder store for a listener that only computes the keys of messages and never consumes.
 type noStore struct {
 	store.Store // nil: computing keys never calls the store
 	config      config.Store

@@ -35,8 +35,8 @@ func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
 	return all
 }
 
-// startFindings turns the error of a store's start-up checks into findings: one problem for each joined error, or
-// one "ok" if there is no error.
+// startFindings turns the error of a store's start-up checks into lines for dedupctl doctor: one problem for each
+// joined error, or one "ok" if there is no error.
 func startFindings(server string, err error) (all []admin.Finding) {
 	if err == nil {
 		return []admin.Finding{diag.Found(server, "passes the checks that a consumer makes at its start")}

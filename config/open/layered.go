@@ -72,8 +72,8 @@ func openCache(ctx context.Context, c config.Store) (store.Store, func() error, 
 	return s, client.Close, nil
 }
 
-// layeredRecords opens a layered store for a tool: reads go to the database, and forgetting a key also removes it
-// from the Redis cache.
+// layeredRecords opens a layered store for tools such as dedupctl: reads go to the database, and forgetting a key
+// also removes it from the Redis cache.
 func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() error, error) {
 	layers := c.Layered
 	c.Type = layers.Index
@@ -96,7 +96,7 @@ func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() er
 	return s, closeBoth, nil
 }
 
-// behindMemory is the database of a layered store whose cache is in the consumers' memory, out of a tool's reach.
+// behindMemory wraps the database for tools such as dedupctl, which cannot clear the consumers' in-memory caches.
 type behindMemory struct {
 	layeredstore.Index
 	retention time.Duration

@@ -45,8 +45,8 @@ func NewTracer(p trace.TracerProvider, system, group string) (*Tracer, error) {
 	}}, nil
 }
 
-// running is the context key for the span of a running handler. It includes the message's key, because a handler may
-// deliver other messages with the same context.
+// running is the context key for the span of a running handler. It includes the business key, because a handler may
+// process other messages with the same context, and their spans must stay apart.
 type running struct {
 	tracer *Tracer
 	key    store.Key

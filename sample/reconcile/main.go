@@ -30,7 +30,7 @@ import (
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
 const dsn = "root@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=10s&writeTimeout=5s"
 
-// shop stands for the other system.
+// shop stands for your business system, which knows whether an order was saved and can resend its message.
 type shop struct {
 	db       *sql.DB
 	producer rocketmq.Producer
@@ -42,7 +42,7 @@ func (s shop) saveOrder(ctx context.Context, _ *primitive.MessageExt) error {
 	return err
 }
 
-// verify reports whether an interrupted run has saved its order.
+// verify reports whether a handler that was interrupted, for example by a crash, had saved its order.
 func (s shop) verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	var saved bool
 	err := s.db.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM orders WHERE no = ?", k.ID).Scan(&saved)

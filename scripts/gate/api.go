@@ -19,7 +19,7 @@ const (
 	maxNames    = 440
 )
 
-// checkAPI reports if api.txt is out of date, or if the public API has outgrown its limits.
+// checkAPI reports if api.txt is out of date, or if there are too many public packages or exported names.
 func checkAPI(dir string) ([]string, error) {
 	api, err := exportedNames(dir)
 	if err != nil {

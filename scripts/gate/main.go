@@ -23,7 +23,7 @@ type check func(dir string) ([]string, error)
 
 var checks = map[string]check{"api": checkAPI, "links": checkLinks, "pages": checkPages}
 
-// writers regenerate the files that the check of the same name compares with the code.
+// writers maps a check's name to the function that regenerates its files, such as api.txt, for the flag -write.
 var writers = map[string]func(dir string) error{"api": writeAPI, "pages": writeSettings}
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }

@@ -18,7 +18,7 @@ const (
 	settingsTwin = "docs/configuration.zh.md"
 )
 
-// words has the Chinese for those entries of the column "default" that are descriptions and not literal values.
+// words translates descriptions such as "required" in the "default" column of the settings table into Chinese.
 var words = map[string]string{
 	"required": "必填", "none": "无", "all": "全部", "off": "关闭", "the group": "消费者组名", "asked for": "自动查询",
 	"unique": "自动生成", "the client's": "客户端的默认值", "the system's": "系统自带", "from addrs": "取自 addrs",

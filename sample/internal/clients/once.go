@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// once runs the work unless the order is done, and retries until it succeeds or ctx ends. Commit the offset when
-// once returns nil.
+// once runs work unless the order was already processed, and retries until it succeeds or ctx ends. Commit the Kafka
+// offset when once returns nil.
 func once(ctx context.Context, guard *dedup.Guard, order string, work func(context.Context) error) error {
 	key := store.Key{Application: "billing", Topic: "orders", ID: order}
 	for {
