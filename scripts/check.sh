@@ -23,7 +23,7 @@ step() {
 # absent PATTERN [GREP-OPTION...] prints the lines of the repository that match, and fails if there are any.
 absent() {
   local code=0
-  grep -rnIE --exclude=.git --exclude-dir={.git,.services,bin} "${@:2}" -- "$1" . || code=$?
+  grep -rnIE "${@:2}" --exclude=.git --exclude-dir={.git,.services,bin} -- "$1" . || code=$?
   [ $code = 1 ]
 }
 

@@ -81,6 +81,7 @@ func (p *process) signal(t testing.TB, send func(*os.Process) error) {
 	t.Helper()
 	if p == nil {
 		t.Fatal("testserver: the server does not run")
+		return
 	}
 	if err := send(p.cmd.Process); err != nil {
 		t.Fatalf("testserver: signal: %v", err)
