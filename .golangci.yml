@@ -1,6 +1,9 @@
 # "make lint" runs golangci-lint with this file, in the version that scripts/tool.sh pins.
 version: "2"
 
+run:
+  allow-parallel-runners: true
+
 linters:
   default: none
   enable: [depguard, gocritic, govet, lll, revive, staticcheck, unused]

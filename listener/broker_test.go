@@ -33,7 +33,9 @@ func (discardLogger) Printf(context.Context, string, ...any) {}
 func TestMain(m *testing.M) {
 	redis.SetLogger(discardLogger{})
 	_ = mysql.SetLogger(new(mysql.NopLogger)) // which it takes
-	rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
+	if os.Getenv(keepClientLogger) == "" {
+		rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
+	}
 	if task := os.Getenv(hangingConsumerEnv); task != "" {
 		runChild(task, deployment.joinAndHang)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -13,15 +12,15 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // ConsumerOptions returns the options for rocketmq.NewPushConsumer. Group, namespace, batch size, retries and
 // timeout are those of l, and the instance name is unique. Add your own options, such as credentials, in more;
-// nameServers may be nil if more has a resolver.
+// nameServers are host:port, and may be nil if more has a resolver.
 //
 // Unlike a consumer without these options, this one skips no message in silence:
 //
@@ -39,12 +38,10 @@ import (
 // You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
 // options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
 //
-// Unless ROCKETMQ_GO_LOG_LEVEL is set, the client's log is limited to errors, for the whole process. For more, call
-// rlog.SetLogLevel afterwards, or use [LogTo].
+// If the client still has its built-in logger and ROCKETMQ_GO_LOG_LEVEL is not set, its log is limited to errors, for
+// the whole process. For more, call rlog.SetLogLevel afterwards, or use [LogTo].
 func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
-	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") == "" {
-		rlog.SetLogLevel("error")
-	}
+	quietBuiltInLogger()
 	o := &l.options
 	options := []consumer.Option{
 		consumer.WithGroupName(l.group),
@@ -54,7 +51,7 @@ func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...
 		consumer.WithConsumeTimeout(o.ConsumeTimeout),
 		// The client's default is the process id, which is the same in all containers of a host network.
 		consumer.WithInstance("dedup-consumer-" + store.NewOwner().String()[:16]),
-		consumer.WithNameServer(nameServers),
+		consumer.WithNsResolver(resolver.New(nameServers)),
 	}
 	return slices.Concat(options, more, []consumer.Option{afterAllOptions(l.attach)})
 }

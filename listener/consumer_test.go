@@ -168,7 +168,7 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 				t.Fatal(err)
 			}
 			first := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
-			c := newPushConsumer(t, append(l.ConsumerOptions([]string{broker.NameServer()}), first)...)
+			c := newPushConsumer(t, append(l.ConsumerOptions([]string{strings.Replace(broker.NameServer(), "127.0.0.1", "localhost", 1)}), first)...)
 			if err := c.Subscribe("orders", listener.Tags("已支付"), l.Each(succeed)); err != nil {
 				t.Fatal(err)
 			}

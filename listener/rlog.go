@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"os"
 	"reflect"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
+	_ "unsafe" // for go:linkname
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
@@ -22,6 +24,19 @@ import (
 // levelFatal is the level of the client's fatal messages. The client's own logger ends the
 // process after one; this one only logs it.
 const levelFatal = slog.LevelError + 4
+
+// currentLogger is the logger that the RocketMQ client uses. Package rlog has no function that returns it.
+//
+//go:linkname currentLogger github.com/apache/rocketmq-client-go/v2/rlog.rLog
+var currentLogger rlog.Logger
+
+// quietBuiltInLogger limits the client's built-in logger to errors. It leaves the user's own logger alone, because
+// setting the level of that one could silence the whole service.
+func quietBuiltInLogger() {
+	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") == "" && fmt.Sprintf("%T", currentLogger) == "*rlog.defaultLogger" {
+		rlog.SetLogLevel("error")
+	}
+}
 
 // LogTo sends the log of the RocketMQ client to l, or to slog.Default() if l is nil. Call it
 // once, before you make the first consumer, producer or admin: it sets unguarded globals of

@@ -201,3 +201,31 @@ func TestClientLoggerLogsTheRollbackOfAProbeAsDebug(t *testing.T) {
 		t.Errorf("the client's error is logged as %v, want DEBUG", line)
 	}
 }
+
+// strictLogger is a user's logger whose level must not be changed.
+type strictLogger struct{ rlog.Logger }
+
+func (strictLogger) Level(string) { panic("the level of the user's logger was changed") }
+
+// This test runs in a process of its own, because the client's logger is global.
+func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
+	t.Parallel()
+	if os.Getenv(keepClientLogger) == "1" {
+		f := newFixture(t, listener.Options{})
+		f.ConsumerOptions(nil)
+		rlog.Warning("noise", nil)
+		rlog.Error("trouble", nil)
+		rlog.SetLogger(strictLogger{})
+		f.ConsumerOptions(nil)
+		return
+	}
+	self := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	self.Env = append(os.Environ(), keepClientLogger+"=1", "ROCKETMQ_GO_LOG_LEVEL=")
+	out, err := self.CombinedOutput()
+	if err != nil || strings.Contains(string(out), "noise") || !strings.Contains(string(out), "trouble") {
+		t.Errorf("got %v and the output %s, want only the error", err, out)
+	}
+}
+
+// keepClientLogger is the environment variable that keeps TestMain from replacing the client's logger.
+const keepClientLogger = "LISTENER_TEST_KEEP_CLIENT_LOGGER"

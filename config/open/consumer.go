@@ -44,7 +44,7 @@ func PushConsumer(c config.Config, l *listener.DedupConcurrentListener) (rocketm
 	if err := forRocketMQ(c); err != nil {
 		return nil, err
 	}
-	p, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, consumerOptions(c)...)...)
+	p, err := rocketmq.NewPushConsumer(l.ConsumerOptions(c.RocketMQ.NameServers, consumerOptions(c)...)...)
 	if err != nil {
 		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
 	}
@@ -70,7 +70,6 @@ func consumerOptions(c config.Config) []consumer.Option {
 		from = consumer.ConsumeFromFirstOffset
 	}
 	options := []consumer.Option{
-		consumer.WithNsResolver(newNameServers(m.NameServers)),
 		consumer.WithCredentials(credentials(m)),
 		consumer.WithConsumeFromWhere(from),
 		consumer.WithPullBatchSize(int32(m.PullBatchSize)),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -37,7 +38,7 @@ func Broker(c config.Config, s store.Store, o Options) (*rmqadmin.Broker, error)
 	if err != nil {
 		return nil, err
 	}
-	addresses := newNameServers(c.RocketMQ.NameServers).Resolve() // the same IP addresses that consumers use
+	addresses := resolver.New(c.RocketMQ.NameServers).Resolve() // the same IP addresses that consumers use
 	if len(addresses) == 0 {
 		addresses = c.RocketMQ.NameServers
 	}

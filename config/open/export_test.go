@@ -3,7 +3,6 @@ package open
 import (
 	"context"
 	"log/slog"
-	"net"
 )
 
 // What tests look at from outside.
@@ -23,10 +22,3 @@ func RedisLog(l *slog.Logger) interface {
 
 // MySQLLog is what the driver of MySQL logs to.
 func MySQLLog(l *slog.Logger) interface{ Print(v ...any) } { return &mysqlLog{clientLog{log: l}} }
-
-type lookup = func(context.Context, string) ([]net.IPAddr, error)
-
-// Resolver is a resolver of hosts with its own lookup.
-func Resolver(f lookup, hosts ...string) interface{ Resolve() []string } {
-	return &nameServers{hosts: hosts, lookup: f}
-}

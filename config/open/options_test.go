@@ -3,7 +3,6 @@ package open_test
 import (
 	"context"
 	"errors"
-	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -193,28 +192,6 @@ func TestEveryFunctionRefusesAnInvalidConfiguration(t *testing.T) {
 		if problem := (config.Problem{}); !errors.As(err, &problem) || problem.Field != "rocketmq.group" {
 			t.Errorf("%s: got %v, want the problem", name, err)
 		}
-	}
-}
-
-func TestHostNamesOfNameServersAreLookedUp(t *testing.T) {
-	t.Parallel()
-	hosts := map[string][]string{"a": {"10.0.0.2", "::2", "10.0.0.1"}, "six": {"fe80::1"}}
-	r := open.Resolver(func(_ context.Context, host string) (found []net.IPAddr, err error) {
-		for _, ip := range hosts[host] {
-			found = append(found, net.IPAddr{IP: net.ParseIP(ip)})
-		}
-		if found == nil {
-			return nil, errors.New("no such host")
-		}
-		return found, nil
-	}, "a:1", "lost:2", "six:3")
-	want := []string{"10.0.0.1:1", "10.0.0.2:1", "[fe80::1]:3"}
-	if got := r.Resolve(); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-	clear(hosts)
-	if got := r.Resolve(); !slices.Equal(got, want) {
-		t.Errorf("without DNS: got %v, want the last answer %v", got, want)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -20,7 +21,7 @@ func Producer(c config.Config) (rocketmq.Producer, error) {
 	m := c.RocketMQ
 	options := []producer.Option{
 		producer.WithGroupName(m.Group),
-		producer.WithNsResolver(newNameServers(m.NameServers)),
+		producer.WithNsResolver(resolver.New(m.NameServers)),
 		producer.WithInstanceName(unique("dedup-producer-")),
 		producer.WithCredentials(credentials(m)),
 		producer.WithRetry(2),

@@ -1,4 +1,5 @@
-package open
+// Package resolver looks up the host names of RocketMQ name servers, because the client accepts only IP addresses.
+package resolver
 
 import (
 	"context"
@@ -12,9 +13,9 @@ import (
 // lookupTimeout limits the DNS lookups of all name servers together. The RocketMQ client waits for them.
 const lookupTimeout = 5 * time.Second
 
-// nameServers resolves the host names of name servers for the RocketMQ client, which accepts only IP addresses. The
-// client asks again every two minutes, so the servers may change their addresses.
-type nameServers struct {
+// Resolver is a primitive.NsResolver. The client asks it again every two minutes, so the servers may change their
+// addresses. It is safe for concurrent use.
+type Resolver struct {
 	hosts  []string // host:port
 	lookup func(ctx context.Context, host string) ([]net.IPAddr, error)
 
@@ -22,19 +23,21 @@ type nameServers struct {
 	last []string   // the latest successful result, used while DNS fails
 }
 
-func newNameServers(hosts []string) *nameServers {
-	return &nameServers{hosts: hosts, lookup: net.DefaultResolver.LookupIPAddr}
+// New returns a resolver for addresses of the form host:port.
+func New(hosts []string) *Resolver {
+	return &Resolver{hosts: hosts, lookup: net.DefaultResolver.LookupIPAddr}
 }
 
 // Resolve returns the addresses, in the order of the hosts.
-func (n *nameServers) Resolve() []string {
+func (n *Resolver) Resolve() []string {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	var found []string
 	for _, hostPort := range n.hosts {
 		host, port, err := net.SplitHostPort(hostPort)
 		if err != nil {
-			continue // cannot happen in a validated configuration
+			found = append(found, hostPort) // The client accepts some other forms, such as http://host:port.
+			continue
 		}
 		for _, ip := range n.addresses(ctx, host) {
 			if address := net.JoinHostPort(ip, port); !slices.Contains(found, address) {
@@ -51,10 +54,10 @@ func (n *nameServers) Resolve() []string {
 }
 
 // Description names the hosts in the client's errors.
-func (n *nameServers) Description() string { return "lookup of " + strings.Join(n.hosts, ", ") }
+func (n *Resolver) Description() string { return "lookup of " + strings.Join(n.hosts, ", ") }
 
 // addresses returns the IPv4 addresses of a host, or its IPv6 addresses if it has no others.
-func (n *nameServers) addresses(ctx context.Context, host string) []string {
+func (n *Resolver) addresses(ctx context.Context, host string) []string {
 	found, err := n.lookup(ctx, host) // an IP address resolves to itself
 	if err != nil {
 		return nil
