@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// attempt is one try of a delivery: the protocol state machine, and the data that store calls and events need.
-// It stays on the stack unless its claim is granted.
+// attempt is one try to claim a message's key and run its handler. It holds the state machine that decides each
+// step, and the data for store calls and events.
 type attempt struct {
 	key         store.Key
 	owner       store.Owner
@@ -30,8 +30,8 @@ type attempt struct {
 	started time.Duration // when the handler or the Verifier was called
 }
 
-// run is an attempt on the heap, with the state that a running handler needs. Attempts become runs when their
-// claim is granted, when they wait for the store, or when they belong to a batch.
+// run is an attempt plus what a running handler needs, such as its context and lease timer. It is a separate type so
+// that skipping a single duplicate allocates none of that.
 type run struct {
 	attempt
 	mu       sync.Mutex   // guards the state machine while the lease scheduler can also step it
@@ -63,8 +63,8 @@ func (a *attempt) describe(d *Delivery) {
 	a.message, a.waitTime = d.Message, d.wait.total
 }
 
-// prepare sets up an attempt for a delivery and starts its state machine. If the delivery must not run, the
-// attempt ends at once as deferred. outer is the context of the handler that makes this delivery, or nil.
+// prepare starts the state machine of a new attempt, or ends the attempt as "retry later" if the delivery is invalid
+// or cancelled. outer is the context of the calling handler if deliveries are nested, else nil.
 func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *attempt) {
 	a.describe(d)
 	p := d.Policy.WithDefaults()
@@ -84,7 +84,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
 }
 
-// check returns the reason why a delivery must be deferred without a store call, or nil.
+// check returns an error if a delivery is invalid, cancelled, or made from inside the handler of the same key.
 func (g *Guard) check(ctx context.Context, outer *runContext, d *Delivery, p *Policy) error {
 	switch {
 	case d.Err != nil:
@@ -124,8 +124,8 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 	})
 }
 
-// handlerReturned passes the handler's error to the state machine, and counts a failure towards MaxAttempts if
-// the run was not counted before it began. shared says that the handler ran for several messages.
+// handlerReturned passes the handler's result to the state machine. A failure counts towards MaxAttempts, unless the
+// run was counted at its start. shared says that one handler call covered several messages.
 func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err, Aborted: r.ctx.parent.Err()}
 	if err != nil {

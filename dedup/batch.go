@@ -68,8 +68,8 @@ type batch struct {
 // duplicate is a delivery whose key occurs earlier in the same batch. Both fields are indices into the batch.
 type duplicate struct{ index, first int }
 
-// splitDuplicates separates the first delivery of each key from the later ones. It overwrites pending.
-// Shadow mode skips nothing, so its deliveries never count as duplicates here.
+// splitDuplicates separates the first delivery of each key from the later ones. It overwrites pending. Deliveries in
+// shadow mode, which only observes duplicates and still runs them, all count as first.
 func (b *batch) splitDuplicates(pending []int) (distinct []int, duplicates []duplicate) {
 	firstOf, _ := b.guard.keyIndexes.Get().(map[store.Key]int)
 	if firstOf == nil {
@@ -90,8 +90,8 @@ func (b *batch) splitDuplicates(pending []int) (distinct []int, duplicates []dup
 	return distinct, duplicates
 }
 
-// resolveDuplicates skips or defers each duplicate according to the result of the first delivery with
-// its key. It returns the indices of the duplicates that still have to be delivered.
+// resolveDuplicates skips each duplicate or leaves it for redelivery, depending on how the first delivery with its
+// key ended. It returns the indices of the duplicates that need an attempt of their own.
 func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (pending []int) {
 	for _, dup := range duplicates {
 		var result Result
@@ -109,7 +109,6 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 	return pending
 }
 
-// deliverDistinct delivers messages that all have different keys.
 func (b *batch) deliverDistinct(ctx context.Context, indices []int) {
 	mixed := slices.ContainsFunc(indices, func(i int) bool {
 		return b.deliveries[i].Tx != nil || b.BatchHandler != nil && b.deliveries[i].Redelivered

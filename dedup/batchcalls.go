@@ -7,11 +7,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
-// maxParallelCalls limits the store calls and Verifiers that one batch runs at once for its single messages.
+// maxParallelCalls limits how many per-message store calls or Verifier calls one batch makes at once.
 const maxParallelCalls = 32
 
-// claim claims the keys of the deliveries in one store call, and starts renewing the granted claims. It retries
-// failed claims one by one and asks the Verifiers. Runs that must wait for the store are returned without waiting.
+// claim claims a batch's keys in one store call, starts renewing their leases, retries failed claims one by one, and
+// calls the Verifier where needed. Waiting out a store outage is left to the caller.
 func (b *batch) claim(ctx context.Context, indices []int) []*run {
 	g, outer := b.guard, enclosing(ctx)
 	all, runs := make([]run, len(indices)), make([]*run, len(indices))
@@ -33,13 +33,13 @@ func (b *batch) claim(ctx context.Context, indices []int) []*run {
 	return runs
 }
 
-// verify asks the Verifiers of those runs that need it, in parallel.
+// verify asks the user's Verifier, for each run in doubt, whether an earlier attempt has already done the work.
 func (b *batch) verify(ctx context.Context, runs []*run) {
 	inParallel(withAction(runs, protocol.Verify), maxParallelCalls, func(r *run) { b.guard.verify(ctx, r) })
 }
 
-// finish records the results of the runs in one store call, retries failures one by one, and reports each run. A
-// delivery that is going to wait for its key is not reported yet, and keeps the zero Outcome.
+// finish saves the runs' results in one store call, retries failed writes one by one, and logs and counts each run.
+// A delivery that will wait for a busy key and try again gets no Outcome yet.
 func (b *batch) finish(ctx context.Context, runs []*run) {
 	g := b.guard
 	g.scheduler.remove(runs...)
@@ -74,7 +74,7 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 	}
 }
 
-// withAction returns the runs whose next action is one of the given kinds.
+// withAction returns the runs whose state machine asks for one of the given actions next.
 func withAction(runs []*run, kinds ...protocol.ActionKind) (found []*run) {
 	for i, r := range runs {
 		if slices.Contains(kinds, r.action.Kind) {

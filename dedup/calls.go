@@ -22,7 +22,7 @@ func notSent(reason string) error {
 	return &store.Error{Driver: "dedup", Op: "call", Class: store.NotApplied, Err: errors.New(reason)}
 }
 
-// claimWithRetries sends the claim of one attempt until the state machine stops asking for it.
+// claimWithRetries claims the attempt's key, and retries after store errors as long as the state machine allows.
 func (g *Guard) claimWithRetries(ctx context.Context, a *attempt) {
 	for a.action.Kind == protocol.Claim {
 		pause(ctx, a.action.After)
@@ -45,8 +45,8 @@ func (g *Guard) claimRuns(ctx context.Context, runs []*run) {
 	}
 }
 
-// answerLocally answers a claim without the store, and reports whether it did. It does so if the caller has given
-// up, if the write-back queue has the key or is full, or if shadow mode would wait for a store that is down.
+// answerLocally decides a claim without calling the store, and reports whether it did: when ctx has ended, when the
+// write-back queue holds the key or is full, or in shadow mode while the store is down.
 func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
 	in, config := protocol.Input{Kind: protocol.Claimed}, &a.machine.Config
 	queued, full := g.writeBack.Status(&a.key)
@@ -70,8 +70,8 @@ func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
 	return true
 }
 
-// claim sends the claims of the attempts in one store call and passes the answers to their state machines.
-// Attempts that may then take over an expired claim do so in a second call. The slice is overwritten.
+// claim claims the attempts' keys in one store call and passes the answers to their state machines. Taking over
+// another owner's expired lease may need a second call. claim overwrites the slice.
 func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	claims := g.claims.Take(len(attempts))
 	defer g.claims.Give(claims)
@@ -114,8 +114,8 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	}
 }
 
-// settleWithRetries records the result of a run until it has ended or must go to the write-back queue. It ignores
-// the cancellation of ctx, because the result must be recorded even while the caller shuts down.
+// settleWithRetries writes a run's result to the store, and retries until that works, time is up, or the write-back
+// queue must take over. It ignores the cancellation of ctx, so results are saved during shutdown too.
 func (g *Guard) settleWithRetries(ctx context.Context, r *run) {
 	if r.action.Kind == protocol.End || r.action.Kind == protocol.WriteBack {
 		return
@@ -135,8 +135,8 @@ var storeEnds = [...]store.End{
 	protocol.Abandon: store.Release, protocol.DeadLetter: store.DeadLetter,
 }
 
-// settle completes, releases or dead-letters the claims of the runs in one store call, and passes the answers to
-// their state machines. The same call settles the attempt record of each counted run that did not succeed.
+// settle marks the runs' keys as done, released or dead in one store call, and tells their state machines. For a run
+// that did not succeed, the same call updates the record that counts the message's attempts.
 func (g *Guard) settle(ctx context.Context, runs []*run) {
 	if slices.ContainsFunc(runs, func(r *run) bool { return r.machine.Config.Shadow }) && g.reachability.IsDown() {
 		runs = g.skipShadow(runs)
@@ -180,8 +180,8 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 	}
 }
 
-// skipShadow fails the settlement of runs in shadow mode without calling a store that is down, and returns the
-// other runs. Their successes go to the write-back queue, whose retries find out when the store is back.
+// skipShadow fails the result writes of shadow-mode runs at once, so that they never wait for a store that is down,
+// and returns the other runs. The write-back queue saves the successes later.
 func (g *Guard) skipShadow(runs []*run) (others []*run) {
 	for _, r := range runs {
 		if r.machine.Config.Shadow {

@@ -137,7 +137,7 @@ func enclosing(ctx context.Context) *runContext {
 	return c
 }
 
-// contains reports whether this handler, or any handler that encloses it, has a run that matches.
+// contains reports whether match is true for a run of this handler or, with nested deliveries, of an outer one.
 func (c *runContext) contains(match func(*run) bool) bool {
 	for ; c != nil; c = enclosing(c.parent) {
 		if slices.ContainsFunc(c.runs, match) {

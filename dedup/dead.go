@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// markPause is the time between two tries to mark a dead letter.
+// markPause is how long MarkDead waits before it retries after a store error.
 const markPause = 200 * time.Millisecond
 
 // MarkDead makes dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until
@@ -42,8 +42,8 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	}
 }
 
-// writeDeadMark claims the key with an owner ID that is marked as dead, and releases it, which leaves that ID
-// in the record. The lease is so short that the key is free even if the release fails.
+// writeDeadMark makes dedupctl show a key as a dead letter: it claims and releases the key, which leaves an owner ID
+// with the dead-letter flag in the record. If the release fails, the very short lease frees the key.
 func writeDeadMark(ctx context.Context, s store.Store, c store.Claim) error {
 	one := single.Of(s)
 	v, err := one.Claim(ctx, c)

@@ -78,8 +78,8 @@ type workers struct {
 	handlerTime time.Duration
 }
 
-// submit queues the runs that need their handler, marks the others as ended, and grows the pool to the given size.
-// It ignores runs that still wait for the store.
+// submit queues the runs whose handler must be called, passes on the results of those that need no handler, and
+// grows the pool to size workers. It ignores runs that are waiting out a store outage.
 func (w *workers) submit(runs []*run, size int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,8 +155,8 @@ func (w *workers) markEnded(r *run) {
 	}
 }
 
-// gather waits until a run has ended, then up to gatherTime for more, and returns them. last says that the whole
-// batch has ended. If a single worker is not through after quickBatchTime, gather starts the other workers.
+// gather waits for a run to end, then up to gatherTime for more, so that their results share one store call. last
+// says that no runs remain. If a lone worker needs more than quickBatchTime, gather starts more workers.
 func (w *workers) gather() (ended []*run, last bool) {
 	var gathered, tooSlow <-chan time.Time
 	firstEnded, wait := w.firstEnded, gatherTime
@@ -178,7 +178,8 @@ func (w *workers) gather() (ended []*run, last bool) {
 	}
 }
 
-// takeEnded returns and clears the list of ended runs. At the end of the batch it also saves whether that was quick.
+// takeEnded returns and clears the list of ended runs. After the last run it notes whether the handlers were fast
+// enough for the next batch to start with a single worker.
 func (w *workers) takeEnded() []*run {
 	w.mu.Lock()
 	defer w.mu.Unlock()

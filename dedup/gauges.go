@@ -65,8 +65,7 @@ func (g *Guard) Gauges() []store.Gauge {
 // longRuns is how many of the longest-running keys are listed in the report for dedupctl.
 const longRuns = 10
 
-// sendReport saves the guard's counts and gauges in the store, where dedupctl reads them. It does nothing
-// unless Watch was called.
+// sendReport saves the guard's counters and gauges in the store for dedupctl to show, if Guard.Watch was called.
 func (g *Guard) sendReport(ctx context.Context) {
 	w := g.reports.Load()
 	if w == nil {

@@ -147,8 +147,8 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 	}
 }
 
-// try claims the key of a prepared attempt, runs the handler and records the result. It returns the ended
-// attempt, which is a copy on the heap unless the claim alone has decided the outcome.
+// try claims the attempt's key, runs the handler if the claim is granted, and records the result. Read the outcome
+// from the returned attempt, which may be a copy of a.
 func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Context) error) *attempt {
 	g.claimWithRetries(ctx, a)
 	if a.action.Kind == protocol.End {

@@ -20,7 +20,7 @@ const (
 	maxPoll = 5 * time.Second
 )
 
-// keyWait is the state that a delivery keeps between its attempts while it waits for its key.
+// keyWait tracks how long and how often a delivery has waited for its key to become free.
 type keyWait struct {
 	began     time.Duration // when the first attempt began
 	total     time.Duration // the time spent in pauses so far
@@ -28,7 +28,7 @@ type keyWait struct {
 	graceEnds time.Duration // the latest time to take over an expired claim; 0 if the delivery waits for none
 }
 
-// elapsed returns the time since the delivery's first attempt began, or 0 if no attempt was deferred yet.
+// elapsed returns the time since the delivery's first attempt began, or 0 if it has not had to wait yet.
 func (w *keyWait) elapsed(now time.Duration) time.Duration {
 	if w.began == 0 && w.pauses == 0 {
 		return 0
@@ -36,8 +36,8 @@ func (w *keyWait) elapsed(now time.Duration) time.Duration {
 	return now - w.began
 }
 
-// waitForKey pauses a deferred delivery, and reports whether it should be attempted again. If the delivery has
-// waited in vain, the reason is added to the error in the state machine's result.
+// waitForKey pauses a delivery that could not run, usually because its key is busy, and reports whether to try
+// again. If the wait times out or is interrupted, it adds the reason to the error in m.Result.
 func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine) (retry bool) {
 	wait, r := &d.wait, &m.Result
 	limit := d.waitLimit(r.Err)
@@ -72,12 +72,12 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	return err == nil
 }
 
-// permanentRefusals are the reasons for deferring a delivery that no amount of waiting removes.
+// permanentRefusals are the errors that keep a delivery from running however long it waits.
 var permanentRefusals = []error{
 	ErrDeadLettered, ErrCorrupt, ErrNested, ErrDraining, ErrTxUnsupported, errShadowTx, store.ErrInvalid,
 }
 
-// waitLimit returns how long the delivery may wait in total after it was deferred with err; 0 means not at all.
+// waitLimit returns how long in total the delivery may wait and retry after err kept it from running; 0: no wait.
 func (d *Delivery) waitLimit(err error) time.Duration {
 	permanent := slices.ContainsFunc(permanentRefusals, func(reason error) bool { return errors.Is(err, reason) })
 	switch {
@@ -91,8 +91,8 @@ func (d *Delivery) waitLimit(err error) time.Duration {
 	return d.MaxWait
 }
 
-// deliverWaiting delivers the messages of a batch that wait for their keys, each by itself and with up to
-// limit handlers at once. The rest of the batch has ended by now, so no claim is held during the wait.
+// deliverWaiting waits for the busy keys of a batch and delivers each of those messages separately, with up to limit
+// handlers at once. It runs after the rest of the batch, so no claim is held during the wait.
 func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices []int, limit int) {
 	if !slices.ContainsFunc(indices, func(i int) bool { return b.results[i].Outcome == 0 }) {
 		return

@@ -70,8 +70,8 @@ func (l *logger) logLimited(ctx context.Context, level slog.Level, kind lineKind
 	l.log(ctx, level, text, attrs...)
 }
 
-// outageKind returns the rate limit for an event that only says that the store is down. It returns false for
-// events about one particular key: a failed handler, an unrecorded success, or a message without retries.
+// outageKind returns the rate-limit group for the log line of an event that a store outage caused. It returns false
+// for events that must each be logged, such as a failed handler or a message that is out of retries.
 func (e *Event) outageKind() (lineKind, bool) {
 	switch {
 	case e.Outcome == Ran && e.Unprotected && !e.Cancelled && (!e.Shadow || e.Unrecorded):

@@ -45,7 +45,7 @@ func (s *isolation) enter(ctx context.Context, r *run, draining <-chan struct{})
 	}
 }
 
-// leave lets the next isolated handler start, if it was this run's turn.
+// leave lets the next handler suspected of crashing the process start, if r was the one allowed to run.
 func (s *isolation) leave(r *run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,8 +55,8 @@ func (s *isolation) leave(r *run) {
 	}
 }
 
-// begin checks the claim of a run just before its handler starts, and counts the run if MaxAttempts needs that. A
-// run that must wait for isolation is not counted yet, because another handler may crash the process meanwhile.
+// begin checks that the claim still holds just before the handler starts, and counts the run towards MaxAttempts if
+// needed. A crash suspect that must wait is not counted yet: another handler may crash the process first.
 func (g *Guard) begin(ctx context.Context, r *run) {
 	if r.action.Kind != protocol.Run {
 		return
@@ -67,8 +67,8 @@ func (g *Guard) begin(ctx context.Context, r *run) {
 	}
 }
 
-// isolate waits for the turn of a run that must be isolated, then checks its claim and counts it. It does nothing
-// for other runs.
+// isolate makes a message suspected of crashing the process wait until no other suspect runs, then rechecks its
+// claim and counts the run towards MaxAttempts. It does nothing for other messages.
 func (g *Guard) isolate(ctx context.Context, r *run) {
 	if r.action.Kind != protocol.Isolate {
 		return
@@ -78,8 +78,8 @@ func (g *Guard) isolate(ctx context.Context, r *run) {
 	g.checkAndCount(ctx, r, err, err == nil)
 }
 
-// checkAndCount lets the state machine decide whether the handler starts, and counts the run if it asks for that.
-// aborted is a reason not to start, or nil. hasTurn says that no other isolated handler is running.
+// checkAndCount asks the state machine whether the handler may start, and counts the run towards MaxAttempts if
+// needed. aborted is a reason not to start, or nil. hasTurn says that no other crash suspect is running.
 func (g *Guard) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
 	r.started = g.now()
 	r.action, _ = r.step(protocol.Input{Kind: protocol.Begin, Now: r.started, Aborted: cmp.Or(aborted, ctx.Err())})
@@ -89,8 +89,8 @@ func (g *Guard) checkAndCount(ctx context.Context, r *run, aborted error, hasTur
 	}
 }
 
-// countRun counts a run towards MaxAttempts by claiming the message's attempt record. That record locks nothing,
-// so its lease is as short as possible. Retries use the same owner ID, which the store counts only once.
+// countRun counts a run towards MaxAttempts. The counter is an extra store record per message, and claiming it adds
+// one. Retries reuse the owner ID, so the store counts them only once.
 func (g *Guard) countRun(ctx context.Context, r *run, hasTurn bool) {
 	if r.counter.IsZero() {
 		r.counter = store.NewOwner()

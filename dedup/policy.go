@@ -177,8 +177,7 @@ func (p Policy) Validate() error {
 	return errors.Join(errs...)
 }
 
-// valid makes the same checks as Validate without building error messages, so that every delivery can afford
-// it.
+// valid is a fast Validate for use on every delivery: it makes the same checks but builds no error messages.
 func (p *Policy) valid() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
 	return within(p.Lease, settings.MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&

@@ -39,7 +39,7 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	return e.Result
 }
 
-// reportUnclaimed reports a delivery of a batch whose result was decided without a claim of its own.
+// reportUnclaimed logs and counts a delivery that ends without a new claim, such as a duplicate within a batch.
 func (g *Guard) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
 	var a attempt
 	a.describe(d)
@@ -73,8 +73,8 @@ func (g *Guard) callObserver(ctx context.Context, observe func()) {
 	observe()
 }
 
-// countEvent adds a delivery to the counts that Watch saves for dedupctl. If the delivery failed, it also saves the
-// class of the error for the given retention.
+// countEvent adds a delivery to the counters that dedupctl shows. If the handler failed or crashed too often, it
+// also notes the kind of failure for that key, to be kept for retention.
 func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	var c report.Counts
 	switch e.Outcome {
@@ -115,8 +115,8 @@ func (g *Guard) logEvent(ctx context.Context, e *Event) {
 	g.logger.log(ctx, level, text, e.attrs()...)
 }
 
-// level returns the log level of an event: error if an operator must act, warning if the delivery failed or was
-// disturbed, info for a duplicate in shadow mode, and debug otherwise.
+// level returns the log level of an event: error if an operator must act, warning for other problems, info for a
+// duplicate that shadow mode let run, and debug otherwise.
 func (e *Event) level() slog.Level {
 	switch {
 	case e.Outcome == Deferred && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:

@@ -99,7 +99,7 @@ func (e *PanicError) Unwrap() error {
 	return err
 }
 
-// marked is a handler's error with a mark that changes how the guard treats it. The type parameter is the mark.
+// marked wraps a handler's error for [Permanent] and similar functions. The type Mark says which one was used.
 type marked[Mark any] struct{ error }
 
 func (e *marked[Mark]) Unwrap() error { return e.error }
@@ -144,7 +144,7 @@ func AlreadyDone(err error) error { return mark[alreadyDone](err) }
 // IsAlreadyDone reports whether err, or an error it wraps, came from [AlreadyDone].
 func IsAlreadyDone(err error) bool { return hasMark[alreadyDone](err) }
 
-// errorKind classifies a handler's error for the state machine. shared says that the handler ran for several messages.
+// errorKind classifies a handler's error, for example as permanent. shared says that one call had several messages.
 func errorKind(err error, shared bool) protocol.ErrorKind {
 	switch {
 	case IsAlreadyDone(err):

@@ -12,9 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// scheduler keeps the claims of running handlers alive. With a single timer for all runs, it renews their leases in
-// batches, cancels handlers whose claim has ended, and counts those that go on as orphaned. The timer is set only
-// while handlers run.
+// scheduler renews the leases of all running handlers, in batches and with a single timer. It cancels a handler
+// whose lease or max consume time is over, and counts it in Stats.Orphaned if it still does not return.
 type scheduler struct {
 	guard *Guard
 
@@ -45,8 +44,8 @@ func (s *scheduler) longest(n int) map[string]time.Duration {
 	return times
 }
 
-// add schedules those of the runs whose handler or Verifier may start, and gives each a context derived from ctx.
-// It ignores all other runs, and those that it has scheduled before.
+// add starts tracking the lease and time limit of each run that is about to call its handler or Verifier, and gives
+// it a context derived from ctx. It ignores other runs, and those added before.
 func (s *scheduler) add(ctx context.Context, runs ...*run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,8 +64,8 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 	s.setTimer()
 }
 
-// remove unschedules the runs, and ignores those that were never scheduled. A tick or a renewal that has already
-// begun may still step their state machines once.
+// remove stops tracking the runs, and ignores unknown ones. A timer callback or lease renewal that is already in
+// progress may still update them once.
 func (s *scheduler) remove(runs ...*run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,8 +101,8 @@ func (s *scheduler) setTimer() {
 	s.timer.Reset(wait)
 }
 
-// fire ticks every run that is due. It sets the timer again before it calls the store, so that a slow renewal
-// delays no other.
+// fire is the timer's callback: it renews the leases that are due and cancels overdue handlers. It resets the timer
+// before it calls the store, so that a slow renewal delays no other.
 func (s *scheduler) fire() {
 	now := s.guard.now()
 	byTimeout := map[time.Duration][]*run{} // only renewals with the same time limit can share a store call
@@ -135,7 +134,7 @@ func (s *scheduler) due(now time.Duration) (due []*run) {
 	return due
 }
 
-// tick performs the timed actions that are due for a run, and reports whether its lease must be renewed.
+// tick cancels a run's handler if its time is up, sets its next wake-up, and reports whether to renew its lease.
 func (s *scheduler) tick(r *run, now time.Duration) (renew bool) {
 	for {
 		action, wakeAt := r.step(protocol.Input{Kind: protocol.Tick, Now: now})

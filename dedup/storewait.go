@@ -9,9 +9,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
-// waitForStore retries the claims of runs while the store is down, in turns that the circuit breaker grants. A run
-// stops waiting when the store answers, its StoreWait is over, ctx ends, or StopWaiting is called. Each turn calls
-// claim once for all waiting runs, then passes the runs that have stopped waiting to resume.
+// waitForStore retries the runs' claims during a store outage, all in one call whenever the circuit breaker allows.
+// A run stops waiting, and is passed to resume, when the store answers, its Policy.StoreWait is over, ctx ends, or
+// StopWaiting is called.
 func (g *Guard) waitForStore(
 	ctx context.Context, runs []*run, claim func(context.Context, []*run), resume func([]*run),
 ) {
@@ -49,8 +49,8 @@ func (g *Guard) waitForStore(
 	}
 }
 
-// awaitTurn waits for the circuit breaker, at most until the first run's StoreWait is over. It tells the state
-// machines how the wait ended, and reports whether the breaker has granted a turn.
+// awaitTurn waits until the circuit breaker allows a retry, and reports whether it did. It gives up when the first
+// run's Policy.StoreWait is over. Either way it tells the runs' state machines.
 func (g *Guard) awaitTurn(ctx context.Context, runs []*run) bool {
 	limit := protocol.Never
 	for _, r := range runs {

@@ -7,8 +7,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
-// deliverTogether calls the batch handler once for all messages whose keys it can claim. Messages that must run in
-// isolation follow one by one, and then the messages that wait for their keys.
+// deliverTogether calls the batch handler once for all messages whose keys it can claim. Messages suspected of
+// crashing the process follow one by one, and then those whose keys were busy.
 func (b *batch) deliverTogether(ctx context.Context, indices []int) {
 	began := b.guard.now()
 	b.runTogether(ctx, b.claim(ctx, indices))

@@ -23,7 +23,6 @@ var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a hand
 // errRolledBack makes the store roll back a transaction whose handler was not called.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
-// transaction is the state of a delivery whose handler runs in a database transaction.
 type transaction struct {
 	handler func(context.Context, *sql.Tx) error
 
@@ -56,7 +55,7 @@ func (g *Guard) DoTx(
 	return r.Outcome, r.Err
 }
 
-// tryTx runs a prepared attempt whose claim, handler and record share one transaction, and returns the ended attempt.
+// tryTx claims the key, runs the handler and marks the key as done, all in one database transaction.
 func (g *Guard) tryTx(ctx context.Context, a *attempt, handler func(context.Context, *sql.Tx) error) *attempt {
 	r := &run{attempt: *a, tx: &transaction{handler: handler}}
 	for r.action.Kind == protocol.Claim {
@@ -117,8 +116,8 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	})
 }
 
-// runTx runs the handler inside a transaction whose claim has just been granted. The store commits if runTx returns
-// nil. Otherwise it rolls back, and the run's next action says what remains to be done.
+// runTx runs the handler inside the transaction that has just claimed its key. The store commits if runTx returns
+// nil, and rolls back otherwise.
 func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
 	now := g.now()
 	r.action = r.machine.Step(protocol.Input{

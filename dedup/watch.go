@@ -129,7 +129,7 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	return nil
 }
 
-// checkForLoss sends one heartbeat and reports every loss that it reveals.
+// checkForLoss writes a heartbeat to the store, and reports data loss if the store has forgotten an earlier one.
 func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) error {
 	call, done := g.deadlines.Limit(ctx)
 	defer done()

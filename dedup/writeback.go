@@ -40,8 +40,8 @@ func newWriteBack(g *Guard) *writeback.Queue {
 	})
 }
 
-// awaitWriteBack adds the unrecorded successes of the runs to the write-back queue, and waits for them as long as
-// their policies allow. The queue goes on retrying those that are not recorded by then.
+// awaitWriteBack puts successes that the store has not accepted into the write-back queue, and waits for them to be
+// saved as long as their policies allow. The queue keeps retrying after that.
 func (g *Guard) awaitWriteBack(runs ...*run) {
 	entries, began := make([]*writeback.Entry, len(runs)), g.now()
 	for i, r := range runs {

@@ -37,7 +37,7 @@ func ParseKey(name string) (Key, error) {
 	return k, nil
 }
 
-// isDigest reports whether a part of a bounded key is the SHA-256 that replaces a part that was too long.
+// isDigest reports whether a key field is "~" and a hex SHA-256, which [Key.Bounded] puts in place of a long value.
 func isDigest(part string) bool {
 	return len(part) == 65 && part[0] == '~' && strings.Trim(part[1:], "0123456789abcdef") == ""
 }

@@ -12,7 +12,7 @@ import (
 // release. The zero Owner is refused everywhere.
 type Owner [16]byte
 
-// messageOffset is the index of the first byte of an owner ID that names the message.
+// messageOffset is where the second half of an owner ID begins, which identifies the message.
 const messageOffset = 8
 
 // NewOwner makes an owner ID from the operating system's random source.
@@ -36,7 +36,7 @@ func (t Owner) Plus(n uint64) Owner {
 	return t
 }
 
-// deadBit marks an owner ID as belonging to a dead letter. The bit is in the byte after the node prefix.
+// deadBit is the flag in byte nodeBytes of an owner ID that makes tools show the record as a dead letter.
 const deadBit = 0x80
 
 // AsDead returns t with a mark for tools: a retrying record with such an owner ID belongs to a dead letter. Stores

@@ -51,7 +51,7 @@ func parseExpr(expr string, standard Func) (Func, error) {
 	return key, nil
 }
 
-// parsePiece parses one piece of a key template, such as json:order.no, without its braces.
+// parsePiece parses the text between one pair of braces in a key template, such as json:order.no.
 func parsePiece(piece string) (Func, error) {
 	kind, argument, hasArgument := strings.Cut(piece, ":")
 	switch {
@@ -91,8 +91,8 @@ func Template(template string) (Func, error) {
 	return key, nil
 }
 
-// compiled is a parsed key template. A key is texts[0], pieces[0], texts[1], pieces[1] and so on, and ends
-// with the last text.
+// compiled is a parsed key template. A key alternates literal texts and values taken from the message: texts[0],
+// pieces[0], texts[1] and so on, ending with a text.
 type compiled struct {
 	texts  []string
 	pieces []Func
@@ -144,8 +144,8 @@ func (t *compiled) add(text, name string) error {
 	return nil
 }
 
-// separates reports whether a byte can separate two pieces of a template: printable ASCII that cannot be part
-// of a %XX escape.
+// separates reports whether a byte may stand between two placeholders of a key template: printable ASCII that cannot
+// be part of a %XX escape.
 func separates(c byte) bool {
 	letterOrDigit := '0' <= c && c <= '9' || 'A' <= c && c <= 'Z' || 'a' <= c && c <= 'z'
 	return c >= ' ' && c < 0x7f && c != '%' && !letterOrDigit

@@ -90,8 +90,8 @@ func MessageID() Func {
 	return builtin{"message_id", func(m *Message) (string, error) { return m.ID, nil }}.extract
 }
 
-// builtin is a key function of this package together with its expression. Called with a nil message, it
-// returns that expression, which is how Func.Expression finds it.
+// builtin pairs a key function of this package with the text that describes it, such as json:order.no.
+// Func.Expression gets that text by calling the function with a nil message.
 type builtin struct {
 	expression string
 	key        Func // nil if the function is invalid; expression then holds the error text

@@ -134,7 +134,7 @@ func (b *Breaker) Report(answered bool) {
 	b.grantTurns()
 }
 
-// grantTurns wakes the callers that have waited longest, up to the concurrency limit. The caller holds mu.
+// grantTurns lets waiting callers retry the store, oldest first, up to the concurrency limit. The caller holds mu.
 func (b *Breaker) grantTurns() {
 	for !b.paused && b.inFlight < b.limit && b.queue.Len() > 0 {
 		close(b.queue.Remove(b.queue.Front()).(chan struct{}))
@@ -142,7 +142,7 @@ func (b *Breaker) grantTurns() {
 	}
 }
 
-// pause stops granting turns for a short random time. The caller holds mu.
+// pause holds back all retries for a short random time. The caller holds mu.
 func (b *Breaker) pause() {
 	b.paused = true
 	if b.timer != nil {

@@ -59,8 +59,8 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *rule) error
 	return nil
 }
 
-// missingKey applies the topic's MissingKey setting to a message whose key function found nothing or failed with
-// err. It returns nil if the message runs under the broker's default key.
+// missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
+// setting says. It returns nil if the message may run with a fallback key, such as its message ID.
 func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *rule, err error) error {
 	if err == nil && r.MissingKey == key.MissingDefault || r.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
@@ -78,7 +78,7 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *rule, err err
 	return err
 }
 
-// messageID names a message for operators: by its ID, or by its place if the broker has no IDs.
+// messageID names a message in errors and logs: by its ID or, as in Kafka, by its partition and offset.
 func (c *Consumer[M]) messageID(m *Message) string {
 	if m.Fields.ID != "" {
 		return m.Fields.ID

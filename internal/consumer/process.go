@@ -87,7 +87,7 @@ func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel in
 	c.processGroups(ctx, items, parallel)
 }
 
-// processGroups gives each batch handler its own messages, and processes all other messages beside them.
+// processGroups groups the messages by batch handler and delivers the groups concurrently.
 func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], parallel int) {
 	first := items[0].batchHandler()
 	if !slices.ContainsFunc(items, func(it *Item[M]) bool { return it.batchHandler() != first }) {
@@ -148,7 +148,7 @@ func (it *Item[M]) batchHandler() *Handler[M] {
 	return it.handler
 }
 
-// deliver passes items to the engine as one batch. They must all have the same batch handler, or none.
+// deliver passes messages to the dedup.Guard as one batch. They must all have the same batch handler, or none.
 func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.BatchOptions) {
 	deliveries := c.deliveries.Take(len(items))
 	defer c.deliveries.Give(deliveries)
@@ -165,8 +165,8 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 	}
 }
 
-// callBatch calls a batch handler with the items at the given indices. If there are several, it hides marks such as
-// [dedup.Permanent] in the error, because a mark cannot say which message it means.
+// callBatch calls a batch handler with the messages at the given indices. For several messages it disables error
+// wrappers such as [dedup.Permanent], which cannot say which message they mean.
 func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indices []int) error {
 	messages := make([]M, len(indices))
 	for n, i := range indices {
@@ -179,7 +179,7 @@ func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indi
 	return err
 }
 
-// unmarkedError has no Unwrap method, so errors.As finds no mark in it. errors.Is still works.
+// unmarkedError hides wrappers such as [dedup.Permanent] from errors.As by having no Unwrap. errors.Is still works.
 type unmarkedError struct{ err error }
 
 func (u unmarkedError) Error() string        { return u.err.Error() }

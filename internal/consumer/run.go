@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// checkTimeout limits the check of the store at the start.
+// checkTimeout is the timeout for checking the store when a consumer starts.
 const checkTimeout = 10 * time.Second
 
 // Run checks the store and the key settings of the topics, and then calls consume. That function must receive

@@ -18,8 +18,8 @@ type Limiter struct {
 	latest map[<-chan struct{}]*shared // the newest deadline for each Done channel of the callers' contexts
 }
 
-// shared is a deadline that several calls use. It ends after the timeout, when the callers' contexts end, or
-// when its last call returns.
+// shared is one timeout context that store calls begun at about the same time share, to save timers. It ends after
+// the timeout, when the callers' contexts end, or when its last call returns.
 type shared struct {
 	context.Context
 	created time.Duration
@@ -59,7 +59,7 @@ func (l *Limiter) Limit(ctx context.Context) (call context.Context, done context
 	return call, s.release
 }
 
-// release ends one call of a shared deadline, and reports whether no call uses the deadline any more.
+// release notes that one call has stopped using a shared timeout context, and reports whether it was the last.
 func (l *Limiter) release(parentDone <-chan struct{}, s *shared) (last bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// crashableStore wraps the store of a consumer whose crash is simulated. After the crash, claims, renewals and
-// releases fail. Completions still succeed, so that the crash never falls between a charge and its record.
+// crashableStore simulates a consumer's crash: afterwards its claims, renewals and releases fail. Marking a key as
+// done still works, so that the demo never charges an order without recording it.
 type crashableStore struct {
 	store.Store
 	crashed *atomic.Bool

@@ -79,7 +79,7 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 	return consumer.ConsumeSuccess, nil
 }
 
-// join starts a consumer.
+// join starts a consumer and adds it to the consumer group.
 func (s *simulation) join() error {
 	m := &member{simulation: s, instance: store.NewOwner().String()}
 	cb, err := m.callback()

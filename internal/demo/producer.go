@@ -17,7 +17,6 @@ import (
 // sendTime is the time over which the producer spreads its messages.
 const sendTime = 2 * time.Second
 
-// body is the JSON body of a message.
 type body struct {
 	Order order `json:"order"`
 }
@@ -40,7 +39,7 @@ func (s Settings) plan() (plan []string) {
 	return plan
 }
 
-// produce sends the plan at an even pace, each order as a new message.
+// produce sends one new message for each planned order, at an even pace.
 func (s *simulation) produce(ctx context.Context) error {
 	p, err := rocketmq.NewProducer(
 		producer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),

@@ -60,7 +60,6 @@ func MissingOffsets(group, topic, command string) diag.Finding {
 		"say where to go on with "+command)
 }
 
-// storeTimeout bounds a call to the store.
 const storeTimeout = 3 * time.Second
 
 // Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.

@@ -43,7 +43,7 @@ func (r *Reporter) SaveHistory(ctx context.Context, metadataGroup string, texts 
 	r.save(ctx, entries...)
 }
 
-// save writes metadata to the store. If that fails, it logs a warning and keeps the entries for Flush.
+// save writes entries for dedupctl to the store. If that fails, it logs a warning and keeps them for Flush to retry.
 func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
 	if r.metadata == nil || len(entries) == 0 {
 		return

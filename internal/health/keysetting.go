@@ -53,9 +53,9 @@ func KeyName(f, defaultKey key.Func, tagless bool) string {
 	return name
 }
 
-// compatibleWith reports whether this key setting may share a store with records of the named one. It may if the
-// keys begin with different version prefixes, or if any consumer has declared the two settings equivalent. The
-// latter lets old consumers go on during a deploy and start again after a rollback.
+// compatibleWith reports whether this way of building business keys may share a store with the one named other. It
+// may if their version prefixes differ, or if any consumer has declared them equivalent, which keeps old consumers
+// working during a deploy or after a rollback.
 func (s KeySetting) compatibleWith(other string, all []KeySetting) bool {
 	same := func(a, b string) bool {
 		return slices.ContainsFunc(all, func(k KeySetting) bool { return k.Name == a && slices.Contains(k.SameAs, b) })
@@ -64,7 +64,7 @@ func (s KeySetting) compatibleWith(other string, all []KeySetting) bool {
 		slices.Contains(s.SameAs, other) || same(s.Name, other) || same(other, s.Name)
 }
 
-// versionAdvice returns the advice for an error message on how to give keys a version prefix that is not in use yet.
+// versionAdvice returns the part of an error message that suggests an unused version prefix for business keys.
 func (s KeySetting) versionAdvice(all []KeySetting) string {
 	version := "v2:"
 	taken := func(k KeySetting) bool { return strings.HasPrefix(k.Name, version) }
@@ -81,7 +81,7 @@ func (s KeySetting) versionAdvice(all []KeySetting) string {
 	return fmt.Sprintf("set key: '%s%s' (key.Template in Go)", version, template)
 }
 
-// errKeyChanged is wrapped when the store has records of another key setting.
+// errKeyChanged means that the store has records of this topic whose business keys were built in another way.
 var errKeyChanged = errors.New("the key setting has changed")
 
 const (
@@ -92,7 +92,8 @@ const (
 	keyMaxAge = time.Hour
 )
 
-// topicKey is the state of one topic's key setting: when it was last registered, and whether it conflicts.
+// topicKey tracks a topic's key setting (how its business keys are built): when it was last saved in the store, and
+// whether another setting there conflicts with it.
 type topicKey struct {
 	KeySetting
 	topic, metadataGroup string
@@ -106,8 +107,8 @@ type topicKey struct {
 	began time.Time     // when the current renewal wrote the registration
 }
 
-// margin returns how much longer than a record the key setting's registration is kept. It covers records that are
-// written after the last renewal.
+// margin returns how much longer than the records' retention the store keeps a topic's key setting, so that it
+// outlives records written after it was last saved.
 func (k *topicKey) margin() time.Duration {
 	return keyMaxAge + k.Policy.MaxConsumeTime + k.Policy.Lease + k.Policy.StoreWait
 }
@@ -117,7 +118,7 @@ func (k *topicKey) renewedWithin(d time.Duration) bool {
 	return at != nil && time.Since(*at) < d
 }
 
-// compare returns an error if the store has a registered key setting that is incompatible with this one.
+// compare returns an error if the store says that a consumer builds this topic's keys in an incompatible way.
 func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 	entries, err := from.GetMetadata(ctx, []string{k.metadataGroup})
 	if err != nil {
@@ -144,8 +145,8 @@ func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 		k.topic, errKeyChanged, k.Name, list, k.versionAdvice(all), list)
 }
 
-// register saves the key setting in the store, for records with the given retention. The name of the entry includes
-// the retention, so that a consumer with a shorter one does not overwrite the entry for older records.
+// register saves in the store how this topic's keys are built, for a little longer than retention. The entry's name
+// depends on retention, so that a consumer with a shorter one cannot make it expire early.
 func (k *topicKey) register(ctx context.Context, to store.Monitor, retention time.Duration) error {
 	text, _ := json.Marshal(k.KeySetting) // Strings can always be encoded.
 	retention = min(retention+k.margin(), store.MaxDuration)

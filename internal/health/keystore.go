@@ -15,14 +15,14 @@ import (
 // cacheTimeout limits each call to the cache. It is short because consumers must go on when the cache is down.
 const cacheTimeout = 100 * time.Millisecond
 
-// layered is a store with a cache in front. The cache needs its own registration of key settings, because it keeps
-// its records when the database is emptied or replaced.
+// layered is a store with a cache in front. How keys are built must be saved in the cache too, because the cache
+// keeps its records when the database is emptied or replaced.
 type layered interface {
 	CachedMetadata() (store.Monitor, time.Duration)
 }
 
-// keyStore wraps a store and refuses claims for a topic until its key setting is registered there without a
-// conflict. The guard treats a refusal like any other error of the store.
+// keyStore wraps a store to catch a changed key function, which would let duplicates through. It fails a topic's
+// claims until it has saved how the topic's keys are built and found no conflict with earlier consumers.
 type keyStore struct {
 	store.Store
 	application    string
@@ -81,7 +81,7 @@ func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 	return errors.Join(errs...)
 }
 
-// conflicts returns how many topics do not run because of their key setting.
+// conflicts returns how many topics are blocked because their keys are built differently from those in the store.
 func (s *keyStore) conflicts() (n int) {
 	if s == nil {
 		return 0
@@ -105,8 +105,8 @@ func (s *keyStore) topic(name string) *topicKey {
 	return k.(*topicKey)
 }
 
-// admit returns an error if the topic's keys must not be claimed. It waits for the store only on the first claim,
-// after a conflict and after a long pause; otherwise it renews the key setting's registration in the background.
+// admit returns an error if the topic's key setting conflicts with one in the store, or cannot be checked. It waits
+// for the check on the first claim, after a conflict and after a long pause; otherwise it checks in the background.
 func (s *keyStore) admit(ctx context.Context, topic string) error {
 	k := s.topic(topic)
 	switch {
@@ -129,9 +129,9 @@ func (s *keyStore) admit(ctx context.Context, topic string) error {
 	return nil
 }
 
-// renew registers the key setting of a topic, unless that was just done. It looks for conflicts before, so that a
-// refused consumer leaves no entry, and afterwards, to find a consumer that has started at the same time. After an
-// error it resumes at the failed step, because a slow store may answer only one call in time.
+// renew saves in the store how a topic's keys are built, unless that was just done. It looks for conflicts before,
+// so that a refused consumer leaves no entry, and afterwards, to find a consumer that has started at the same time.
+// After an error, the next call resumes at the failed step.
 func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	select {
 	case k.lock <- struct{}{}:
@@ -168,8 +168,8 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	return nil
 }
 
-// renewInCache compares the key setting with those registered in the cache, and optionally registers it there. It
-// returns only a conflict, and ignores a cache that is down.
+// renewInCache returns an error if the cache holds keys of this topic that were built in an incompatible way.
+// Otherwise, if register is set, it saves there how we build them. It ignores a cache that is down.
 func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, register bool) error {
 	if s.cache == nil {
 		return nil
@@ -211,8 +211,8 @@ func (s *keyStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	})
 }
 
-// callUnlessRefused sends requests to the store, except those that the check function refuses. That function returns
-// the error and the field of the request in which to store it.
+// callUnlessRefused passes to call only the requests that check accepts. For each other request, check returns a
+// pointer to its error field and the error to put there.
 func callUnlessRefused[T any](
 	ctx context.Context, requests []T, call func(context.Context, []T), check func(*T) (*error, error),
 ) {

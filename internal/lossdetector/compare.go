@@ -16,24 +16,24 @@ const (
 	maxUnanswered = 1000
 )
 
-// round is one heartbeat call. Its times are from the monotonic clock of this process.
+// round is one heartbeat's sequence number, and when it was sent and answered by this process's monotonic clock.
 type round struct {
 	number         int64
 	sent, answered time.Time
 }
 
-// sample is the latest heartbeat reply from one part of the store.
+// sample is the latest heartbeat reply from one shard of the store, such as a master of a Redis cluster.
 type sample struct {
 	store.HeartbeatReply
 	round
 	unanswered []int64 // numbers of heartbeats that got no reply and may still reach the server late
 }
 
-// history has the latest heartbeat reply from each part of the store, by the name of the part.
+// history maps the name of each shard of the store to its latest heartbeat reply.
 type history map[string]*sample
 
-// update compares new heartbeat replies with the previous ones, saves them, and returns the losses. complete says
-// that every part of the store has answered. The first reply from a part reveals nothing.
+// update saves each shard's heartbeat reply, and returns the data losses that a comparison with its previous reply
+// shows. complete says that every shard has answered.
 func (h *history) update(r round, replies []store.HeartbeatReply, complete bool) (losses []Loss) {
 	before, after := *h, history{}
 	for _, reply := range replies {
@@ -57,8 +57,8 @@ func (h *history) update(r round, replies []store.HeartbeatReply, complete bool)
 	return losses
 }
 
-// migrated reports whether a part of the store moved to another server of its cluster with all its data. Unlike
-// after a failover, the old server then still answers, or the new server was known before.
+// migrated reports whether a shard moved to another server by resharding, which keeps its data, and not by failover.
+// The sign is that the old server still answers, or that the new one was known before.
 func (h history) migrated(prev, next *sample, replies []store.HeartbeatReply) bool {
 	for _, known := range h {
 		if known.Run == next.Run {
@@ -68,7 +68,7 @@ func (h history) migrated(prev, next *sample, replies []store.HeartbeatReply) bo
 	return slices.ContainsFunc(replies, func(other store.HeartbeatReply) bool { return other.Run == prev.Run })
 }
 
-// compare returns what one part of the store has lost between two heartbeat replies.
+// compare reports whether a shard of the store may have lost records between two heartbeat replies, and how.
 func compare(prev, next *sample, migrated bool) (l Loss, lost bool) {
 	l = Loss{Part: next.Part, Server: next.Server}
 	sameServer := next.Run == prev.Run

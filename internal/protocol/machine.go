@@ -80,7 +80,6 @@ const Never = time.Duration(math.MaxInt64)
 // New returns the machine of a delivery.
 func New(c Config) Machine { return Machine{Config: c, Result: Result{Shadow: c.Shadow}} }
 
-// phase is the stage that a delivery has reached.
 type phase uint8
 
 const (

@@ -36,8 +36,8 @@ func (m *Machine) claimed(in Input) Action {
 	return m.claimFailed(in)
 }
 
-// claimFailed retries a failed claim with the same owner ID, which is safe even if the earlier call was
-// applied. After ClaimTimeout the delivery waits for the store, runs unprotected or is deferred.
+// claimFailed retries a failed claim with the same owner ID, which is safe even if the earlier call was applied.
+// After ClaimTimeout the delivery waits for the store, runs without a claim, or is left for redelivery.
 func (m *Machine) claimFailed(in Input) Action {
 	class := store.ErrorClassOf(in.Err)
 	m.mayTakeOver = false
@@ -118,16 +118,15 @@ func (m *Machine) begin(in Input) Action {
 	return Action{Kind: Run}
 }
 
-// limitsAttempts reports whether the runs of the message are counted against MaxAttempts.
+// limitsAttempts reports whether MaxAttempts applies: it is set, and the handler does not run without a claim.
 func (m *Machine) limitsAttempts() bool { return m.Config.MaxAttempts > 0 && !m.Result.Unprotected }
 
 // CountsBeforeRun reports whether this run must be counted before the handler starts. That is so once an
 // earlier attempt at the key has not succeeded: the run then counts even if it crashes the process.
 func (m *Machine) CountsBeforeRun() bool { return m.limitsAttempts() && m.Result.Attempt > 1 }
 
-// needsIsolation reports whether the message is suspected of crashing its process, so that it must not run
-// beside other such messages. One crash is not enough unless MaxAttempts is 1: it hits every message that was
-// running, and to run all of those one at a time would take too long.
+// needsIsolation reports whether the message is suspected of crashing the process; suspects run one at a time.
+// Unless MaxAttempts is 1, that takes two crashes, because the first also hits many innocent messages.
 func (m *Machine) needsIsolation() bool {
 	return m.crashes > 0 || m.earlierCrash && m.Config.MaxAttempts == 1
 }
@@ -142,7 +141,8 @@ func (m *Machine) exhausted(v store.ClaimResult) bool {
 	return v.Attempt > most
 }
 
-// runCounted handles the store's answer to the call that counts this run in the message's attempt record.
+// runCounted takes the store's updated count of the message's attempts. It dead-letters the message if MaxAttempts
+// is used up; otherwise the handler starts or, if it has failed already, the claim is released.
 func (m *Machine) runCounted(in Input) Action {
 	v := in.ClaimResult
 	counted := in.Err == nil && v.State == store.Claimed
@@ -199,8 +199,8 @@ func (m *Machine) returned(in Input) Action {
 	return m.settleFailure(in.Now)
 }
 
-// complete starts to record a success, and decides how long the message waits for that. An unprotected run
-// does not wait, because it never promised to keep duplicates out.
+// complete asks to mark the key as done, and sets how long the acknowledgement may wait for that. If the handler ran
+// without a claim, there is no wait, because duplicates were possible anyway.
 func (m *Machine) complete(now time.Duration) Action {
 	m.ackBy = now + m.Config.RecordWait
 	if m.Result.Unprotected {
@@ -224,8 +224,7 @@ func (m *Machine) startedLate() bool { return m.handlerStart-m.Granted > m.Confi
 // CountsAsAttempt reports whether the failed run counts towards the message's MaxAttempts.
 func (m *Machine) CountsAsAttempt() bool { return m.HasRun && !m.notAtFault }
 
-// transacted ends a delivery whose handler succeeded in a transaction. If the commit failed, the message is
-// deferred.
+// transacted ends a delivery whose handler succeeded in a transaction. A failed commit leaves it for redelivery.
 func (m *Machine) transacted(in Input) Action {
 	m.Result.Cancelled = m.cancelCause != nil
 	if in.Err != nil {
@@ -238,8 +237,8 @@ func (m *Machine) transacted(in Input) Action {
 	return m.finish()
 }
 
-// tick returns the next timed action that is due: renew the lease, cancel the handler, or count it as
-// orphaned. The lease scheduler calls it repeatedly until it returns no action.
+// tick returns the next action that is due for a running handler: renew its lease, cancel it, or report that it
+// still runs one lease after being cancelled. Call it until it returns no action.
 func (m *Machine) tick(now time.Duration) Action {
 	switch {
 	case !m.active() || m.orphaned:
@@ -360,7 +359,7 @@ func settleAction(p phase) ActionKind {
 	return Release
 }
 
-// releaseUnused defers the delivery and releases its claim, under which the handler never started.
+// releaseUnused releases a claim whose handler never started, and leaves the message for redelivery.
 func (m *Machine) releaseUnused(now time.Duration, err error) Action {
 	if m.Config.Shadow && err == ErrTooLate {
 		return m.runUnprotected(now)
@@ -373,8 +372,8 @@ func (m *Machine) releaseUnused(now time.Duration, err error) Action {
 	return m.settle(releasing, Release, m.releaseDeadline(now))
 }
 
-// deferUnclaimed defers a delivery that did not get its claim. If the store may have granted the claim anyway,
-// one release is sent. If that fails too, the key stays blocked for one lease.
+// deferUnclaimed leaves a message for redelivery after its claim failed. If the store may have granted the claim
+// anyway, one release is sent. If that fails too, the key stays blocked for one lease.
 func (m *Machine) deferUnclaimed(err error) Action {
 	m.Result.Outcome, m.Result.Err = Deferred, err
 	if !m.maybeClaimed {
@@ -415,7 +414,7 @@ func (m *Machine) runUnprotected(now time.Duration) Action {
 	return Action{Kind: Run}
 }
 
-// ignoredInShadow reports whether the store refused the claim and shadow mode runs the handler anyway.
+// ignoredInShadow reports whether the claim was refused but the handler runs because shadow mode only observes.
 func (m *Machine) ignoredInShadow(v store.ClaimResult) bool {
 	return m.Config.Shadow && v.State != 0 && v.State != store.Claimed
 }

@@ -18,8 +18,7 @@ func (m *Machine) mayWaitForStore(now time.Duration) bool {
 	return now < m.storeWaitEnd()
 }
 
-// waitForStore starts or continues the wait for the store. The result holds the store's error until the store
-// answers again.
+// waitForStore makes the delivery wait for the end of a store outage, and keeps err as its error meanwhile.
 func (m *Machine) waitForStore(now time.Duration, err error) Action {
 	m.phase, m.Result.Err, m.mayTakeOver = waitingForStore, err, false
 	return Action{Kind: WaitForStore, After: m.storeWaitEnd() - now}
@@ -51,7 +50,7 @@ func (m *Machine) abandoned(in Input) Action {
 	return m.deferUnclaimed(in.Err)
 }
 
-// claimWithNewOwner sends a single claim. If it fails, the delivery goes back to waiting for the store.
+// claimWithNewOwner tries one claim with a new owner ID during a store outage. If it fails, the wait goes on.
 func (m *Machine) claimWithNewOwner(now time.Duration) Action {
 	m.phase, m.retryUntil, m.Result.Err = claiming, now, nil
 	return Action{Kind: Claim, NewOwner: true}

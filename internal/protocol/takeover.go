@@ -61,9 +61,8 @@ func isOutage(err error) bool {
 // NoTakeOver reports whether the next claim must leave an expired claim to its owner.
 func (m *Machine) NoTakeOver() bool { return m.Config.Grace > 0 && !m.mayTakeOver }
 
-// leaseExpired handles the answer that another owner's lease has expired: it takes the key over, or waits if
-// the store has only just recovered. The wait lasts one grace period at most, so that failures of other calls
-// cannot block the key. The period restarts if this claim itself took more than half of it.
+// leaseExpired takes over a key whose owner's lease has expired. Just after a store outage it first waits up to
+// Config.Grace, so that an owner that is still alive can renew its lease or record its result.
 func (m *Machine) leaseExpired(in Input) Action {
 	if m.GraceEnds == 0 || in.Now-m.Began > m.Config.Grace/2 {
 		m.GraceEnds = in.Now + m.Config.Grace

@@ -5,8 +5,7 @@ import "time"
 // This file has the transitions of a success that the store fails to record. The delivery retries the call
 // itself for a moment, then hands the success to the write-back queue.
 
-// writeBack hands the success to the write-back queue. The result holds the store's error until the success is
-// recorded.
+// writeBack hands a success that the store has not accepted to the write-back queue, which retries it.
 func (m *Machine) writeBack(now time.Duration, err error) Action {
 	m.phase, m.Result.Err = writingBack, err
 	return Action{Kind: WriteBack, After: max(0, m.ackBy-now)}

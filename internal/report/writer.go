@@ -44,7 +44,7 @@ type Writer struct {
 	at      time.Time                 // when the latest report was made
 }
 
-// sample holds the counts of one topic between two calls of Send. The samples of 60 seconds make LastMinute.
+// sample holds one topic's delivery counts between two calls of Send. Report.LastMinute sums the recent samples.
 type sample struct {
 	at     time.Time
 	topic  string
@@ -73,7 +73,7 @@ func (w *Writer) Count(k store.Key, c Counts) {
 	*sum = sum.Plus(c)
 }
 
-// addTopic returns the counters for a new topic, or those of OtherTopics if the report is full. The caller holds mu.
+// addTopic creates a topic's counters. Topics beyond the limit share the entry OtherTopics. The caller holds mu.
 func (w *Writer) addTopic(topic string) *Counts {
 	if w.used <= maxTopicBytes {
 		quoted, _ := json.Marshal(topic) // a string always marshals
@@ -123,7 +123,7 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 	return w.sendKeyMetadata(ctx)
 }
 
-// collect moves the new counts into the report.
+// collect adds the deliveries counted since its last call to the report's totals per hour and per minute.
 func (w *Writer) collect(now time.Time) {
 	r := &w.report
 	if hour := now.Truncate(time.Hour); hour.After(r.Hour) { // a clock that is set back must not erase an hour
@@ -147,8 +147,8 @@ func (w *Writer) collect(now time.Time) {
 	}
 }
 
-// encode returns the report as JSON. If the state makes it too long or has a NaN gauge, the gauges and running keys
-// are left out, so that the counts are still saved.
+// encode returns the report as JSON. If that is too long for the store or a gauge is NaN, it leaves out the gauges
+// and the list of running keys, so that the delivery counts are still saved.
 func (w *Writer) encode(s State) (string, error) {
 	w.report.State = s
 	text, err := json.Marshal(&w.report)

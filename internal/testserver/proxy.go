@@ -143,8 +143,8 @@ func (p *Proxy) accept(l net.Listener) {
 	}
 }
 
-// track registers a client connection so that Cut closes it. If Refuse has closed the connection's listener
-// meanwhile, track closes the connection and returns false.
+// track remembers a client connection so that Proxy.Cut can close it. If the listener that accepted it has been
+// closed meanwhile, track closes the connection and returns false.
 func (p *Proxy) track(c net.Conn, l net.Listener) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -68,7 +68,7 @@ func (w *writer) nextBatch() []*Entry {
 	return w.entries[:n]
 }
 
-// write makes one store call for the batch, and leaves the results in the writer's buffer.
+// write marks the batch's keys as done in one store call, and leaves the results in w.buffer.
 func (w *writer) write(batch []*Entry) {
 	w.buffer = w.buffer[:0]
 	for _, e := range batch {

@@ -38,7 +38,7 @@ type Manager struct {
 	stats ManagerStats
 }
 
-// filters holds the filter that answers and, during a rebuild, its replacement. New keys are added to both.
+// filters holds the Bloom filter in use and, during a rebuild, its replacement. New keys are added to both.
 type filters struct{ current, next *sizedFilter }
 
 // sizedFilter is a Bloom filter with the number of keys that it was sized for.
@@ -74,7 +74,7 @@ func (m *Manager) newFilter(keys uint64) (*sizedFilter, error) {
 	return &sizedFilter{f, keys}, err
 }
 
-// activate makes a filter the one that answers, and ends the rebuild.
+// activate switches lookups to the Bloom filter f, and sets the key count at which f will be rebuilt.
 func (m *Manager) activate(f *sizedFilter) {
 	m.filters.Store(&filters{current: f})
 	// A filter is rebuilt at 80 % of its capacity. One that starts fuller, because MaxBytes kept it small, is rebuilt

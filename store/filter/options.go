@@ -51,7 +51,7 @@ func (o ManagerOptions) withDefaults() ManagerOptions {
 	return o
 }
 
-// validate does not check Rate and MaxBytes, because bloom.New does.
+// validate checks the options, except Rate and MaxBytes, which bloom.New checks.
 func (o ManagerOptions) validate() error {
 	var errs []error
 	if o.Every < minEvery || o.Every > maxEvery {

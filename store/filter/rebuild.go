@@ -9,9 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// refresh adds the index's new records to the newest filter, and starts a rebuild if the filter is nearly full. The
-// replacement is filled only in the next refresh, so that transactions that added their keys to the old filter alone
-// have committed by then.
+// refresh adds the database's new done keys to the Bloom filter, and creates a replacement if it is nearly full. The
+// next refresh fills the replacement; by then, transactions that only updated the old filter have committed.
 func (m *Manager) refresh(ctx context.Context) error {
 	f := m.filters.Load()
 	if f.next == nil {
@@ -31,7 +30,7 @@ func (m *Manager) refresh(ctx context.Context) error {
 	return nil
 }
 
-// fill adds the records of the index that the newest filter does not have yet.
+// fill adds to a Bloom filter the done keys that it has not yet read from the database.
 func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
 	var hashes []uint64
 	return m.read(ctx, &m.cursor, func(page []store.Digest) {
@@ -45,7 +44,7 @@ func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
 	})
 }
 
-// startRebuild counts the records of the index and creates an empty filter for 1.5 times as many keys.
+// startRebuild counts the database's done keys and creates an empty Bloom filter for 1.5 times as many.
 func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	m.logEvent(ctx, "filter: nearly full, making a new one")
 	after, records := "", uint64(0)

@@ -38,7 +38,7 @@ func (s ManagerStats) Gauges() []store.Gauge {
 	}
 }
 
-// measure recomputes the stats, for which it reads the whole filter.
+// measure updates the Bloom filter's key count, size and false-positive rate in the stats. It reads every bit.
 func (m *Manager) measure() {
 	f := m.filters.Load()
 	s := ManagerStats{Keys: f.current.Count(), Planned: f.current.keys, Rate: f.current.Rate(), Bytes: f.current.Size()}
@@ -52,8 +52,8 @@ func (m *Manager) measure() {
 	m.stats = s
 }
 
-// rebuildProgress returns how much of the replacement filter is filled, 0 to 1. The value is capped, because the
-// index may have grown since the rebuild began.
+// rebuildProgress returns the share of the database's keys that the replacement filter has, 0 to 1. It is capped,
+// because the database may have grown since the rebuild began.
 func (m *Manager) rebuildProgress() float64 {
 	if m.records == 0 {
 		return 0
@@ -84,7 +84,7 @@ func (m *Manager) logCannotGrow(ctx context.Context, err error) {
 		slog.Any("error", err))
 }
 
-// recordOutcome saves the error of a refresh in the stats. It logs a new error, and the end of errors.
+// recordOutcome saves the error of a filter update in the stats. It logs when the error changes or goes away.
 func (m *Manager) recordOutcome(ctx context.Context, err error) {
 	m.mu.Lock()
 	before := m.stats.Err

@@ -43,7 +43,7 @@ type cache struct {
 	flushing   bool // a goroutine is writing the queued keys
 }
 
-// doneKey is a key that the index has recorded as done, on its way to the cache.
+// doneKey is a key that the database has recorded as done and that is yet to be written to the cache.
 type doneKey struct {
 	key     store.Key
 	owner   store.Owner
@@ -51,7 +51,7 @@ type doneKey struct {
 	expires time.Time // when the index's record expires, or earlier; zero if not known yet
 }
 
-// doneWithUnknownExpiry is for a key that the index answered with Done. That answer does not include the expiry.
+// doneWithUnknownExpiry returns a doneKey without an expiry, because a claim's answer Done does not include one.
 func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{key: k, owner: t} }
 
 func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
@@ -62,9 +62,8 @@ func newCache(layer store.Store, inspector, index store.Inspector, retention tim
 	}
 }
 
-// cacheKey returns the key under which the cache stores a key. Its application has a suffix, so that it never
-// collides with the records of a consumer that uses the same Redis. The key is bounded first, so that a key known
-// only by its digests gets the same cache key.
+// cacheKey returns the form of k that the cache stores: long fields are hashed, as in the database, and the
+// application gets a suffix, so that it never collides with the records of a consumer that uses the same Redis.
 func cacheKey(k store.Key) store.Key {
 	k = k.Bounded()
 	k.Application += "#recent"
@@ -167,7 +166,7 @@ func (r *cache) flushLoop() {
 	}
 }
 
-// fillExpiries asks the index for the expiry of the keys that do not have one yet.
+// fillExpiries asks the database when each key's record expires, where that is not known yet.
 func (r *cache) fillExpiries(all []doneKey) {
 	var queries []store.DoneQuery
 	for _, n := range all {
@@ -190,8 +189,8 @@ func (r *cache) fillExpiries(all []doneKey) {
 	}
 }
 
-// write stores done keys in the cache, except those that have waited too long or expire soon. It ignores errors,
-// because a key that is missing from the cache only costs a statement in the index.
+// write stores done keys in the cache, except those that were queued too long ago or expire soon. It ignores errors,
+// because a key that is missing from the cache only costs a database query.
 func (r *cache) write(all []doneKey) {
 	settlements, sending := make([]store.Settlement, 0, len(all)), r.writeDelay/4
 	for _, n := range all {
@@ -223,7 +222,7 @@ func (r *cache) forget(ctx context.Context, k store.Key) error {
 	return r.inspector.Forget(ctx, cacheKey(k))
 }
 
-// noCache stands in for the cache when the Store has only a filter. It remembers nothing.
+// noCache stands in for the cache when the Store has only a Bloom filter. It remembers nothing.
 type noCache struct {
 	store.Store
 	store.Inspector

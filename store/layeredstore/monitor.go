@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// suspectedLoss holds the latest time at which the index may have lost records.
+// suspectedLoss holds the latest time at which the database may have lost records, as in a restore or failover.
 type suspectedLoss struct{ latest atomic.Pointer[time.Time] }
 
 func (d *suspectedLoss) record(at time.Time) {
@@ -20,7 +20,7 @@ func (d *suspectedLoss) record(at time.Time) {
 	}
 }
 
-// within reports whether a loss was suspected less than the given duration ago.
+// within reports whether the database may have lost records less than the given duration ago.
 func (d *suspectedLoss) within(t time.Duration) bool {
 	at := d.latest.Load()
 	return at != nil && time.Since(*at) < t

@@ -22,8 +22,8 @@ type sampler struct {
 	asked, done int        // sampled keys that were looked up, and found done, since the last decision
 }
 
-// inSample reports whether a key belongs to the sample. All processes choose the same keys, so that one process finds
-// the sampled keys that another has cached.
+// inSample reports whether a key is among the few that are looked up even while lookups are off. All processes
+// choose the same keys, so that one finds the keys that another has cached.
 func inSample(k *store.Key) bool {
 	h := uint32(2166136261) // FNV-1a
 	for i := range len(k.ID) {
@@ -32,11 +32,10 @@ func inSample(k *store.Key) bool {
 	return (h^h>>16)%sampleEvery == 0
 }
 
-// shouldLookUp reports whether a key should be looked up.
 func (w *sampler) shouldLookUp(k *store.Key) bool { return !w.sampled.Load() || inSample(k) }
 
-// count records the result of a lookup. Only sampled keys count, because other keys may be missing from the cache
-// just because they were never written to it.
+// count adds a lookup to the hit rate that turns lookups on or off. It counts only the keys that are always cached
+// (see inSample), because others may miss just because they were never written.
 func (w *sampler) count(k *store.Key, done bool) {
 	if !inSample(k) {
 		return

@@ -146,8 +146,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-// claimAtIndex passes claims to the index. Keys that turn out to be done are added to the cache, so that their next
-// duplicates do not reach the index.
+// claimAtIndex sends claims to the database. Keys that turn out to be done are added to the cache, so that their
+// next duplicates do not reach the database.
 func (s *Store) claimAtIndex(ctx context.Context, claims []store.Claim) {
 	s.index.Claim(ctx, claims)
 	for i := range claims {

@@ -31,8 +31,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	return v, err
 }
 
-// doneInCache reports whether the cache calls a key done. After a suspected loss of records it returns false, because
-// the user's data may have been lost together with the record.
+// doneInCache reports whether the cache has the key as done. It returns false if the database may have lost data
+// recently, because the user's transaction may then be lost too and must run again.
 func (s *Store) doneInCache(ctx context.Context, k store.Key) bool {
 	if !s.cache.sampler.shouldLookUp(&k) || s.cache.loss.within(s.cache.retention) {
 		return false
@@ -40,8 +40,8 @@ func (s *Store) doneInCache(ctx context.Context, k store.Key) bool {
 	return s.cache.lookUp(ctx, []store.DoneQuery{{Key: k}}) > 0
 }
 
-// doneInIndex reads the key's record outside a transaction, if the key is likely to be done. A duplicate then costs
-// one statement instead of six.
+// doneInIndex reports whether the database has the key as done, but only asks if that is likely. This read outside a
+// transaction makes a duplicate cost one SQL statement instead of six.
 func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest) bool {
 	if s.filter != nil && !s.filter.Seen(r.Key) || s.filter == nil && !s.reads.shouldLookUp(&r.Key) {
 		return false

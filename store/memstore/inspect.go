@@ -55,7 +55,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	return nil
 }
 
-// view returns the record with its key, as Get and Scan show it.
+// view converts an internal record into the store.Record that Get and Scan return.
 func (r *record) view(now int64) store.Record {
 	v := r.View(now)
 	v.Key, v.Hashed = r.key.Unbounded()

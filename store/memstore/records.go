@@ -23,7 +23,7 @@ type records struct {
 	added       uint64 // how many records were ever added
 }
 
-// find returns the record of a bounded key, or an empty one that put can add.
+// find returns the record of a key, or a new empty one that is not stored yet. k must come from Key.Bounded.
 func (rs *records) find(k store.Key) *record {
 	if r := rs.byKey[k]; r != nil {
 		return r

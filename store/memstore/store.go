@@ -15,7 +15,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// defaultMaxRecords is the default of Options.MaxRecords.
 const defaultMaxRecords = 1_000_000
 
 // Options bound a [Store]. The zero value works.

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// claim is the reconciler's own claim on one overdue key.
+// claim is the reconciler's own claim on an overdue key: one that is still not done well after its lease ended.
 type claim struct {
 	*pass
 	seen  *store.Record // the record as the scan returned it
@@ -52,8 +52,8 @@ func (c *claim) sendClaim(ctx context.Context) (store.ClaimResult, error) {
 	})
 }
 
-// takeFencingToken takes a fencing token, which tells other reconcilers that the key has been handled. It returns
-// false if another reconciler has taken one since the scan.
+// takeFencingToken raises the key's fencing token, so that other reconcilers see that the key has been handled. It
+// returns false if the token has changed since this reconciler listed the key.
 func (c *claim) takeFencingToken(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()

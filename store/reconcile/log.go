@@ -24,7 +24,7 @@ func (p *pass) reportUnresolved(ctx context.Context, rec *store.Record, counter 
 		slog.Any("reason", reason))
 }
 
-// logPass logs the counts of a pass that found overdue claims. It also logs a new error, and the end of errors.
+// logPass logs the counts of a scan that found overdue keys. It also logs when the error changes or goes away.
 func (r *Reconciler) logPass(ctx context.Context, before, s Stats) {
 	if s.Found > 0 {
 		level := slog.LevelInfo

@@ -6,11 +6,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// generationSize is how many of the most recent overdue keys a reconciler remembers at least.
+// generationSize is the capacity of each of the two maps in which a reconciler remembers overdue keys.
 const generationSize = 50_000
 
-// keyHistory is what a reconciler remembers about an overdue key. The stored record cannot hold this, because every
-// claim overwrites the record.
+// keyHistory remembers since when a key is overdue and how often it was retried. The stored record cannot hold this,
+// because every claim overwrites the record.
 type keyHistory struct {
 	since   time.Time // when the key's first lease expired
 	seen    time.Time // when a pass last saw the key

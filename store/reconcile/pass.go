@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// maxFailuresInRow is how many consecutive failures end a pass. The store or the broker is probably down then, and
+// maxFailuresInRow is how many consecutive failures abort a scan. The store or the broker is probably down then, and
 // every further record would only wait for its timeout.
 const maxFailuresInRow = 3
 
@@ -84,7 +84,8 @@ func (p *pass) fail(ctx context.Context, err error) {
 	}
 }
 
-// handleRecord claims one overdue key and asks the Verifier, then completes, retries or releases the key.
+// handleRecord claims an overdue key and asks the user's Verifier whether its work happened. If so, it marks the key
+// as done; if not, it has the message resent; if unknown, it releases the key.
 func (p *pass) handleRecord(ctx context.Context, rec *store.Record) error {
 	switch {
 	case rec.Hashed:

@@ -11,7 +11,7 @@ import (
 
 var errUndecided = errors.New("the Verifier cannot tell whether the work is done")
 
-// verify calls the Verifier with a timeout. If the finding is unknown, the error gives the reason.
+// verify asks the user's Verifier, with a timeout, whether a key's work happened. If unknown, it returns an error.
 func (r *Reconciler) verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()

@@ -139,7 +139,7 @@ var batchCases = []Case{{
 	},
 }}
 
-// completion and releaseOf build the settlement that completes or releases one key of the case.
+// completion returns a Settle request that marks the key with this ID as done.
 func (x *tester) completion(id string, t store.Owner) store.Settlement {
 	return store.Settlement{Key: x.key(id), Owner: t, End: store.Complete, Retention: long}
 }
@@ -176,7 +176,7 @@ func (x *tester) wantRefused(got []store.Claim, i int, want error) {
 	x.wantError("claim in a batch", got[i].Err, want)
 }
 
-// wantCompletions checks the result of each settlement in a batch. The result 0 stands for a release or a failure.
+// wantCompletions checks each result of a batched Settle call. Pass 0 for a release or a request that must fail.
 func (x *tester) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
 	for i, t := range got {
 		if c := t.Result; c != want[i] || c != 0 && t.Err != nil {
@@ -185,7 +185,7 @@ func (x *tester) wantCompletions(got []store.Settlement, want ...store.CompleteR
 	}
 }
 
-// wantNotOwner expects ErrNotOwner for the settlement at index i, and success for all others.
+// wantNotOwner expects ErrNotOwner for request i of a batched Settle call, and success for all others.
 func (x *tester) wantNotOwner(got []store.Settlement, i int) {
 	for j, t := range got {
 		want := error(nil)

@@ -119,7 +119,7 @@ func (x *tester) wantLeaseLeft(k store.Key, lease time.Duration, from, to time.T
 	}
 }
 
-// wantElapsed records a violation if less than the given duration has passed since from.
+// wantElapsed fails the test case if less than the given duration has passed since from.
 func (x *tester) wantElapsed(from time.Time, d time.Duration) {
 	if passed := time.Since(from); passed < d-x.tolerance() {
 		x.failf("granted %v after a term of %v began", passed, d)

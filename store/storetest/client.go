@@ -22,7 +22,7 @@ type owner struct {
 	key    int
 }
 
-// turn claims a random key and then acts on the answer.
+// turn claims a random key and, if granted, ends the claim at random. If refused, it reuses its previous owner ID.
 func (c *client) turn() {
 	c.pause()
 	o := owner{int(c.owners.Add(1)), store.NewOwner(), c.random.IntN(historyKeys)}
@@ -38,7 +38,7 @@ func (c *client) turn() {
 	c.last = o
 }
 
-// settle may renew an owner's claim, and then releases, completes or abandons it, all at random.
+// settle randomly renews a claim or not, then randomly releases it, marks its key as done, or leaves it held.
 func (c *client) settle(o owner) {
 	if c.random.IntN(2) == 0 {
 		c.repeat(func() (answer, bool) { return c.renew(o) })

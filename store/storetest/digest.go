@@ -110,7 +110,7 @@ var digestCases = []Case{{
 	},
 }}
 
-// digestPage reads one page of digests and advances the query to the next page.
+// digestPage reads one page of the hashes of done keys, and advances q to the next page.
 func (x *tester) digestPage(q *store.DigestQuery) []store.Digest {
 	if x.err != nil {
 		return nil
@@ -121,7 +121,7 @@ func (x *tester) digestPage(q *store.DigestQuery) []store.Digest {
 	return page
 }
 
-// digests reads all remaining pages and counts how often each digest appeared.
+// digests reads all remaining pages of the hashes of done keys, and counts how often each hash appears.
 func (x *tester) digests(q store.DigestQuery) (times map[store.Digest]int, next string) {
 	times = make(map[store.Digest]int)
 	for range mostPages {

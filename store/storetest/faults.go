@@ -66,7 +66,7 @@ func (f *Faults) Calls(op string) int {
 	return f.calls[op]
 }
 
-// pick counts a call and chooses its fault. For Slow it also returns the delay.
+// pick returns the fault to inject into this call of op, scripted or else random, and the delay if it is Slow.
 func (f *Faults) pick(op string) (Fault, time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -90,7 +90,7 @@ func (f *Faults) pick(op string) (Fault, time.Duration) {
 	return None, 0
 }
 
-// call runs a store call with the next fault for its operation, and returns the injected error, if any.
+// call wraps the store call do. It may inject a delay, or an error before or after do, and returns that error.
 func (f *Faults) call(ctx context.Context, op string, do func()) error {
 	fault, delay := f.pick(op)
 	switch fault {

@@ -35,7 +35,7 @@ func (y *flaky) Settle(ctx context.Context, settlements []store.Settlement) {
 	}
 }
 
-// settleOp returns the End that all settlements have in common, or "settle" if they have none.
+// settleOp names a Settle call for fault injection: by its operation, such as "release", or "settle" if mixed.
 func settleOp(settlements []store.Settlement) string {
 	for _, t := range settlements {
 		if t.End != settlements[0].End {

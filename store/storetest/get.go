@@ -145,7 +145,7 @@ func (x *tester) wantNoRecord(k store.Key) {
 	}
 }
 
-// wantClaimAnswer claims a key and expects the answer that fits the status of its expected record.
+// wantClaimAnswer claims a key and checks that the answer fits its record: Busy if running, Done if done, and so on.
 func (x *tester) wantClaimAnswer(want wantRecord) {
 	r := x.request(want.Key, store.NewOwner())
 	switch want.Status {
@@ -162,8 +162,8 @@ func (x *tester) wantClaimAnswer(want wantRecord) {
 	}
 }
 
-// makeExpired creates one record of each kind and waits until all have expired. It returns their keys, the earliest
-// expiry first.
+// makeExpired creates a done, a dead, a released and a claimed record, and waits until all have expired. It returns
+// their keys, the earliest expiry first.
 func (x *tester) makeExpired() []store.Key {
 	done, a := x.key("was done"), store.NewOwner()
 	x.wantClaimed(x.request(done, a))

@@ -128,8 +128,8 @@ var heartbeatCases = []Case{{
 	},
 }}
 
-// heartbeat sends a heartbeat and expects every part of the store to report the given previous number. It returns the
-// replies by part.
+// heartbeat sends a heartbeat with the given number, and expects every shard of the store to answer that the
+// previous number was before. It returns the replies by shard.
 func (x *tester) heartbeat(application string, node store.Owner, number, before int64) map[string]store.HeartbeatReply {
 	replies := x.sendHeartbeat(store.Heartbeat{Application: application, Node: node, Number: number})
 	for part, b := range replies {
@@ -140,8 +140,8 @@ func (x *tester) heartbeat(application string, node store.Owner, number, before 
 	return replies
 }
 
-// wantSuspectedLoss sends a heartbeat and expects every part to report a suspected loss between the times from and
-// to, or none if these are zero.
+// wantSuspectedLoss sends a heartbeat and expects every shard to answer that data loss was last suspected between
+// the times from and to, or never if these are zero.
 func (x *tester) wantSuspectedLoss(p store.Heartbeat, from, to time.Time) {
 	sent, least, most := time.Now(), time.Duration(-1), time.Duration(-1)
 	replies := x.sendHeartbeat(p)

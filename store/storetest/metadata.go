@@ -48,7 +48,7 @@ func (x *tester) putMetadata(group, name, text string, retention time.Duration) 
 	}
 }
 
-// wantMetadata reads the groups and expects exactly the given texts, which are indexed by group and name.
+// wantMetadata reads the metadata of the groups and expects exactly want, a map from group+name to text.
 func (x *tester) wantMetadata(want map[string]string, groups ...string) []store.Metadata {
 	entries, err := x.store.(store.Monitor).GetMetadata(x.ctx, groups)
 	got := map[string]string{}

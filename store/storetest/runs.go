@@ -25,7 +25,7 @@ var runCases = []Case{{
 	},
 }}
 
-// wantAttemptAndRuns sends a claim and expects it to be granted with the given attempt number and run count.
+// wantAttemptAndRuns expects a claim to be granted with this attempt number and this count of earlier handler runs.
 func (x *tester) wantAttemptAndRuns(r store.Claim, attempt, runs int) {
 	if v := x.wantState(r, store.Claimed); v.Attempt != attempt || v.Runs != runs {
 		x.failf("claim: got attempt %d after %d runs, want attempt %d after %d", v.Attempt, v.Runs, attempt, runs)

@@ -93,8 +93,8 @@ func (x *tester) sweep(limit int) int {
 	return n
 }
 
-// sweepUntil repeats Sweep until done returns true. The limit grows, because a shared server also has the expired
-// records of other cases. A single Sweep may remove nothing because another one is running.
+// sweepUntil repeats Sweep until done returns true. It raises the batch size each time, because a shared server also
+// holds the expired records of other test cases.
 func (x *tester) sweepUntil(done func() bool) {
 	end := time.Now().Add(20*x.h.Unit + 10*time.Second)
 	for limit := 1; x.err == nil && !done(); limit = min(2*limit, 1000) {
@@ -116,9 +116,8 @@ func (x *tester) hasRecord(k store.Key) bool {
 	return there
 }
 
-// oldestLeft returns the index of the first key that still has a record. With FakeTime, all later keys must have
-// records too. On a real server that is not required, because other cases sweep too and each shard has its own order.
-// The keys are read from last to first, and again if a sweep may have run meanwhile.
+// oldestLeft returns the index of the first key whose record has not been swept; keys are in order of expiry. With
+// Harness.FakeTime, it fails the test case if a later key was swept first.
 func (x *tester) oldestLeft(keys []store.Key) int {
 	for range 5 {
 		oldest, gone, skipped := len(keys), false, false

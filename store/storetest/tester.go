@@ -15,8 +15,8 @@ import (
 // step, so that a slow machine cannot fail a correct store.
 const long = 24 * time.Hour
 
-// tester runs the steps of one case against a store. After the first violation all further steps do nothing, so a
-// case needs no error handling. It is not safe for concurrent use; cases with goroutines call the store directly.
+// tester runs the steps of one test case against a store. After the first failure all further steps do nothing, so a
+// case needs no error handling. It is not safe for concurrent use.
 type tester struct {
 	t     testing.TB
 	h     Harness
@@ -43,10 +43,10 @@ func (x *tester) failf(format string, args ...any) {
 	}
 }
 
-// failedAt adds a key to the message of the violation that was just recorded.
+// failedAt prefixes the test case's failure message with the key.
 func (x *tester) failedAt(k store.Key) { x.err = fmt.Errorf("key %.200q: %w", k, x.err) }
 
-// failed records a step's error as a violation, and reports whether the case has failed by now.
+// failed fails the test case if err is not nil, and reports whether the case has failed by now.
 func (x *tester) failed(step string, err error) bool {
 	if err != nil {
 		x.failf("%s: got error %w", step, err)
@@ -58,7 +58,7 @@ func (x *tester) key(id string) store.Key {
 	return store.Key{Application: x.app, Topic: "orders", Tag: "paid", ID: id}
 }
 
-// request returns a claim whose lease and attempt retention outlast the case.
+// request returns a claim request whose lease and record do not expire during the test case.
 func (x *tester) request(k store.Key, t store.Owner) store.Claim {
 	return store.Claim{Key: k, Owner: t, Lease: long, AttemptRetention: long}
 }
@@ -155,8 +155,8 @@ func (x *tester) complete(k store.Key, t store.Owner, retention time.Duration, w
 	}
 }
 
-// completeAnyResult completes a key and accepts any result. Use it when an earlier retention may or may not have
-// ended, depending on the speed of the machine.
+// completeAnyResult marks a key as done and only checks that there is no error. Use it when the key's earlier done
+// record may or may not have expired, depending on the speed of the machine.
 func (x *tester) completeAnyResult(k store.Key, t store.Owner, retention time.Duration) {
 	if x.err == nil {
 		_, err := x.one.Complete(x.ctx, k, t, retention)
@@ -202,7 +202,7 @@ func (x *tester) fencingToken(k store.Key, t store.Owner) int64 {
 	return n
 }
 
-// wantError records a violation unless the error matches the expected one by errors.Is. Both may be nil.
+// wantError fails the test case unless the error matches the expected one by errors.Is. Both may be nil.
 func (x *tester) wantError(step string, err, want error) {
 	if !errors.Is(err, want) {
 		x.failf("%s: got error %v, want %v", step, err, want)

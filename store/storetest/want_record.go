@@ -73,7 +73,7 @@ func (x *tester) makeDead(k store.Key) wantRecord {
 	}, func() { x.claimAndDeadLetter(k, a, long) })
 }
 
-// makeAllKinds creates one record of every kind, and waits until the short lease among them has expired.
+// makeAllKinds creates one record each: running, lease expired, released, done, dead and, if possible, corrupt.
 func (x *tester) makeAllKinds() []wantRecord {
 	expiring := x.makeExpiring(x.key("expired"))
 	all := []wantRecord{

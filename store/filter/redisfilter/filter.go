@@ -61,7 +61,7 @@ type Filter struct {
 	running atomic.Bool
 }
 
-// cachedState is the shared state as it was last read from Redis, and the time until which it may be used.
+// cachedState is a local copy of the Redis entry that names the Bloom filters in use, and when the copy expires.
 type cachedState struct {
 	state
 	until time.Time
@@ -159,8 +159,8 @@ type generation struct {
 	Bytes uint64 `json:"bytes"` // size of each of its strings
 }
 
-// locate returns which string holds a key, and the offsets of the key's bits in that string. The top six bits of the
-// hash choose the string and the next ones the block. The bits in the block depend on the whole hash.
+// locate returns which of a Bloom filter's 64 Redis strings holds a key, and the offsets of the key's bits in it.
+// All those bits lie in one small block of the string.
 func (g *generation) locate(hash uint64) (part uint64, at [bitsPerKey]uint64) {
 	place, _ := bits.Mul64(hash<<6, g.Bytes*8/blockBits)
 	chosen := hash * 0x9E3779B97F4A7C15
@@ -171,8 +171,8 @@ func (g *generation) locate(hash uint64) (part uint64, at [bitsPerKey]uint64) {
 	return hash >> 58, at
 }
 
-// partKey returns the Redis key of one string of a filter. The hash tag keeps a string and its temporary copy in the
-// same cluster slot.
+// partKey returns the Redis key of one of the strings that make up a Bloom filter. Its hash tag keeps the string and
+// its temporary copy in the same cluster slot.
 func (f *Filter) partKey(g *generation, part uint64) string {
 	return fmt.Sprintf("dedup-filter:{%s:%d}:%s", f.name, part, g.ID)
 }

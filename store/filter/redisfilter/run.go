@@ -28,8 +28,8 @@ const (
 	startWait   = 2 * stateLifetime // the wait before filling a new filter, until all consumers know of it
 )
 
-// state is stored in Redis as JSON and names the filters in use. The filter Now answers, and Next is being filled.
-// New keys are added to both.
+// state is stored in Redis as JSON and names the Bloom filters: Now serves lookups, and Next is its replacement
+// during a rebuild. New keys are added to both.
 type state struct {
 	Now  *generation `json:"now,omitempty"`
 	Next *generation `json:"next,omitempty"`
@@ -89,8 +89,8 @@ func (f *Filter) writeState(ctx context.Context, s state) error {
 	return f.client.Set(ctx, f.stateKey(), text, retention).Err()
 }
 
-// maintainIfLeader maintains the filter unless another process is doing so. A claim in the index serves as the lock,
-// and a process that loses the claim stops at the next page.
+// maintainIfLeader checks the Bloom filter and rebuilds it if needed, unless another process is doing so. The lock
+// is a claim on a special key in the database; a process that loses it stops.
 func (f *Filter) maintainIfLeader(ctx context.Context) error {
 	one, owner := single.Of(f.index), store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
@@ -142,8 +142,8 @@ func (f *Filter) maintain(ctx context.Context, renew func() error) error {
 	return f.writeState(ctx, state{Now: s.Next}) // the old filter expires by itself
 }
 
-// measure estimates the number of keys in a filter from one of its strings, and extends the expiry of all strings.
-// whole is false if Redis has lost one of them.
+// measure estimates how many keys a Bloom filter holds, and extends the TTL of the Redis strings that make it up.
+// whole is false if Redis has lost one of those strings.
 func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whole bool, err error) {
 	var set *redis.IntCmd
 	var sizes [parts]*redis.IntCmd
@@ -163,7 +163,7 @@ func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whol
 	return -all / bitsPerKey * math.Log1p(-min(float64(set.Val()), all-1)/all) * parts, whole, err
 }
 
-// newGeneration creates an empty filter in Redis for 1.5 times as many keys as the index has.
+// newGeneration creates an empty Bloom filter in Redis for 1.5 times as many keys as the database has.
 func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*generation, error) {
 	records, after := 0, ""
 	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error { records += len(page); return renew() })
@@ -191,8 +191,8 @@ func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*genera
 	return g, err
 }
 
-// fill adds all done keys of the index to a filter. It builds the bits in memory and merges them with BITOP, because
-// adding key by key would take minutes.
+// fill adds all done keys of the database to a Bloom filter. It builds the bits in memory and merges them with
+// BITOP, because adding key by key would take minutes.
 func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) error {
 	memory := make([][]byte, parts)
 	for part := range memory {
