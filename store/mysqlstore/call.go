@@ -20,7 +20,7 @@ const (
 	opTransact     = "transact" // inserts a done record inside the user's transaction
 )
 
-// The operations that end a claim take their names from package store.
+// opComplete, opRelease and opDeadLetter are the names of the three operations that end a claim.
 var opComplete, opRelease, opDeadLetter = store.Complete.String(), store.Release.String(), store.DeadLetter.String()
 
 // call is one operation on one record, such as a claim or a renewal, together with its result.
@@ -61,9 +61,9 @@ func (s *Store) initValidCall(c *call, op string, k store.Key, t store.Owner, in
 	s.initCall(c, op, k, t)
 }
 
-// run executes the valid calls and returns all calls with their results. A single call goes through the
-// batcher, to share a statement with other callers. Several calls are sent directly. So is a single renewal:
-// in a shared batch its row might be read back after a short lease has expired, and look lost.
+// run executes the valid calls and returns all calls with their results. A single call goes through the batcher, to
+// share a statement with other callers. Several calls are sent directly. So is a renewal: a shared statement may
+// need a SELECT to learn its results, and a short lease could expire before that.
 func (s *Store) run(ctx context.Context, calls []call) []call {
 	if len(calls) == 1 && calls[0].err == nil && calls[0].op != opRenew {
 		return s.doBatched(ctx, calls)
@@ -125,8 +125,8 @@ func (s *Store) doDirect(ctx context.Context, calls []*call) {
 	}
 }
 
-// shouldRetry reports whether the last try failed with a temporary error. It also records the failure in the
-// call, so it must be called after every try.
+// shouldRetry reports whether the last try failed with a temporary error. Call it after every try, because it also
+// remembers whether a failed try may have changed the record.
 func (c *call) shouldRetry() bool {
 	if c.err == nil {
 		return false

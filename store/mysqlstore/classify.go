@@ -156,8 +156,8 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 	return store.MaybeApplied, errors.Is(err, mysql.ErrInvalidConn) || neterr.As[net.Error](err)
 }
 
-// cause returns the error to show to users, without values such as business keys. If err is only a timeout or
-// a cancellation, cause adds the error of the earlier try.
+// cause returns the error to show to users, without values such as business keys. If err is only a timeout or a
+// cancellation, cause adds the error that made the previous try fail.
 func cause(err, earlier error) error {
 	shown := redacted(err)
 	if in, ok := errors.AsType[statementError](err); ok {

@@ -27,17 +27,17 @@ func NewJavaCompatible(db *sql.DB, o Options) (*Store, error) {
 // SharesWithJava reports whether the Store was made by [NewJavaCompatible].
 func (s *Store) SharesWithJava() bool { return s.compat() }
 
-// maxJavaPart is the longest key part, in bytes, that is stored unchanged in a table shared with Java
-// consumers. A longer part is stored as its hash, padded to 766 bytes so that it cannot equal a short part.
-// Four columns of 766 bytes just fit into an InnoDB index.
+// maxJavaPart is the longest application, topic, tag or business key, in bytes, that is stored unchanged in a table
+// shared with Java consumers. A longer one is stored as its hash, padded to 766 bytes so that it cannot equal a
+// short one. Four columns of 766 bytes just fit into an InnoDB index.
 const maxJavaPart = 765
 
 // javaLayout returns the layout of a table that is shared with Java consumers. Their statements do not name
 // our additional columns, so their rows have a zero owner ID and zero durations.
 //
-// Java consumers know only the statuses CONSUMING and CONSUMED. A released or dead record therefore has the
-// status CONSUMING, and its real state in the column mark. The expire_time of a claim is when a Java consumer
-// may take it over: skew_ms after the lease ends.
+// Java consumers know only the statuses CONSUMING and CONSUMED. A released or dead record therefore has the status
+// CONSUMING, and its real state in an extra column named "mark". A claim's expire_time, after which Java consumers
+// take the key over, is the end of the lease plus the allowed clock skew.
 func javaLayout(skew int64) *layout {
 	javaOwned := "owner = " + zeroOwner
 	s := strconv.FormatInt(skew, 10)
@@ -81,8 +81,8 @@ status = CASE
 	}
 }
 
-// missingJavaColumns returns an obstacle for each column of the Java original's table that this table lacks.
-// Such a table may belong to another program and must not be altered.
+// missingJavaColumns reports each column that the Java library's table has and this table lacks. Such a table may
+// belong to another program and must not be altered.
 func (l *tableInfo) missingJavaColumns(want *layout) []obstacle {
 	var missing []obstacle
 	for _, c := range want.columns() {
@@ -136,8 +136,8 @@ func javaParts(k store.Key) store.Key {
 	}
 }
 
-// displayJavaPart returns a stored key part without the padding of a hashed part, and reports whether it is a
-// hash.
+// displayJavaPart removes the padding from a key column whose value was too long and was stored as a hash. It
+// reports whether the value is such a hash.
 func displayJavaPart(stored string) (part string, hashed bool) {
 	if len(stored) <= maxJavaPart {
 		return stored, false

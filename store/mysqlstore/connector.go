@@ -41,8 +41,8 @@ func (c connector) Close() error {
 	return nil
 }
 
-// txState is where a watched connection reports the errors of one transaction. Transact passes it to the
-// connection in the context of BeginTx.
+// txState tells Transact whether any statement of its transaction has failed. Transact passes it in the context of
+// BeginTx to the connection wrapper (watchedConn), which fills it in.
 type txState struct {
 	watched atomic.Bool // the connection comes from Connector and reports errors here
 	failed  atomic.Bool // a statement failed or could not be watched, so a rollback is possible
@@ -69,8 +69,8 @@ type fullConn interface {
 	driver.NamedValueChecker
 }
 
-// watchedConn wraps a driver connection and reports statement errors to the state of its open transaction. It
-// needs no lock, because database/sql serializes the calls.
+// watchedConn wraps a driver connection and records failed statements, so that Transact notices a rollback even if
+// the handler ignores the error. It needs no lock, because database/sql serializes the calls.
 type watchedConn struct {
 	fullConn
 	state            *txState // the state of the open transaction of Transact, or nil
@@ -78,7 +78,7 @@ type watchedConn struct {
 	hasUnwatchedStmt bool     // the connection has a prepared statement whose errors are not seen
 }
 
-// observe records an error in the state of the open transaction, and returns the error unchanged.
+// observe notes that a statement of the open transaction has failed, for Transact to check, and returns err.
 func (c *watchedConn) observe(err error) error {
 	if err == nil || c.state == nil || errors.Is(err, driver.ErrSkip) || err == io.EOF {
 		return err
@@ -90,8 +90,8 @@ func (c *watchedConn) observe(err error) error {
 	return err
 }
 
-// checkUsable returns an error if the connection must not execute another statement, because its transaction
-// was aborted or could not be ended.
+// checkUsable returns an error if the connection must not execute another statement, because the server has rolled
+// its transaction back, or because a COMMIT or ROLLBACK did not go through.
 func (c *watchedConn) checkUsable() error {
 	if c.txLeftOpen { // An outer driver wrapper may hide IsValid from the pool.
 		return driver.ErrBadConn
@@ -102,7 +102,7 @@ func (c *watchedConn) checkUsable() error {
 	return nil
 }
 
-// errTxAborted is returned to a handler that executes another statement after its transaction was aborted.
+// errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
 var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
 	" return the error of that statement")
 
@@ -162,8 +162,8 @@ func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.
 	return stmt, nil
 }
 
-// markUnwatchedIf records, if the condition holds, that errors of the open transaction may go unseen. Transact
-// then reads the record again before it commits.
+// markUnwatchedIf notes, if unwatched is true, that a statement may fail without this wrapper seeing the error.
+// Transact then checks with a SELECT, before it commits, that the transaction was not rolled back.
 func (c *watchedConn) markUnwatchedIf(unwatched bool) {
 	if unwatched && c.state != nil {
 		c.state.failed.Store(true)
@@ -187,8 +187,8 @@ func containsFold(query, word string) bool {
 	return false
 }
 
-// watchedTx is a driver transaction that ends with the context in its txState, because Commit and Rollback of
-// database/sql take no context.
+// watchedTx is a driver transaction whose COMMIT and ROLLBACK can time out. It takes their context from txState,
+// because Commit and Rollback of database/sql accept none.
 type watchedTx struct {
 	driver.Tx
 	conn  *watchedConn

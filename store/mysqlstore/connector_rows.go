@@ -13,7 +13,7 @@ type fullStmt interface {
 	driver.NamedValueChecker
 }
 
-// watchedStmt is a prepared statement that reports its errors to its watchedConn.
+// watchedStmt wraps a prepared statement and records its errors, so that Transact notices a rollback.
 type watchedStmt struct {
 	fullStmt
 	conn          *watchedConn
@@ -50,15 +50,15 @@ type fullRows interface {
 	driver.RowsColumnTypeScanType
 }
 
-// watchedRows is a result set that reports its errors to its watchedConn. A query that waits for locks can
-// fail at any row.
+// watchedRows wraps a result set and records its errors, so that Transact notices a rollback. A query that waits for
+// locks can fail at any row.
 type watchedRows struct {
 	fullRows
 	conn *watchedConn
 }
 
-// watchRows records the error of a query. Inside a watched transaction it wraps the rows, so that errors
-// during reading are recorded, too.
+// watchRows records the error of a query, so that Transact notices a rollback. Inside Transact it also wraps the
+// rows, to record errors that occur while they are read.
 func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error) {
 	if err != nil || c.state == nil {
 		return rows, c.observe(err)

@@ -50,8 +50,8 @@ func (s *Store) digestsAfter(at cursor, q store.DigestQuery) string {
 		s.pageClause(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)
 }
 
-// digestOf returns the digest of a row's key. A table shared with Java consumers stores longer key parts than
-// [store.Key.Bounded] allows, so these parts are shortened first.
+// digestOf returns the hash of a row's key. In a table shared with Java consumers it first shortens long key parts
+// as [store.Key.Bounded] does, so that a key has the same hash in every store.
 func (s *Store) digestOf(names [4]sql.RawBytes) store.Digest {
 	if !s.compat() {
 		return s.idOf(names)

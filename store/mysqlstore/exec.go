@@ -60,8 +60,8 @@ func (s *Store) execOnConn(ctx context.Context, calls []*call) {
 	}), s.upsertText)
 }
 
-// shortLived reports whether the call is a claim whose record might expire before a shared statement reads it
-// back. Such a claim gets a statement of its own.
+// shortLived reports whether the call is a claim whose record expires within 10 seconds. Such a claim is sent alone:
+// the results of a multi-row statement may need a SELECT, and the record could be gone by then.
 func (c *call) shortLived() bool {
 	const least = 10_000 // milliseconds; a statement times out sooner than this
 	return c.op == opClaim && c.lease+c.attemptRetention < least
@@ -117,8 +117,8 @@ func (s *Store) execOrSplit(ctx context.Context, conn *sql.Conn, calls []*call, 
 	}
 }
 
-// lockedLeaseLeft is the remaining lease that a claim reports when the row is locked. It is a guess, because
-// the locked row cannot be read.
+// lockedLeaseLeft is the remaining lease reported to a caller whose claim timed out waiting for a row lock. It is a
+// guess, because the locked row cannot be read.
 const lockedLeaseLeft = 2 * time.Second
 
 // execStatement executes one statement and sets the results of its calls.
@@ -136,8 +136,8 @@ func (s *Store) execStatement(ctx context.Context, conn *sql.Conn, calls []*call
 	return s.setResults(ctx, conn, result, calls...)
 }
 
-// execAndReadInTx executes a statement and reads its rows back in one transaction. Releases need this: a
-// released row that another consumer claims before it is read back would look as if the release had failed.
+// execAndReadInTx executes a multi-row release and, in the same transaction, selects the rows to see which were
+// released. Otherwise another consumer could claim a row in between, and its release would seem to have failed.
 func (s *Store) execAndReadInTx(ctx context.Context, conn *sql.Conn, calls []*call, text string) error {
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
@@ -171,7 +171,6 @@ func retryDeadlocks(ctx context.Context, execute func() (sql.Result, error)) (sq
 	}
 }
 
-// minBackoff and maxBackoff bound the pause before a retry.
 const minBackoff, maxBackoff = 2 * time.Millisecond, 250 * time.Millisecond
 
 func setErrors(calls []*call, err error) {
@@ -193,11 +192,11 @@ func (s *Store) repairConnections(ctx context.Context, calls []*call) {
 	}
 }
 
-// errAfterWrite marks an error that occurred after the statement had run, during the read-back or the commit.
+// errAfterWrite wraps an error of the SELECT or COMMIT that follows a successful write, which may thus be applied.
 type errAfterWrite struct{ error }
 
 func (e errAfterWrite) Unwrap() error { return e.error }
 
-// errRecordGone means that a claim found another owner's record, which expired or was removed before it could
-// be read back. The claim is then retried.
+// errRecordGone means that a record expired or was deleted between a claim's write and the SELECT that fetches the
+// claim's result. The claim is then retried.
 var errRecordGone = errors.New("the record has expired or been removed meanwhile")

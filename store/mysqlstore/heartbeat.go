@@ -62,8 +62,8 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 	return b, err
 }
 
-// heartbeatRow returns a call that identifies a heartbeat row. The row has no topic, so it cannot collide with
-// a record.
+// heartbeatRow returns the key of a heartbeat row, as a call for the SQL builders. The key has no topic, so it
+// cannot collide with a message's record.
 func (s *Store) heartbeatRow(application, id string) *call {
 	c := &call{}
 	c.parts, c.id = s.storedKey(store.Key{Application: application, ID: "pulse " + id})
@@ -81,8 +81,8 @@ func (s *Store) writeHeartbeat(ctx context.Context, tx *sql.Tx, c *call, number 
 	return err
 }
 
-// readHeartbeatReply fills in the server's identity and time, the node's previous sequence number, and the
-// time since a loss of records was last suspected.
+// readHeartbeatReply queries the server's identity and clock, the sequence number of this consumer's previous
+// heartbeat, and how long ago a consumer last suspected that the store had lost records.
 func (s *Store) readHeartbeatReply(ctx context.Context, tx *sql.Tx, own, loss *call, b *store.HeartbeatReply) error {
 	fragments := s.statements.heartbeatReply
 	text := append(s.appendKey([]byte(fragments[0]), own), fragments[1]...)

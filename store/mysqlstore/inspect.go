@@ -194,8 +194,8 @@ func (l *tableInfo) hasIndex(unique bool, columns []string) bool {
 	return false
 }
 
-// obstacles returns the problems that only the user may fix: additional unique keys, and additional columns
-// that have no default and would make every INSERT fail.
+// obstacles returns the schema problems that Migrate leaves to the user: additional unique keys, and additional
+// columns that have no default and would make every INSERT fail.
 func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
 	alter := "run: ALTER TABLE " + table + " "
 	var found []obstacle

@@ -50,12 +50,12 @@ var codeNames = [...]string{
 // time zone and is constant within a statement.
 const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
 
-// firstNow is the time expression for the first row of sql/upsert.sql. As a side effect it sets the last
-// insert ID to usualID.
+// firstNow is SQL for the current time, used in the first row of an upsert. It also presets LAST_INSERT_ID, through
+// which the upsert returns its result, to the value that means "all rows succeeded normally".
 var firstNow = "(" + nowIfAutocommit + " + 0 * LAST_INSERT_ID(" + strconv.FormatInt(usualID, 10) + "))"
 
-// expirySlack is how many milliseconds an expiry must exceed its maximum before it counts as lost and is
-// restored. It is longer than any statement waits for a row lock.
+// expirySlack is by how many milliseconds a record's expire_time may be too late before a claim corrects it. It is
+// longer than any wait for a row lock, during which the statement's current time falls behind.
 const expirySlack = "60000"
 
 // zeroOwner is the SQL literal for the owner ID of rows that have none, such as rows written by Java
@@ -152,8 +152,8 @@ func (l *layout) render(file, table string, placeholders ...string) []string {
 	return append(parts, text)
 }
 
-// fill replaces the placeholders that are the same for all calls: the table name, the layout's fragments, the
-// decision codes and the time.
+// fill replaces the {placeholders} in SQL text that are the same for all calls, such as the table name, the column
+// names and the current time.
 func (l *layout) fill(text, table string) string {
 	pairs := []string{
 		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "), "{extraColumns}", l.extraColumns,
@@ -174,8 +174,8 @@ func (l *layout) fill(text, table string) string {
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// codePlaceholders returns pairs of placeholder and value for the decision codes: {name} is the code shifted
-// left by codeShift, and {name.code} is the plain code.
+// codePlaceholders returns the placeholders and values for the result codes of sql/upsert.sql. For example,
+// {busy.code} is codeBusy, and {busy} is codeBusy shifted left to leave room for the remaining lease.
 func codePlaceholders() []string {
 	pairs := []string{
 		"{code}", "(decision >> " + strconv.Itoa(codeShift) + ")",
@@ -205,7 +205,6 @@ func compactSQL(source string) string {
 	return strings.Join(lines, " ")
 }
 
-// statements renders all SQL statements for a table.
 func (l *layout) statements(table string) statements {
 	t := statements{
 		upsert:         l.render("upsert", table, "{rows}"),

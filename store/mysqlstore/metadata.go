@@ -24,8 +24,8 @@ const maxMetadataRows = 64
 // scan finds them.
 const groupHashBytes = 16
 
-// metadataRow returns a call that identifies the row of a metadata item. The column application holds a hash
-// of the group, and the column for the business key holds the item's name.
+// metadataRow returns the key of a metadata item's row, as a call for the SQL builders. The application column holds
+// a hash of the item's group, and the business key column holds the item's name.
 func (s *Store) metadataRow(group, name string) *call {
 	sum, c := sha256.Sum256([]byte(group)), &call{}
 	c.parts, c.id = s.storedKey(store.Key{Application: fmt.Sprintf("notes %x", sum[:groupHashBytes]), ID: name})

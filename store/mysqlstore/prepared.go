@@ -78,8 +78,8 @@ func (s *Store) disablePreparedIfRefused(op string, err error) {
 	}
 }
 
-// preparedText returns the statement for one row with ? for each value. It must match appendRow and
-// preparedArgs.
+// preparedText returns the single-row statement of an operation, with ? for each value. Its values must be in the
+// same order as in appendRow and preparedArgs.
 func (s *Store) preparedText(op string) string {
 	text := s.statements.upsert[0] + "(" + strings.Repeat("?,", len(s.layout.keyColumns))
 	status, first := "'CONSUMING'", firstNow
@@ -100,7 +100,7 @@ func (s *Store) preparedText(op string) string {
 	return text + s.statements.upsert[1]
 }
 
-// preparedArgs returns a call's arguments for the statement of preparedText.
+// preparedArgs returns the values for the ? placeholders of a call's prepared statement.
 func (s *Store) preparedArgs(c *call) []any {
 	args := make([]any, 0, 16)
 	names := s.keyValues(c)

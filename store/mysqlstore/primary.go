@@ -46,9 +46,9 @@ var errReadOnly = &mysql.MySQLError{
 	Number: erReadOnly, SQLState: [5]byte([]byte("HY000")), Message: "the server is read-only",
 }
 
-// checkWritable returns errReadOnly on a read-only server, whatever privileges the user has. Writing
-// statements cannot include this check: with binlog_format=STATEMENT a replica would repeat it and stop
-// replicating.
+// checkWritable returns errReadOnly on a read-only server, even if the user is privileged to write there. It is a
+// separate query, because with binlog_format=STATEMENT a check inside a write would also run on the read-only
+// replicas, fail there and stop replication.
 func checkWritable(ctx context.Context, on querier) error {
 	var refuses bool
 	err := on.QueryRowContext(ctx, "SELECT @@read_only OR @@innodb_read_only").Scan(&refuses)
@@ -58,8 +58,8 @@ func checkWritable(ctx context.Context, on querier) error {
 	return err
 }
 
-// readFromPrimary calls read on a connection to the primary. Unlike withPrimary it also fails on a read-only
-// server if the user is privileged.
+// readFromPrimary calls read on a connection to the primary. It fails on a read-only server, whose data may be
+// stale, even if the user is privileged to write there.
 func readFromPrimary[T any](ctx context.Context, s *Store, read func(*sql.Conn) (T, error)) (result T, err error) {
 	err = s.withPrimary(ctx, func(conn *sql.Conn) (err error) {
 		if err := checkWritable(ctx, conn); err != nil {
@@ -81,9 +81,9 @@ func (s *Store) withPrimary(ctx context.Context, read func(*sql.Conn) error) err
 	return onPrimary(ctx, conn, func() error { return read(conn) })
 }
 
-// closeIdleConns closes the pool's idle connections if err suggests that they are useless, for example after a
-// failover. Call it after the failed connection is back in the pool. An error from a read-only server always
-// closes them; other errors are rate-limited.
+// closeIdleConns closes the pool's idle connections if a new connection might avoid err, as after a failover. Call
+// it after the failed connection is back in the pool. It acts on every "read-only server" error, but is rate-limited
+// for other errors.
 func (s *Store) closeIdleConns(err error) {
 	if !isConnectionError(err) || !isReadOnly(err) && !s.resets.Allow(errorNumber(err) != 0) {
 		return

@@ -13,9 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// setResults fills in the results of the calls that one statement has executed. It decodes them from the last
-// insert ID and the affected row count if possible, and otherwise reads the rows back. A trigger or an
-// AUTO_INCREMENT column overwrites the last insert ID, which must never be mistaken for a granted claim.
+// setResults fills in the results of the calls that one statement has executed. The statement encodes them in its
+// last insert ID and affected row count. If these are ambiguous, or a trigger or an AUTO_INCREMENT column has
+// overwritten the ID, setResults selects the rows instead.
 func (s *Store) setResults(ctx context.Context, from querier, result sql.Result, calls ...*call) error {
 	id, errID := result.LastInsertId()
 	rows, errRows := result.RowsAffected()
@@ -41,8 +41,8 @@ func (s *Store) setResults(ctx context.Context, from querier, result sql.Result,
 	return nil
 }
 
-// setUsualResults checks whether the affected row count shows that every claim inserted a row (counted as 1)
-// and every complete updated one (counted as 2). If so, it sets the results and returns true.
+// setUsualResults marks all calls as successful and returns true if the affected row count shows that every claim
+// inserted a row (MySQL counts 1) and every call that marks a key done updated one (MySQL counts 2).
 func setUsualResults(calls []*call, rows int64) bool {
 	for _, c := range calls {
 		switch c.op {
@@ -94,8 +94,8 @@ func (c *call) decodeResult(id, rows int64) bool {
 	return id != 0 || rows > 0
 }
 
-// decodeClaim sets the result of a claim from the decision code of sql/upsert.sql and the number that comes
-// with the code. It returns false if the code is not one for claims.
+// decodeClaim sets a claim's result from the code that sql/upsert.sql returned. The number is the remaining lease if
+// the key is busy, or the attempt and run counts if it was claimed. An unknown code returns false.
 func (c *call) decodeClaim(code, number int64) bool {
 	switch code {
 	case codeClaimed:
@@ -118,8 +118,8 @@ func (c *call) decodeClaim(code, number int64) bool {
 	return true
 }
 
-// completionOf maps a decision code of sql/upsert.sql to the result of a complete, or to 0 if the code is not
-// one for completes.
+// completionOf converts a result code of sql/upsert.sql to the result of marking a key done. It returns 0 for any
+// other code.
 func completionOf(code int64) store.CompleteResult {
 	switch code {
 	case codeUsual, codeRecreated:
@@ -136,7 +136,7 @@ func completionOf(code int64) store.CompleteResult {
 	return 0
 }
 
-// row is a record as sql/read_back.sql returns it.
+// row is a record as it is selected after a write, to find out what the write did.
 type row struct {
 	state        string
 	owner        store.Owner
@@ -149,8 +149,7 @@ type row struct {
 	leaseLeft    int64 // in milliseconds
 }
 
-// readBack reads the rows of the calls after their statement has run, and derives each call's result from its
-// row.
+// readBack selects the rows that a statement has just tried to write, and derives each call's result from its row.
 func (s *Store) readBack(ctx context.Context, from querier, calls []*call) error {
 	byID := make(map[[sha256.Size]byte]row, len(calls))
 	var key [4]sql.RawBytes
@@ -247,8 +246,8 @@ func (c *call) claimResultFromRow(r row, found bool) {
 // expired".
 func positiveDuration(n int64) time.Duration { return time.Duration(max(n, 1)) * time.Millisecond }
 
-// ownerPrefix returns the first five bytes of an owner ID as a number. sql/upsert.sql stores this number in
-// the column decision when that owner's claim has restored a lost expiry.
+// ownerPrefix returns the first five bytes of an owner ID as a number. A claim that corrects a record's expire_time
+// leaves this number in the row, so that a later SELECT can tell who made the correction.
 func ownerPrefix(t store.Owner) int64 {
 	var b [8]byte
 	copy(b[3:], t[:5])

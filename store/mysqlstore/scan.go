@@ -69,7 +69,7 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	return page, nil
 }
 
-// entry is a row as sql/scan.sql returns it.
+// entry is a row that Get or Scan has read, including an expired one.
 type entry struct {
 	names       []string // the values of the unique key columns
 	application string   // as the table stores it, so hashed if it is long
@@ -153,8 +153,8 @@ func duration(ms int64) time.Duration {
 	return time.Duration(max(-most, min(ms, most))) * time.Millisecond
 }
 
-// cursor is the position of a scan: the last row read, and the stage, which is an index into the list of
-// status values that the scan reads in turn.
+// cursor is the position of a scan. A scan reads the rows of one status value after another, so the cursor holds the
+// index of the current value (stage) and the last row read.
 type cursor struct {
 	stage   int
 	expires int64

@@ -137,8 +137,8 @@ func (l *layout) columns() []column {
 	return columns
 }
 
-// plan returns the statements that bring the table to the expected schema. It refuses to alter a table shared
-// with Java consumers that has obstacles.
+// plan returns the statements that bring the table to the expected schema. It fails if the table is shared with Java
+// consumers and has a problem that only the user can fix, such as an additional unique key.
 func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 	info, err := s.inspect(ctx, conn)
 	if err != nil {
@@ -170,7 +170,7 @@ func (s *Store) migrationStatements(info *tableInfo) []string {
 	return append(statements, "ALTER TABLE "+s.table()+" "+strings.Join(clauses, ", "))
 }
 
-// obstacleErrors returns a Problem for each obstacle of the table, joined into one error.
+// obstacleErrors returns the schema problems that the user must fix by hand, joined into one error.
 func (s *Store) obstacleErrors(l *tableInfo) error {
 	if l == nil {
 		return nil
@@ -182,8 +182,8 @@ func (s *Store) obstacleErrors(l *tableInfo) error {
 	return errors.Join(errs...)
 }
 
-// storeError wraps the error of an operation in a classified [store.Error], and closes idle connections if the
-// error calls for it. The operation must already have returned its connection to the pool.
+// storeError wraps an error in a classified [store.Error], and closes idle connections if a new connection might
+// avoid the error. The failed operation must already have returned its connection to the pool.
 func (s *Store) storeError(op string, err error) error {
 	if neterr.As[*Problem](err) {
 		return err

@@ -14,36 +14,36 @@ import (
 // session, without an extra round trip, and fails before it writes. The Store then resets the sessions and
 // retries the statement.
 
-// nowIfAutocommit is an SQL expression for the current time that overflows, and so fails the statement, if
-// autocommit is off. sql/upsert.sql uses the same overflow to detect simultaneous assignments.
+// nowIfAutocommit is an SQL expression for the current time that fails the statement if autocommit is off. An
+// expression cannot raise an error directly, so it causes a BIGINT overflow (~0 + 1).
 const nowIfAutocommit = "(" + now + " * (~0 + (1 - @@autocommit) > 0))"
 
-// nowIfSafeSession is like nowIfAutocommit, but also fails if completion_type is CHAIN. That setting starts a
-// new transaction after each commit, and later statements would stay uncommitted. Claims skip this check,
-// because this package never ends a transaction while CHAIN is set.
+// nowIfSafeSession is an SQL expression for the current time that fails the statement if autocommit is off or
+// completion_type is CHAIN. CHAIN starts a new transaction after each commit, so later statements would stay
+// uncommitted. Claims check only autocommit, because this package never ends a transaction while CHAIN is set.
 const nowIfSafeSession = "(" + now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0))"
 
-// disableChaining is run in transactions whose statements do not check completion_type themselves.
+// disableChaining keeps COMMIT and ROLLBACK from starting a new transaction, which nobody would commit.
 const disableChaining = "SET SESSION completion_type = 0"
 
-// disableChainingIfNeeded turns CHAIN off if a statement has failed because of the session settings, so that
-// the coming rollback does not start another transaction.
+// disableChainingIfNeeded turns completion_type=CHAIN off if a statement has failed because of the session settings,
+// so that the rollback that follows does not start another transaction.
 func disableChainingIfNeeded(ctx context.Context, tx *sql.Tx, err error) {
 	if isBadSession(err) {
 		_, _ = tx.ExecContext(ctx, disableChaining) // An error means a broken connection, which is not reused.
 	}
 }
 
-// isBadSession reports whether a statement failed because of its session settings. It recognizes the
-// deliberate overflow by the ~ in the message, and MariaDB's error for a column that is assigned twice under
-// SIMULTANEOUS_ASSIGNMENT.
+// isBadSession reports whether a statement failed because of an unsafe session setting, such as autocommit=0. Our
+// statements signal that with a BIGINT overflow, whose message contains "~". MariaDB in the mode
+// SIMULTANEOUS_ASSIGNMENT instead rejects them for assigning a column twice.
 func isBadSession(err error) bool {
 	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && (serverErr.Number == erAssignedTwice ||
 		serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~"))
 }
 
-// resetSessions corrects the session settings of all idle connections.
+// resetSessions calls resetSession on every idle connection of the pool, to undo settings such as autocommit=0.
 func (s *Store) resetSessions(ctx context.Context) {
 	for range s.db.Stats().Idle {
 		conn, err := s.db.Conn(ctx)
@@ -57,7 +57,7 @@ func (s *Store) resetSessions(ctx context.Context) {
 	}
 }
 
-// resetSession corrects the settings of one session, and ends any transaction that CHAIN has started.
+// resetSession rolls back, turns autocommit on, and turns off completion_type=CHAIN and incompatible SQL modes.
 func resetSession(ctx context.Context, conn *sql.Conn) error {
 	for _, statement := range []string{
 		disableChaining, "ROLLBACK", "SET SESSION autocommit = 1",

@@ -92,7 +92,7 @@ func (s *Sharded) shard(op string, k store.Key) (int, error) {
 	return i, nil
 }
 
-// safePick calls the user's pick function and turns a panic into an error.
+// safePick calls the user's function that chooses a key's shard, and turns a panic into an error.
 func (s *Sharded) safePick(k store.Key) (i int, err error) {
 	defer func() {
 		switch r := recover().(type) {

@@ -108,8 +108,8 @@ func (s *Store) appendRow(text []byte, c *call, now string) []byte {
 	return append(text, ')')
 }
 
-// rowValues returns the values of the columns attempts, lease_ms, horizon_ms, keep_ms and found for a new row,
-// and the milliseconds until the row expires.
+// rowValues returns the numeric column values of the row that a call inserts, in the order of sql/upsert.sql, and
+// the milliseconds until the row expires.
 func (s *Store) rowValues(c *call) (numbers [5]int64, expires int64) {
 	switch c.op {
 	case opComplete:
@@ -124,7 +124,7 @@ func (s *Store) rowValues(c *call) (numbers [5]int64, expires int64) {
 	return [...]int64{1, c.lease, c.attemptRetention, c.retention, found}, c.lease + s.expiryMargin(c)
 }
 
-// upsertText returns the statement that executes claims and completes.
+// upsertText returns one INSERT … ON DUPLICATE KEY UPDATE that claims each call's key or marks it done.
 func (s *Store) upsertText(calls []*call) string {
 	fragments := s.statements.upsert
 	text := make([]byte, 0, len(fragments[0])+len(fragments[1])+512*len(calls))
@@ -144,7 +144,7 @@ func (s *Store) readBackText(calls []*call) string {
 	return string(append(text, fragments[1]...))
 }
 
-// ownedText returns a statement whose two fragments are joined by the condition of appendOwned.
+// ownedText builds a statement from two SQL fragments and a condition that matches only rows the callers still own.
 func (s *Store) ownedText(fragments []string, calls []*call) string {
 	text := s.appendOwned([]byte(fragments[0]), calls)
 	return string(append(text, fragments[1]...))

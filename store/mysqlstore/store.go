@@ -77,7 +77,7 @@ var batchLimits = batcher.Limits{
 // cancelled call. If ctx ends first, Wait returns its error.
 func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) }
 
-// compat reports whether the records are shared with the Java original.
+// compat reports whether the table is shared with Java consumers.
 func (s *Store) compat() bool { return s.layout != &native }
 
 // storedKey returns the key as the table stores it, with long parts hashed, and the hash of that key.
@@ -97,7 +97,7 @@ func (s *Store) expiryMargin(c *call) int64 {
 	return c.attemptRetention
 }
 
-// skewOf returns the value of the column skew_ms: Options.Skew for a claim, and 0 for other operations.
+// skewOf returns the allowed clock skew of Java consumers in milliseconds for a claim, and 0 for other operations.
 func (s *Store) skewOf(c *call) int64 {
 	if c.op == opClaim {
 		return s.options.Skew.Milliseconds()

@@ -2,8 +2,8 @@ package mysqlstore
 
 import "time"
 
-// lockWait is how long a batch of claims waits for locked rows with the recommended
-// innodb_lock_wait_timeout of one second: once as a batch, and once more for each claim alone.
+// lockWait is the longest that a claim waits for a locked row with the recommended innodb_lock_wait_timeout of one
+// second: once in a multi-row statement, and once more when it is retried alone.
 const lockWait = 2 * time.Second
 
 // LockTimeout returns how long a claim can wait for a locked row before it answers that the key is busy.

@@ -76,7 +76,7 @@ var errCommitted = errors.New("mysqlstore: the key is done although the handler 
 	" committed its transaction, with Commit or with a statement such as CREATE TABLE: remove that")
 
 // abort rolls back after the handler has failed, and returns the handler's error. It adds errCommitted if the
-// record turns out to be committed.
+// handler had already committed the transaction itself, which marked the key as done.
 func (x *transaction) abort(ctx context.Context, failure error) error {
 	x.rollback(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
@@ -185,7 +185,7 @@ func (x *transaction) complete(ctx context.Context) error {
 	return nil
 }
 
-// upsert executes a claim or a complete inside the transaction.
+// upsert claims the key or marks it done, inside the transaction.
 func (x *transaction) upsert(ctx context.Context, c *call) error {
 	result, err := x.execute(ctx, c, func() string { return x.store.upsertText([]*call{c}) })
 	if err == nil {
@@ -240,8 +240,8 @@ func (x *transaction) commit(ctx context.Context) error {
 	}
 }
 
-// sendCommit sends COMMIT with a context, which sql.Tx.Commit does not take. A watched connection gets the
-// context through txState; on other connections COMMIT is sent as a statement.
+// sendCommit sends COMMIT so that it can time out, although sql.Tx.Commit takes no context. A connection from
+// [Connector] gets the context through txState; on other connections COMMIT is sent with ExecContext.
 func (x *transaction) sendCommit(ctx context.Context) error {
 	if x.state.watched.Load() {
 		x.state.endCtx.Store(&ctx)

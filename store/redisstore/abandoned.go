@@ -25,7 +25,7 @@ type abandonedClaim struct {
 	release  *call         // a release to send afterwards because its caller could not wait; may be nil
 }
 
-// add records that one more try of the claim is in flight without a caller.
+// add notes that Redis may still execute a claim request whose caller has stopped waiting for the reply.
 func (l *abandonedClaims) add(o claimID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,8 +41,8 @@ func (l *abandonedClaims) add(o claimID) {
 	claim.inFlight++
 }
 
-// finish records that one try of the claim has finished. After the last try it returns the postponed release,
-// if there is one.
+// finish notes that a claim request whose caller stopped waiting has ended. If it was that owner's last one for the
+// key, finish returns the release that had to wait for it, or nil.
 func (l *abandonedClaims) finish(o claimID) *call {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,7 @@ func (l *abandonedClaims) finish(o claimID) *call {
 	return claim.release
 }
 
-// partition splits the calls into those that can be sent now and those that must wait for an abandoned claim.
+// partition splits the calls into those to send now and those that must wait for their owner's unanswered claim.
 func (l *abandonedClaims) partition(calls []*call) (free, waiting []*call) {
 	for _, c := range calls {
 		if l.blocking(c) != nil {
@@ -69,7 +69,7 @@ func (l *abandonedClaims) partition(calls []*call) (free, waiting []*call) {
 	return free, waiting
 }
 
-// blocking returns the abandoned claim that the call must wait for, or nil.
+// blocking returns the same owner's earlier, still unanswered claim that a claim or release must wait for, or nil.
 func (l *abandonedClaims) blocking(c *call) *abandonedClaim {
 	if c.script != claimScript && c.script != releaseScript {
 		return nil
@@ -79,8 +79,8 @@ func (l *abandonedClaims) blocking(c *call) *abandonedClaim {
 	return l.byID[claimID{c.name, c.owner}]
 }
 
-// wait blocks until the call's owner has no abandoned claim in flight. If ctx ends first and the call is a
-// release, the release is saved and sent when the claim has finished.
+// wait blocks until the owner's earlier, unanswered claim of the key has ended, so that the call cannot overtake it.
+// If ctx ends first and the call is a release, the release is sent later in the background.
 func (l *abandonedClaims) wait(ctx context.Context, c *call) error {
 	claim := l.blocking(c)
 	if claim == nil {
@@ -100,8 +100,8 @@ func (l *abandonedClaims) wait(ctx context.Context, c *call) error {
 	return ctx.Err()
 }
 
-// abandonClaim tracks a claim whose caller has given up. When pending is closed, a background goroutine sends
-// the release that was postponed meanwhile, if there is one.
+// abandonClaim handles a claim whose caller stopped waiting for the reply. Until pending is closed, that owner's
+// claims and releases of the key are held back. A release that timed out meanwhile is then sent in the background.
 func (s *Store) abandonClaim(o claimID, pending <-chan struct{}) {
 	s.abandoned.add(o)
 	s.background.Go(func() {

@@ -43,8 +43,8 @@ type call struct {
 	earlierErr   error // the error of the last try that was retried, or nil
 }
 
-// setTarget sets the Redis key and the owner ID of the call, and returns the record value to write. The text
-// holds the key name followed by the value, so that all three strings share one allocation.
+// setTarget sets the call's Redis key and owner ID, and returns the value to store. All three are cut from text,
+// which holds the key name followed by the value, to save allocations.
 func (c *call) setTarget(name, text []byte) (value string) {
 	all := string(text)
 	c.name, value = all[:len(name)], all[len(name):]
@@ -88,8 +88,8 @@ func (s *Store) run(ctx context.Context, op string, script *script, name, owner 
 	return c.result()
 }
 
-// do executes the calls, normally in one round trip. A claim or release whose owner still has an abandoned
-// claim in flight waits for that claim, and is sent after the other calls.
+// do executes the calls, normally in one round trip. A claim or release is sent later if an earlier claim of the
+// same key and owner is still unanswered, so that it cannot overtake that claim.
 func (s *Store) do(ctx context.Context, calls []*call) {
 	var waiting []*call
 	if s.abandoned.count.Load() > 0 {
@@ -139,8 +139,8 @@ func (s *Store) backoff(ctx context.Context, try int) bool {
 
 func (c *call) unanswered() bool { return c.err != nil || c.needsScript }
 
-// shouldRetry reports whether the last try failed with a temporary error. It also records the failure in the
-// call, so it must be called after every failed try.
+// shouldRetry reports whether the last try failed with a temporary error. Call it after every failed try, because it
+// also remembers whether the try may have changed the record.
 func (c *call) shouldRetry() bool {
 	if c.err == nil {
 		return false
@@ -184,8 +184,8 @@ func (c *call) cause() error {
 	return fmt.Errorf("%w, after: %v", c.err, redacted(c.earlierErr))
 }
 
-// fallBackToScripts finishes a try. It runs the script for calls that the fast path could not decide, sends
-// the source if the server lacks the script, and omits script flags if the server rejects them.
+// fallBackToScripts resends the calls that have no result yet: as a Lua script if a plain command was not enough,
+// with EVAL after NOSCRIPT, and without the "#!lua" line if the server is too old for it.
 func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
 	if open := batcher.Filter(calls, func(c *call) bool { return c.needsScript }); len(open) > 0 {
 		s.roundTrip(ctx, open, "evalsha")
@@ -202,7 +202,7 @@ func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
 
 func (c *call) lacksScript() bool { return errorCode(c.err) == "NOSCRIPT" }
 
-// flagsRejected reports whether the server could not compile the script because it does not know script flags.
+// flagsRejected reports whether the script failed to compile because Redis before 7.0 rejects its "#!lua" line.
 func (c *call) flagsRejected() bool {
 	return c.err != nil && c.script.plain != nil && !c.sentPlain && strings.Contains(c.err.Error(), "compiling script")
 }

@@ -32,9 +32,9 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 // NoRetry tells go-redis not to retry the command.
 func (*textCmd) NoRetry() bool { return true }
 
-// rawCmd is a command whose reply is usually nil. It reads the raw reply, because go-redis would turn nil into
-// an error and compare that with a dozen other errors. As a result go-redis does not follow a redirection of
-// this command; the script that runs next is redirected instead.
+// rawCmd is a command whose reply is usually nil. It parses the reply itself, because go-redis is slow at turning
+// nil into an error. As a result go-redis does not follow MOVED or ASK for it; the call then falls back to its Lua
+// script, for which go-redis does.
 type rawCmd struct {
 	redis.RawCmd
 	args [7]any
@@ -73,8 +73,8 @@ func (r otherReply) Error() string { return string(r) }
 // RedisError marks the type as a [redis.Error].
 func (otherReply) RedisError() {}
 
-// command returns the Redis command for the next try of a call: the fast-path command if there is one,
-// otherwise the script. The verb is "evalsha" or "eval".
+// command returns the Redis command for the next try of a call: a plain command such as SET if the call has one,
+// otherwise its Lua script. The verb is "evalsha" or "eval".
 func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 	if c.fast != nil {
 		return c.fast

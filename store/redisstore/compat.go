@@ -34,8 +34,8 @@ func (s *Store) SharesWithJava() bool { return s.compat }
 
 const compatPrefix = "MSGDEDUP:"
 
-// compatName returns the Redis key that the Java original uses for a record. The parts are not escaped,
-// shortened or hashed, and an empty tag is left out.
+// compatName returns the Redis key that Java consumers use for a record. Application, topic, tag and business key
+// are joined unchanged, and an empty tag is left out.
 func compatName(k store.Key) string {
 	if k.Tag == "" {
 		return compatPrefix + k.Application + ":" + k.Topic + ":" + k.ID
@@ -46,8 +46,8 @@ func compatName(k store.Key) string {
 // companion returns the name of the second Redis key of a record that is shared with Java consumers. That key
 // holds the owner ID and the attempt count, and is in the same cluster slot as the main key.
 //
-// Companion names begin with a brace, so they never collide with a main key. Each contains the whole name of
-// its main key at an unambiguous position, so two main keys never share a companion.
+// The second key's name begins with a brace, so it never collides with a main key. It contains the whole name of the
+// main key at an unambiguous position, so two records never share it.
 func companion(name string) string {
 	if !strings.Contains(name, "}") {
 		return "{" + name + "}:o"

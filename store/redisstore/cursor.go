@@ -35,8 +35,8 @@ func (p *cursor) take(limit int) []string {
 	return taken
 }
 
-// adjustStep sets how many buckets or slots the next round reads, so that the round finds about as many key
-// names as are wanted. Surplus names would have to be carried in the cursor from page to page.
+// adjustStep sets the COUNT of the next SCAN, or how many cluster slots to read next, aiming at the wanted number of
+// key names. Surplus names would have to be carried in the cursor from page to page.
 func (p *cursor) adjustStep(read, found, wanted int) {
 	switch {
 	case found > 0:

@@ -28,7 +28,7 @@ func appendDone(value []byte, t store.Owner, retention int64) []byte {
 	return strconv.AppendInt(append(value, '|'), retention, 10)
 }
 
-// fastCmd is a fast-path command. Result returns the value that the key had before, or [redis.Nil].
+// fastCmd is a plain command tried before a Lua script. Result returns the key's previous value or [redis.Nil].
 type fastCmd interface {
 	redis.Cmder
 	Result() (string, error)
@@ -44,9 +44,9 @@ func fastComplete(ctx context.Context, name, value string, retention int64) fast
 	return newTextCmd(ctx, "set", name, value, "px", retention, "get")
 }
 
-// interpretClaim turns the value that a fast claim found into the reply of lua/claim.lua, or into nil if the
-// script must decide. A matching owner ID does not prove that the claim still holds: the lease may have
-// expired, or the claim may have been released.
+// interpretClaim derives a claim's result, in the format of lua/claim.lua, from the value that SET NX GET found.
+// Unless the key was new or done, it returns nil and the script must run: even a record with the caller's owner ID
+// may have an expired lease or have been released.
 func interpretClaim(_ *call, previous string, found bool) []int64 {
 	if !found {
 		return replyClaimed
@@ -57,8 +57,8 @@ func interpretClaim(_ *call, previous string, found bool) []int64 {
 	return nil
 }
 
-// interpretComplete turns the value that a fast complete overwrote into the reply of lua/complete.lua. If that
-// value had a longer retention, the call remembers it so that it can be restored.
+// interpretComplete derives the result of marking a key done, in the format of lua/complete.lua, from the value that
+// SET overwrote. If that value had a longer retention, the call remembers it so that it can be restored.
 func interpretComplete(c *call, previous string, found bool) []int64 {
 	r, ok := decode(previous)
 	switch own := r.owner == c.owner; {
@@ -91,8 +91,8 @@ var (
 	replyRepaired         = []int64{5}
 )
 
-// restoreRetention puts back the longer retention of done records that a fast complete has overwritten. Errors
-// are ignored, because the record is then still kept for as long as this caller asked.
+// restoreRetention puts back the longer retention of done records that a plain SET has overwritten. Errors are
+// ignored, because the record is then still kept for as long as this caller asked.
 func (s *Store) restoreRetention(ctx context.Context, calls []*call) {
 	var restores []*call
 	for _, c := range calls {
@@ -115,8 +115,8 @@ const (
 	fastPathUnsupported
 )
 
-// selectPath switches the calls to their scripts unless the server supports the fast path. The
-// first caller probes the server; concurrent callers use the scripts until the result is known.
+// selectPath makes the calls use Lua scripts instead of plain SET commands, unless the server is known to support
+// SET with NX and GET. The first caller tests the server; concurrent callers use scripts meanwhile.
 func (s *Store) selectPath(ctx context.Context, calls []*call) {
 	if !slices.ContainsFunc(calls, func(c *call) bool { return c.fast != nil && !c.lookUp }) {
 		return
@@ -131,8 +131,8 @@ func (s *Store) selectPath(ctx context.Context, calls []*call) {
 	}
 }
 
-// probeFastPath tries the fast-path commands on a test record, in one round trip, and stores whether the
-// server supports them. It returns an error if the replies do not show that.
+// probeFastPath tests on a temporary key whether the server supports SET with NX and GET, and remembers the answer.
+// It returns an error if the test is inconclusive, for example while the server is loading its data.
 func (s *Store) probeFastPath(ctx context.Context) error {
 	const lease, attemptRetention, retention = 60_000, 60_000, 1_000 // milliseconds
 	name, t := s.testKeyName(), store.NewOwner()
@@ -167,7 +167,7 @@ func (s *Store) probeFastPath(ctx context.Context) error {
 	return nil
 }
 
-// inspectFastPath returns advice to upgrade if the server does not support the fast path.
+// inspectFastPath returns advice to upgrade Redis if the server does not support SET with both NX and GET.
 func (s *Store) inspectFastPath(ctx context.Context) ([]*Problem, error) {
 	if s.compat {
 		return nil, nil

@@ -56,7 +56,7 @@ type shard struct {
 	client interface{ Pipeline() redis.Pipeliner }
 }
 
-// slotStride says that every 64th slot is sampled to find the masters of a cluster.
+// slotStride is the distance between the hash slots that are looked up to find the masters of a cluster.
 const slotStride = 64
 
 // shards returns the servers that can lose records independently: the only server, or each master of a
@@ -138,7 +138,6 @@ func (q heartbeatCmds) all() []redis.Cmder {
 	return all
 }
 
-// reply builds the HeartbeatReply from the executed commands.
 func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 	before, err := q.sequence.Int64()
 	if err == redis.Nil {

@@ -21,7 +21,7 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	})
 }
 
-// prepareLookUp builds the call for one query. The script runs only if the server refuses the plain commands.
+// prepareLookUp builds the call that asks whether a key is done: PTTL and GETEX, or a script if Redis refuses those.
 func (s *Store) prepareLookUp(ctx context.Context, c *call, q *store.DoneQuery) error {
 	if err := q.Validate(); err != nil {
 		return fmt.Errorf("redisstore: look up: %w", err)
@@ -34,9 +34,9 @@ func (s *Store) prepareLookUp(ctx context.Context, c *call, q *store.DoneQuery) 
 	return nil
 }
 
-// getWithTTL is a GETEX command that is sent right after a PTTL of the same key. GETEX without options reads
-// like GET but counts as a write, so a replica never answers it. If the record is rewritten between the two
-// commands, the smaller of the TTL and the record's retention is still never too long.
+// getWithTTL reads a key's value and TTL, with PTTL followed by GETEX. GETEX without options reads like GET but
+// counts as a write, so a stale replica never answers it. The two commands are not atomic, so callers cap the TTL at
+// the retention stored in the value.
 type getWithTTL struct {
 	*textCmd
 	ttl *redis.IntCmd
@@ -59,7 +59,7 @@ func isGetWithTTL(cmd redis.Cmder) bool {
 	return ok
 }
 
-// insertTTLCommands returns the commands with the PTTL of each getWithTTL inserted before its GETEX.
+// insertTTLCommands expands each getWithTTL in a pipeline into its two commands, PTTL and GETEX.
 func insertTTLCommands(cmds []redis.Cmder) []redis.Cmder {
 	all := make([]redis.Cmder, 0, 2*len(cmds))
 	for _, cmd := range cmds {
@@ -80,7 +80,7 @@ func interpretLookUp(c *call, previous string, found bool) []int64 {
 	return replyNoRecord
 }
 
-// interpretJavaLookUp is like interpretLookUp, for the value CONSUMED that Java consumers use.
+// interpretJavaLookUp reports a key as done, in the format of lua/get.lua, if it has Java consumers' value CONSUMED.
 func interpretJavaLookUp(c *call, previous string, found bool) []int64 {
 	const retention = 86_400_000 // one day, which lua/compat.lua also gives a done record without an expiry
 	if found && previous == "CONSUMED" {

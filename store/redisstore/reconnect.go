@@ -33,9 +33,9 @@ func (s *Store) reloadSlots(ctx context.Context) {
 	}
 }
 
-// closeIdleConns closes the idle connections to the server of the named key if err suggests that they are
-// useless, for example after a failover. go-redis closes a connection only after it has failed, so each stale
-// connection would otherwise cost one call.
+// closeIdleConns closes the idle connections to the server of the named key if a new connection might avoid err, as
+// after a failover. go-redis closes a connection only after it has failed, so each stale connection would otherwise
+// fail one call.
 func (s *Store) closeIdleConns(name string, err error) {
 	if !isConnectionError(err) || !s.resets.Allow(isServerError(err)) {
 		return

@@ -2,7 +2,7 @@ package redisstore
 
 import "strings"
 
-// record holds the fields of a Redis value that the fast path needs. lua/record.lua describes the format.
+// record holds the fields of a stored Redis value that the Go code reads. lua/record.lua describes the format.
 type record struct {
 	kind      byte
 	owner     string
@@ -56,7 +56,7 @@ var hexDigits = func() (set [256]bool) {
 	return set
 }()
 
-// fieldRules describes the numeric fields of each kind of record: + must be positive, 0 may be zero.
+// fieldRules maps a record's first byte to one character per numeric field: + must be positive, 0 may be zero.
 var fieldRules = [256]string{
 	'P': "00++0", // attempt, runs, lease, attempt retention, fencing token
 	'R': "00+0",  // attempt, runs, attempt retention, fencing token

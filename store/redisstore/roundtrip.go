@@ -46,8 +46,8 @@ func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) {
 	}
 }
 
-// sendBatched sends one call through the batcher. If the caller gives up after a claim was sent, the claim is
-// tracked as abandoned.
+// sendBatched sends one call through the batcher. If the caller stops waiting for a claim that was already sent, its
+// next claim or release of that key is held back until the first request has ended.
 func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 	cmd := s.command(ctx, c, verb)
 	pending, err := s.batcherFor(ctx, c.name).Do(ctx, cmd, c.linger)
@@ -64,8 +64,8 @@ func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 	}
 }
 
-// readReply stores the reply of an executed command in its call. A call uses the fast path only once:
-// a retry may find the value that the first try wrote, and only the script handles that case.
+// readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
+// the Lua script, because only the script handles a value that the first try may have written.
 func (s *Store) readReply(c *call, cmd redis.Cmder) {
 	c.needsScript = false
 	if c.fast == nil {

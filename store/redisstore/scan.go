@@ -65,8 +65,8 @@ func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.P
 	return page, nil
 }
 
-// collectNames reads key names into the cursor until there are enough for a page, the scan has reached its
-// end, or maxRounds rounds have passed.
+// collectNames reads Redis key names into the cursor until there are enough for a page, the scan has reached its
+// end, or it has asked Redis maxRounds times.
 func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limit int) error {
 	if err := ctx.Err(); err != nil {
 		return storeError("scan", neterr.NotSent(err))
@@ -125,8 +125,8 @@ var kindsByStatus = [...]string{
 	store.StatusCorrupt: "\x00",
 }
 
-// filterByStatus returns an interpret function that reports a record as absent if its value cannot have the
-// status. This saves running the script for the many done records when a scan asks for another status.
+// filterByStatus returns a function that looks at a value read with GET and skips the record if it cannot have the
+// status. This saves running a Lua script for the many done records when a scan asks for another status.
 func filterByStatus(status store.Status) func(*call, string, bool) []int64 {
 	return func(_ *call, previous string, found bool) []int64 {
 		r, ok := decode(previous)

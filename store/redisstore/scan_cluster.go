@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// clusterClient is the method of a go-redis cluster client that finds the master for a key.
+// clusterClient is implemented by a go-redis cluster client, which can find the master for a key.
 type clusterClient interface {
 	MasterForKey(context.Context, string) (*redis.Client, error)
 }
@@ -128,8 +128,8 @@ func (s *Store) readMoving(ctx context.Context, from *redis.Client, r *slotRead)
 	return append(here.Val(), seen.Val()...), nil
 }
 
-// command returns the command that runs lua/slot.lua. With a key, the server redirects the command unless it
-// owns the whole slot; without a key, the server lists whichever keys of the slot it has.
+// command returns the script call that lists the keys of one slot. If it is given a key in that slot, a server that
+// does not own the whole slot redirects it; otherwise the server lists whichever keys of the slot it has.
 func (r *slotRead) command(ctx context.Context, verb string, keys ...any) *redis.StringSliceCmd {
 	text := slotScript.sha
 	if verb == "eval" {

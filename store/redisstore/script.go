@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 )
 
-// script is a Lua script that acts on one record. Its source includes lua/master.lua and lua/record.lua.
+// script is a Lua script for one record. It begins with shared code that fails on a replica and parses the record.
 type script struct {
 	source   string
 	sha      string

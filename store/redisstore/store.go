@@ -95,7 +95,6 @@ func (s *Store) prepareClaim(ctx context.Context, c *call, r *store.Claim) error
 	return nil
 }
 
-// parseClaimResult turns the reply of lua/claim.lua into a ClaimResult.
 func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
 	switch {
 	case err != nil && errorCode(err) == "WRONGTYPE":
@@ -161,8 +160,8 @@ func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement)
 	return nil
 }
 
-// elementOrZero returns list[i], or the zero value if a script has returned an index that is out of range.
-// Callers treat a zero result as "deliver again".
+// elementOrZero returns list[i], or the zero value if i, a result code from a Lua script, is out of range. A zero
+// result makes the consumer have the message redelivered.
 func elementOrZero[T any](list []T, i int64) (value T) {
 	if 0 <= i && i < int64(len(list)) {
 		value = list[i]

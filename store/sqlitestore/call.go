@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// call is one request to write to the database. It has either steps or a function that runs alone.
+// call is one write request: either changes to records, or a function that gets a transaction of its own.
 type call struct {
 	op       string
 	steps    []step
@@ -25,7 +25,7 @@ const (
 	cancelled
 )
 
-// step is a change of one record. The function decide changes the row in memory and stores the caller's answer.
+// step is a change of one record. Its decide function edits it in memory and saves the result for the caller.
 type step struct {
 	key    store.Key // bounded
 	hash   store.Digest
@@ -37,7 +37,7 @@ func (c *call) start() bool {
 	return c.state.CompareAndSwap(waiting, started) || c.state.Load() == started
 }
 
-// cancel keeps a waiting call from ever starting, and returns the error class that its caller must report.
+// cancel keeps a queued call from starting and returns NotApplied. If the call has started, it returns MaybeApplied.
 func (c *call) cancel() store.ErrorClass {
 	if c.state.CompareAndSwap(waiting, cancelled) || c.state.Load() == cancelled {
 		return store.NotApplied

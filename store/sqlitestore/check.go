@@ -46,7 +46,7 @@ func (w *writer) check(o Options, now int64) error {
 	return errors.Join(errs...)
 }
 
-// writeTestRecord inserts and updates a test record, and verifies that it can be read back.
+// writeTestRecord inserts and updates a test record, and verifies that a SELECT returns it.
 func (w *writer) writeTestRecord(now int64) error {
 	t := store.NewOwner()
 	s := stepOf(store.Key{Application: "check", Topic: "check", ID: t.String()}, nil)

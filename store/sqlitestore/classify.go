@@ -38,7 +38,7 @@ func resultCode(err error) int {
 	return 0
 }
 
-// isBusy reports whether another connection has the lock.
+// isBusy reports whether err means that another connection has locked the database.
 func isBusy(err error) bool {
 	code := resultCode(err)
 	return code == codeBusy || code == codeLocked
@@ -71,7 +71,7 @@ func storeError(op string, class store.ErrorClass, err error) error {
 	return &store.Error{Driver: "sqlitestore", Op: op, Class: class, Err: err}
 }
 
-// remedies has advice for errors at the start, by SQLite's primary result code.
+// remedies tells users how to fix errors in opening the database, by SQLite's primary result code.
 var remedies = map[int]string{
 	8:  "make the file and its folder writable",
 	11: "restore the file from a backup, or use another path",

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// digestsQuery reads done rows in the order of the expiry index. The rows lie in the file in about the same order, so
-// reading their hashes needs few seeks.
+// digestsQuery reads the key hashes of done records in the order of their expiry. The rows lie in the file in about
+// the same order, so the query needs few disk seeks.
 const digestsQuery = `
 	SELECT key_hash, expire_time FROM dedup_record
 	WHERE status = ? AND (expire_time, key_hash) > (?, ?) AND expire_time <= ?
@@ -36,7 +36,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 	return page, at.String(), nil
 }
 
-// digests runs digestsQuery and moves the cursor to the last row that it returned.
+// digests reads one page of key hashes of done records, and moves the cursor to the last row read.
 func (s *Store) digests(ctx context.Context, last *cursor, args ...any) (page []store.Digest, err error) {
 	rows, err := s.db.QueryContext(ctx, s.withTable(digestsQuery), args...)
 	if err != nil {

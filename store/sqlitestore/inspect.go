@@ -42,7 +42,7 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	}
 }
 
-// readRecord returns the record of a bounded key, or a zero record if there is none, and the current time.
+// readRecord returns a key's record (zero if none) and the current time. The key must come from [store.Key.Bounded].
 func (s *Store) readRecord(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
 	h := rule.Hash(bounded)
 	row, _, err = readRow(s.db.QueryRowContext(ctx, s.withTable(findQuery), h[:]))

@@ -103,8 +103,8 @@ func (q *writeQueue) transact(calls []*call) {
 	}
 }
 
-// begin starts a write transaction and returns the calls that still wait for it, or none if no transaction has
-// begun. It polls for the write lock, because SQLite's own busy timeout cannot fail each call at its own time.
+// begin starts a write transaction and returns the calls that have not timed out waiting for it; none if it failed.
+// It polls for the write lock, because each call has its own timeout and SQLite's busy_timeout has only one.
 func (q *writeQueue) begin(calls []*call) []*call {
 	for pause := time.Millisecond / 4; ; pause = min(2*pause, 5*time.Millisecond) {
 		err := q.writer.begin()

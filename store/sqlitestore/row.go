@@ -56,7 +56,7 @@ func (v *values) row() rule.Record {
 
 var maxDuration = store.MaxDuration.Milliseconds()
 
-// readRow returns the record that findQuery has selected. If there is no row, exists is false and the record zero.
+// readRow scans the result of a query for one record. If there is no row, exists is false and the record is zero.
 func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
 	var v values
 	err = row.Scan(v.targets()...)
@@ -69,7 +69,7 @@ func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
 	return v.row(), true, nil
 }
 
-// arguments returns the arguments of updateQuery if the row exists, and otherwise those of insertQuery.
+// arguments returns the SQL arguments that save a record: for the UPDATE if its row exists, else for the INSERT.
 func arguments(s *step, r *rule.Record, exists bool) []any {
 	args := append(make([]any, 0, len(columns)), r.Status, r.Owner[:], r.Attempts, r.Runs,
 		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, s.hash[:])

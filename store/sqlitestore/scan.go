@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// storedStatuses lists, for each status of a query, the values of the column status to read, one after another.
-// Queries for other statuses read all rows.
+// storedStatuses maps the status that a scan asks for to the values of the status column that it reads in turn. A
+// scan for a status that is not listed reads all rows.
 var storedStatuses = map[store.Status][]string{
 	store.StatusRunning:  {rule.Consuming},
 	store.StatusRetrying: {rule.Consuming, rule.Released},
@@ -21,8 +21,8 @@ var storedStatuses = map[store.Status][]string{
 	store.StatusDead:     {rule.Parked},
 }
 
-// cursor is the position of a scan: the stored status being read, and the expiry and hash of the last row. A scan of
-// all rows uses only the hash.
+// cursor is the position of a scan: which value of the status column it is reading, and the expiry and key hash of
+// the last row. A scan of all rows uses only the hash.
 type cursor struct {
 	status  int
 	expires int64
@@ -33,7 +33,7 @@ func (c cursor) String() string {
 	return fmt.Sprintf("%d.%d.%x", c.status, c.expires, c.hash)
 }
 
-// parseCursor parses the result of cursor.String. statusCount is how many stored statuses the query reads.
+// parseCursor decodes a cursor. statusCount is how many values of the status column the scan reads in turn.
 func parseCursor(s string, statusCount int) (c cursor, err error) {
 	if s == "" {
 		return cursor{hash: []byte{}}, nil

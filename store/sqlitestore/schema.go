@@ -45,10 +45,10 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 	return checkVersion(ctx, c, table)
 }
 
-// schemaObjects maps the name suffix of the record table, its version table and its index to their SQLite type.
+// schemaObjects lists the tables and the index that the store needs, by the suffix added to the table name.
 var schemaObjects = map[string]string{"": "table", "_schema": "table", "_expiry": "index"}
 
-// objectTypes returns the SQLite type of each of schemaObjects that exists, by its name in lower case.
+// objectTypes returns which of the store's tables and indexes exist, as a map from lower-case name to SQLite type.
 func objectTypes(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
 	rows, err := c.QueryContext(ctx, `SELECT lower(name), type FROM sqlite_schema
 		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_expiry'))`, table)

@@ -56,9 +56,9 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 		})
 }
 
-// writeAll validates the requests and applies the valid ones in one transaction, by calling decide for each. describe
-// returns a request's operation name, key and error field. The transaction works on copies of the requests, because
-// it may still run after the caller has returned.
+// writeAll validates the requests and applies the valid ones in one transaction, calling decide to edit each one's
+// record. describe returns a request's operation name, key and error field. The transaction works on copies of the
+// requests, because it may still run after the caller has returned.
 func writeAll[E any](ctx context.Context, q *writeQueue, requests []E,
 	describe func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
@@ -106,7 +106,7 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (i
 	return *token, nil
 }
 
-// writeOne applies decide to the record of one key in a write transaction, and returns the error of decide.
+// writeOne reads a key's record, lets decide edit it, and saves it, in one transaction. It returns decide's error.
 func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 	decide func(*rule.Record, int64) (bool, error)) error {
 	found := new(error) // may still be written after this call has returned

@@ -83,7 +83,6 @@ func (w *writer) sweep(table string, now int64, limit int) (int, error) {
 	return len(all), nil
 }
 
-// collect reads all rows of a query.
 func collect[T any](c *sql.Conn, read func(*sql.Rows) (T, error), query string, args ...any) ([]T, error) {
 	rows, err := c.QueryContext(context.Background(), query, args...)
 	if err != nil {

@@ -71,12 +71,12 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	return c.Result, nil
 }
 
-// errRolledBack means that the claim has vanished from the open transaction.
+// errRolledBack means that SQLite rolled the transaction back after an error, but the handler returned nil.
 var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler" +
 	" did not return: return the errors of your statements")
 
-// complete marks the record as done. If the claim has vanished, SQLite has rolled the transaction back, and the
-// handler's earlier writes are lost too.
+// complete marks the record as done. It fails if the claim written earlier in this transaction is gone, which means
+// that SQLite has rolled the transaction back, including the handler's writes.
 func (x *transaction) complete(ctx context.Context, retention time.Duration) error {
 	row, found, err := x.read(ctx)
 	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.owner) {

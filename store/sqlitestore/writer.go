@@ -138,7 +138,7 @@ func (w *writer) execute(calls []*call) (changed bool, err error) {
 	return changed, nil
 }
 
-// loadedRow is a record that a transaction has read. Steps change it in memory, and it is written back once.
+// loadedRow is a record that a transaction has read. All calls edit it in memory, and it is then saved once.
 type loadedRow struct {
 	step    *step
 	row     rule.Record

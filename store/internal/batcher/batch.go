@@ -28,7 +28,7 @@ type batch[C comparable] struct {
 	done chan struct{}
 }
 
-// add appends a call that wants to be sent by sendBy, and returns its index in the batch.
+// add appends a call and returns its index in the batch. sendBy is when the call stops waiting for others to join.
 func (b *batch[C]) add(ctx context.Context, c C, sendBy time.Time) (index int) {
 	if b.calls == nil {
 		b.calls, b.sendBy = b.first[:0], sendBy
@@ -45,7 +45,7 @@ func (b *batch[C]) add(ctx context.Context, c C, sendBy time.Time) (index int) {
 	return len(b.calls) - 1
 }
 
-// sendDeadline returns the latest deadline of the batch's callers, but at least minTimeout from now.
+// sendDeadline returns when the batch times out: at its callers' latest deadline, but at least minTimeout from now.
 func (b *batch[C]) sendDeadline(minTimeout time.Duration) time.Time {
 	if earliest := time.Now().Add(minTimeout); b.deadline.Before(earliest) {
 		return earliest
@@ -53,8 +53,8 @@ func (b *batch[C]) sendDeadline(minTimeout time.Duration) time.Time {
 	return b.deadline
 }
 
-// canSend reports whether a caller may send the batch in its own goroutine. The sender blocks until
-// the batch finishes, so the batch must time out less than minTimeout/4 after the caller's deadline.
+// canSend reports whether a caller can send the batch in its own goroutine without being blocked long past its own
+// deadline. The batch must time out less than minTimeout/4 after that deadline.
 func (b *batch[C]) canSend(ctx context.Context, minTimeout time.Duration) bool {
 	own, ok := ctx.Deadline()
 	if !ok {

@@ -129,8 +129,8 @@ func (q *Batcher[K, C]) waitForKey(ctx context.Context, key K) error {
 	return nil
 }
 
-// cancel returns the results of Do for a caller whose context has ended. It removes the caller's
-// call from the batch if the batch has not been sent yet.
+// cancel handles a caller whose context has ended. If the batch has not been sent, it removes the caller's call. If
+// the batch is in flight, it returns a channel that is closed when the batch has finished.
 func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pending <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -156,7 +156,7 @@ func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pen
 	return nil, ctx.Err()
 }
 
-// ready reports whether the limits allow the next batch to be sent now. The caller holds mu.
+// ready reports whether the next batch may go now, given its size and the batches in flight. The caller holds mu.
 func (q *Batcher[K, C]) ready(now time.Time) bool {
 	busy, full := len(q.inFlight)-q.slow, len(q.next.calls) >= q.limits.FullSize
 	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
@@ -165,8 +165,8 @@ func (q *Batcher[K, C]) ready(now time.Time) bool {
 	return full || busy == 0 && !q.next.sendBy.After(now)
 }
 
-// dispatch wakes one caller of the next batch to send it, if the batch is ready. If the batch is
-// still waiting for more calls, dispatch sets the timer instead. The caller holds mu.
+// dispatch wakes one of the goroutines that wait for the next batch, so that it sends the batch. If the batch is
+// still collecting calls, dispatch sets a timer to try again. The caller holds mu.
 func (q *Batcher[K, C]) dispatch(now time.Time) {
 	switch b := q.next; {
 	case b == nil:
@@ -222,7 +222,7 @@ func (q *Batcher[K, C]) runInBackground(b *batch[C]) {
 	})
 }
 
-// finish wakes everyone who waits for the batch, and dispatches the next batch.
+// finish wakes the callers of a batch that has been executed, and starts the next batch if that is ready.
 func (q *Batcher[K, C]) finish(b *batch[C]) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -260,7 +260,7 @@ func (q *Batcher[K, C]) setTimer(t time.Time) {
 	q.timerAt = t
 }
 
-// onTimer marks the batches that have become slow, and then dispatches the next batch.
+// onTimer stops counting batches older than Limits.SlowAfter against MaxInFlight, then tries to send the next one.
 func (q *Batcher[K, C]) onTimer() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

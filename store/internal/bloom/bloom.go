@@ -27,7 +27,7 @@ const (
 	sizeLimit    = 1 << 40 // the highest MaxBytes, so that an allocation cannot exceed the address space
 )
 
-// block fills one cache line. The runtime aligns slices of blocks to 64 bytes.
+// block is a part of the filter that fills one 64-byte CPU cache line. All bits of a key lie in one block.
 type block [blockWords]atomic.Uint64
 
 // Filter is a set of key hashes that can have false positives. It is safe for concurrent use.
@@ -92,8 +92,8 @@ func (f *Filter) Absent(hash uint64) bool {
 	return false
 }
 
-// locate returns the block of a key, and the position of the key's bit in each word, packed as six bits per word.
-// The high bits of the hash choose the block. The multiplication mixes all its bits into the positions.
+// locate returns the block that holds a key's bits, one bit in each 64-bit word, and the positions of these bits,
+// packed as six bits each. The high bits of the hash choose the block; all its bits affect the positions.
 func (f *Filter) locate(hash uint64) (b *block, positions uint64) {
 	index, _ := bits.Mul64(hash, uint64(len(f.blocks)))
 	return &f.blocks[index], hash * 0x9E3779B97F4A7C15 >> (64 - 6*blockWords)

@@ -28,7 +28,7 @@ func Plan(keys uint64, rate float64) (bytes uint64, err error) {
 	return uint64(math.Ceil(float64(keys)/keysPerBlock(rate))) * blockBytes, nil
 }
 
-// keysPerBlock finds, by bisection, the highest average number of keys in a block that keeps the false positive rate.
+// keysPerBlock returns how many keys a filter block can hold on average without exceeding the false positive rate.
 func keysPerBlock(rate float64) float64 {
 	rate *= 0.98 // a margin, so that random variation does not lift a large filter above the rate
 	least, most := 1.0, 4096.0

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
-// pageTimeout limits the query for one page.
+// pageTimeout is the time allowed for reading one page of key hashes from the store.
 const pageTimeout = 30 * time.Second
 
 // Read calls take with each page of digests after the cursor *after, and advances the cursor. It skips records that

@@ -12,7 +12,7 @@ func (r *Record) Claim(c *store.Claim, now int64) (changed bool) {
 	return changed
 }
 
-// claim returns [store.ErrNotOwner] for a delayed claim that arrives after its owner has released the key.
+// claim grants or refuses a claim. It returns [store.ErrNotOwner] if the same owner has already released the key.
 func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimResult, err error) {
 	switch {
 	case r.Absent(now):
@@ -38,7 +38,7 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 	return r.claimFromAnother(q, now)
 }
 
-// claimFromAnother decides a claim on a key that another owner holds, has released or has let expire.
+// claimFromAnother grants or refuses a claim on a key that a different owner claimed last.
 func (r *Record) claimFromAnother(q *store.Claim, now int64) (bool, store.ClaimResult, error) {
 	restored := r.Status == Consuming && r.restoreExpiry(now)
 	if ends := r.leaseEnds(); r.Status == Consuming && (ends > now || q.NoTakeOver) {

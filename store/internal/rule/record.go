@@ -62,8 +62,8 @@ func (r *Record) lifetime() int64 {
 	return r.Retention
 }
 
-// restoreExpiry shortens an expiry that is later than the record's lifetime allows, and reports whether it did. This
-// happens when somebody removed the expiry or the clock was set back.
+// restoreExpiry makes a record that would live too long expire after its normal lifetime, and reports whether it
+// changed the record. This is needed after somebody removed the expiry or set the clock back.
 func (r *Record) restoreExpiry(now int64) bool {
 	latest := now + r.lifetime()
 	if r.Expires <= latest {
@@ -73,12 +73,11 @@ func (r *Record) restoreExpiry(now int64) bool {
 	return true
 }
 
-// transition sets the record's status and owner, and restarts its lifetime.
+// transition sets the record's status and owner, and recomputes its expiry from the current time.
 func (r *Record) transition(status string, t store.Owner, now int64) {
 	r.Status, r.Owner = status, t
 	r.Expires = now + r.lifetime()
 }
 
-// reset turns an absent or corrupt record into a new one. It keeps the fencing token, so that the next token is still
-// higher.
+// reset clears all fields except the fencing token, so that the next token is still higher than the earlier ones.
 func (r *Record) reset() { *r = Record{FencingToken: max(r.FencingToken, 0)} }

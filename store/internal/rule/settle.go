@@ -49,8 +49,8 @@ func (r *Record) complete(t store.Owner, retention time.Duration, now int64) (fo
 	return found
 }
 
-// release gives the claim back. If the handler ran, the run is counted; otherwise the attempt is taken back. The only
-// possible error is [store.ErrNotOwner].
+// release gives up a claim. If the handler ran, it increments Runs; otherwise it decrements Attempts, so that the
+// claim does not count. The only possible error is [store.ErrNotOwner].
 func (r *Record) release(t store.Owner, ran bool, now int64) (changed bool, err error) {
 	if !r.ownedBy(t, now) {
 		return r.acceptRepeat(t, Released, now)
@@ -74,8 +74,8 @@ func (r *Record) deadLetter(t store.Owner, retention time.Duration, now int64) (
 	return true, nil
 }
 
-// acceptRepeat accepts a release or dead letter that the same owner has made before, as after a lost reply. Any other
-// owner gets [store.ErrNotOwner].
+// acceptRepeat lets a release or dead-letter call succeed if the same owner has already made it, as when it retries
+// after a lost reply. Otherwise it returns [store.ErrNotOwner].
 func (r *Record) acceptRepeat(t store.Owner, status string, now int64) (changed bool, err error) {
 	if r.Absent(now) || r.Status != status || r.Owner != t {
 		return false, store.ErrNotOwner
