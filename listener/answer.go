@@ -16,8 +16,8 @@ import (
 // dead-letter queue.
 const deadLetter = -1
 
-// answer returns the client's one answer for a whole batch. One unfinished message brings all of them back, and the
-// finished ones are skipped then. The batch goes to the dead-letter queue only if all its messages are dead.
+// answer returns the single ConsumeResult that the client takes for a whole batch. If any message needs a retry, all
+// are redelivered, and the done ones are then skipped. The batch is dead-lettered only if all its messages are dead.
 func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) consumer.ConsumeResult {
 	if len(items) > 1 {
 		l.split(ctx, items)
@@ -40,9 +40,9 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	return consumer.ConsumeRetryLater
 }
 
-// level returns the delay level for sending a batch back; open are its unfinished and unrecorded messages. The delay
-// lasts until all their keys may be free, and is no shorter than the broker's own. It is 0 if they have all failed,
-// which leaves the choice to the broker or the handler.
+// level returns the delay level for retrying a batch; open lists the messages that are not recorded as done. The
+// delay outlasts other consumers' leases on their keys. It returns deadLetter if all messages are dead, and 0 (the
+// broker or the handler chooses) if all open ones have failed.
 func (l *DedupConcurrentListener) level(items, open []*item) int {
 	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
 		return deadLetter
@@ -58,8 +58,8 @@ func (l *DedupConcurrentListener) level(items, open []*item) int {
 	return longest
 }
 
-// suspend makes an orderly consumer deliver its messages again. Such a consumer is not supported, but it would lose
-// messages that are answered with ConsumeRetryLater.
+// suspend logs that orderly consumers are not supported, and has the client redeliver the batch in a second. Such a
+// consumer would lose the messages if it got ConsumeRetryLater.
 func (l *DedupConcurrentListener) suspend(ctx *primitive.ConsumeOrderlyContext) consumer.ConsumeResult {
 	l.core.Log.Error("dedup: this listener is for concurrent consumers: remove WithConsumerOrder(true)",
 		"consumerGroup", l.group)

@@ -11,14 +11,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// releaseTime is how long the client may still write the offset of a queue that it has given up: a pull can take
-// 30 seconds, and the correction of its offset follows 10 seconds later.
+// releaseTime is how long after a rebalance the RocketMQ client may still commit an offset for a queue that it has
+// lost: up to 30 seconds for a pending pull, plus 10 until the client corrects an out-of-range offset.
 const releaseTime = 40 * time.Second
 
 // assignment has the queues that rebalances give to one member. It is safe for concurrent use.
 //
-// The client keeps its offsets in memory. To move one, the queue is left out of what the client gets, the new
-// offset is stored, and a later rebalance returns the queue.
+// The RocketMQ client caches offsets, so resetting one takes three steps: hide the queue from the client in one
+// rebalance, commit the new offset, and give the queue back in a later rebalance.
 type assignment struct {
 	storeTimes sync.Map // store time of each queue's oldest message, by primitive.MessageQueue
 
@@ -27,7 +27,7 @@ type assignment struct {
 	moves map[primitive.MessageQueue]move
 }
 
-// move is an offset reset that is waiting for the client to give up the queue.
+// move is a pending change of a queue's consumer offset, needed after the queue was truncated or recreated.
 type move struct {
 	set       rmq.QueueSet
 	to        int64
@@ -78,8 +78,7 @@ func (a *assignment) on(s rmq.QueueSet) (queues []primitive.MessageQueue) {
 	return queues
 }
 
-// move starts or updates an offset reset for a queue. It reports whether the reset is new or has a new target
-// offset.
+// move schedules a change of the queue's consumer offset. It returns false if the same change was already pending.
 func (a *assignment) move(q primitive.MessageQueue, m move) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,7 +99,7 @@ func (a *assignment) pending() map[primitive.MessageQueue]move {
 	return maps.Clone(a.moves)
 }
 
-// moved ends the offset reset of a queue, so that the next rebalance returns the queue to the client.
+// moved notes that a queue's new offset is committed, so the next rebalance lets the client consume the queue again.
 func (a *assignment) moved(q primitive.MessageQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -56,8 +56,8 @@ func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...
 	return slices.Concat(options, more, []consumer.Option{afterAllOptions(l.attach)})
 }
 
-// attach connects the listener to a push consumer that is being made with the given settings. It returns the
-// options that the listener overrides.
+// attach runs while NewPushConsumer builds a consumer. It gives the listener its own broker client and offset
+// monitor, and returns the consumer options that must override the user's.
 func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Option {
 	brokers := rmq.NewGroupClient(given.client(), l.Settings())
 	c := &client{
@@ -77,7 +77,7 @@ func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Optio
 	}
 }
 
-// client prepares and monitors the offsets of a push consumer that was made with ConsumerOptions.
+// client starts and stops a push consumer that was made with ConsumerOptions, and keeps its offsets valid.
 type client struct {
 	listener *DedupConcurrentListener
 	settings *clientSettings
@@ -91,7 +91,7 @@ type client struct {
 	stopped     bool
 }
 
-// start prepares the group on the brokers, and then starts the push consumer and the monitor.
+// start commits the group's initial offsets, creates its retry topic, and starts the consumer and the monitor.
 func (c *client) start(
 	ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector,
 ) error {
@@ -131,8 +131,8 @@ func (c *client) isRunning() bool {
 	return c.stopMonitor != nil && !c.stopped
 }
 
-// checkNewTopic returns an error if the consumer's settings are wrong. If the consumer is running already, it also
-// makes the checks that Run makes for each topic.
+// checkNewTopic vets a new subscription: it fails if the consumer's settings are unsupported. If the consumer is
+// already running, it also checks the topic's key setting and selector, and commits its initial offsets.
 func (c *client) checkNewTopic(topic string, selector consumer.MessageSelector) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,8 +145,8 @@ func (c *client) checkNewTopic(topic string, selector consumer.MessageSelector) 
 	return c.prepare(context.Background(), rmq.InNamespace(c.settings.Namespace, topic), selector)
 }
 
-// assign is the client's rebalance strategy. It takes no queue of a topic whose offsets could not be prepared,
-// because the client would read that queue from its oldest message.
+// assign is the client's rebalance strategy. It takes no queues of a topic whose initial offsets could not be
+// committed, because the client would read those queues from their oldest message.
 func (c *client) assign(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
 	if len(all) == 0 {
 		return nil
@@ -159,7 +159,7 @@ func (c *client) assign(group, id string, all []*primitive.MessageQueue, ids []s
 	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
 }
 
-// ensurePrepared prepares a topic that Run has not seen: the user has started the consumer, or subscribed later.
+// ensurePrepared commits a topic's initial offsets if Run has not, as when the user starts the consumer directly.
 func (c *client) ensurePrepared(topic string) error {
 	if c.listener.client.Load() != c {
 		return errors.New("its listener serves another consumer: give each consumer a listener of its own")
@@ -178,8 +178,8 @@ func (c *client) ensurePrepared(topic string) error {
 	return c.prepare(context.Background(), topic, cmp.Or(subscriptions(c.push)[topic], Tags()))
 }
 
-// prepare stores the offsets of a first start, checks that the brokers support the selector, and has the topic
-// monitored. The name of the topic includes the namespace.
+// prepare gives the group a valid offset in every queue of a topic, checks that the brokers support the selector,
+// and adds the topic to the offset monitor. The topic name includes the namespace.
 func (c *client) prepare(ctx context.Context, topic string, selector consumer.MessageSelector) error {
 	if err := checkSelector(selector); err != nil {
 		return fmt.Errorf("topic %s: %w", topic, err)
@@ -199,11 +199,11 @@ func (c *client) prepare(ctx context.Context, topic string, selector consumer.Me
 	return err
 }
 
-// prepareTimeout limits the requests to the brokers for one topic.
+// prepareTimeout limits the broker requests that set up one topic before it is consumed.
 const prepareTimeout = 30 * time.Second
 
-// prepareRetries creates the group's retry topic on the brokers of the given topics, and prepares it. It does not
-// fail if the topic cannot be created yet, because the first retry creates it.
+// prepareRetries creates the group's retry topic on the brokers of the given topics, and commits its initial
+// offsets. A failed creation is only logged, because the first retry also creates the topic.
 func (c *client) prepareRetries(ctx context.Context, topics []string) error {
 	creating, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
@@ -220,8 +220,8 @@ func (c *client) prepareRetries(ctx context.Context, topics []string) error {
 	return err
 }
 
-// stop shuts the push consumer down, and then the monitor, which repeats the offset resets that the shutdown has
-// overwritten. It waits for a start that is in progress, and prevents a later one.
+// stop shuts down the push consumer, and then the offset monitor. The monitor goes last because the consumer's final
+// commit can overwrite an offset that the monitor has corrected. After stop, start fails.
 func (c *client) stop(push Stopper) error {
 	c.mu.Lock()
 	c.stopped = true

@@ -24,8 +24,8 @@ func (c Conflict) String() string { return fmt.Sprintf("%s is %v: %s", c.Field, 
 // [NewDedupConcurrentListener] returns the fatal ones as an error and logs the others.
 func (o Options) Conflicts(p dedup.Policy) []Conflict { return o.conflicts(p, true) }
 
-// conflicts implements Conflicts. canSend says whether the listener can publish retries itself. It cannot if the
-// consumer was made without ConsumerOptions, and more settings conflict then.
+// conflicts lists the fields of a policy that do not fit the consumer's retry and timeout settings. canSend is false
+// for a consumer made without ConsumerOptions: the listener then cannot publish retries itself, so more rules apply.
 func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 	o, p = o.withDefaults(), p.WithDefaults()
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
@@ -90,7 +90,7 @@ func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	}
 }
 
-// warnings returns a sentence for each conflict that is not fatal.
+// warnings returns a log message for each policy field that fits the consumer's settings badly, but not fatally.
 func (o Options) warnings(canSend bool) (warnings []string) {
 	o.eachConflict(canSend, func(where string, c Conflict) {
 		if !c.Fatal {
@@ -100,7 +100,7 @@ func (o Options) warnings(canSend bool) (warnings []string) {
 	return warnings
 }
 
-// eachConflict calls f for every conflict of the default policy, and then of each topic's policy.
+// eachConflict calls f for each field of the default and topic policies that clashes with the consumer options.
 func (o Options) eachConflict(canSend bool, f func(where string, c Conflict)) {
 	for where, policy := range o.shared("").Policies {
 		for _, c := range o.conflicts(policy, canSend) {

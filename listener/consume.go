@@ -49,8 +49,8 @@ func (l *DedupConcurrentListener) callback(h *handler) Callback {
 	}
 }
 
-// consumeUnlessDraining holds back the answer for messages that a drain has refused or interrupted until the
-// consumer has stopped. An earlier answer would cost them a retry.
+// consumeUnlessDraining processes a batch. If shutdown has begun or interrupts the batch, it blocks until the push
+// consumer has stopped, because returning ConsumeRetryLater earlier would use up one of the messages' retries.
 func (l *DedupConcurrentListener) consumeUnlessDraining(
 	ctx context.Context, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
@@ -64,8 +64,8 @@ func (l *DedupConcurrentListener) consumeUnlessDraining(
 	return result
 }
 
-// consume processes a batch that has entered the gate, and returns the answer for the client. interrupted is true
-// if a drain has kept a message from finishing.
+// consume deduplicates and handles a batch, and returns the result for the RocketMQ client. Call it only after
+// gate.enter has returned true. interrupted is true if shutdown has cut the batch short.
 func (l *DedupConcurrentListener) consume(
 	ctx context.Context, msgs []*primitive.MessageExt,
 ) (_ consumer.ConsumeResult, interrupted bool) {
@@ -95,13 +95,13 @@ func allFinished(items []*item) bool {
 	return !slices.ContainsFunc(items, func(it *item) bool { return !it.Finished() })
 }
 
-// draining reports whether a drain has cancelled a handler or ended a wait of this batch.
+// draining reports whether shutdown has cancelled the handlers, or stopped a message of this batch from waiting.
 func (l *DedupConcurrentListener) draining(items []*item) bool {
 	return l.core.HandlerContext().Err() != nil ||
 		slices.ContainsFunc(items, func(it *item) bool { return errors.Is(it.Result.Err, dedup.ErrDraining) })
 }
 
-// decode describes a RocketMQ message for the shared consumer. It decompresses the message in place.
+// decode converts a RocketMQ message to the broker-independent core.Message. It decompresses m in place.
 func (l *DedupConcurrentListener) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Topic = rmq.OriginalTopic(m, l.options.Namespace)
 	to.Err = l.restore(m)

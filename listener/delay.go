@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// delayMargin is the margin by which a retry delay must exceed the time to wait, because a broker checks for due
-// messages only every 100 ms.
+// delayMargin is added to a wait before a delay level is chosen for it, because a broker checks for due messages
+// only every 100 ms.
 const delayMargin = 100 * time.Millisecond
 
 // levels is the broker's table of retry delays (messageDelayLevel). Level n waits for levels[n-1].
@@ -58,7 +58,7 @@ func (l levels) totalDelay(attempts int32) time.Duration {
 	return addTimes(sum, l[len(l)-1], attempts-ramp)
 }
 
-// addTimes returns d + n*each, capped just below the longest lifetime of a record so that it cannot overflow.
+// addTimes returns d + n*each, capped just below store.MaxDuration so that it cannot overflow.
 func addTimes(d, each time.Duration, n int32) time.Duration {
 	const most = store.MaxDuration - 1
 	if d > most || time.Duration(n) > (most-d)/each {

@@ -25,15 +25,15 @@ func (compressedError) Error() string { return "listener: the body is compressed
 // Is matches store.ErrInvalid, so that package dedup logs this failure at the error level.
 func (compressedError) Is(target error) bool { return target == store.ErrInvalid }
 
-// codecProperty names the compression of a body that could not be decompressed. A message that a client publishes
-// again loses its system flag, which otherwise has this information.
+// codecProperty is the message property that names the compression format of a body that could not be decompressed.
+// It is needed because a republished message loses SysFlag, which normally holds the format.
 const codecProperty = "DEDUP_CODEC"
 
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
 
-// restore decompresses a message's body and recovers properties that were moved into the body for a retry. Calling
-// it twice does no harm.
+// restore decompresses a message's body in place. If a retry carries oversized properties in its body, restore turns
+// them back into properties. Calling it twice does no harm.
 func (l *DedupConcurrentListener) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	if rmq.IsSentBack(m) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// gate counts the callbacks that are running, and admits no new ones once a drain has closed it.
+// gate counts running consumer callbacks so that shutdown can wait for them, and rejects new ones once it is closed.
 type gate struct {
 	idle    chan struct{} // closed when the gate is closed and the last callback has left
 	stopped chan struct{} // closed when the push consumer has been shut down
@@ -36,7 +36,7 @@ func (g *gate) leave() {
 	}
 }
 
-// close closes the gate, and returns false if it was closed already.
+// close makes the gate reject new callbacks. It returns false if the gate was already closed.
 func (g *gate) close() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// rescueLastDeliveries keeps a message out of the dead-letter queue if its last delivery was deferred or hit by an
-// outage. The message is published again if the listener can send. Otherwise it waits here, up to LastWait.
+// rescueLastDeliveries keeps a message out of the dead-letter queue if its last retry met a busy key or a store
+// outage. It republishes the message with fresh retries, or else waits up to LastWait to run it here.
 func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, items []*item) {
 	var waiting []*item
 	for _, it := range items {
@@ -28,8 +28,8 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 	}
 }
 
-// isLast reports whether sending the message back may make it a dead letter. That includes the delivery before the
-// last: if the client's send-back fails, it publishes the message with one more retry counted.
+// isLast reports whether one more failure may make the message a dead letter. That includes the second-to-last
+// delivery, because the client counts an extra retry if the broker refuses its retry request.
 func (l *DedupConcurrentListener) isLast(it *item) bool {
 	return it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes-1
 }
@@ -54,7 +54,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	}
 }
 
-// worthWaiting reports whether a message was deferred for a reason that can pass, such as a busy key.
+// worthWaiting reports whether the handler did not run for a temporary reason, such as another consumer's claim.
 func worthWaiting(it *item) bool {
 	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil {
 		return false
@@ -68,11 +68,11 @@ func worthWaiting(it *item) bool {
 	return true
 }
 
-// maxRepublished is how often the listener publishes a message again. Without a limit, two duplicates of an order that
-// always fails would keep each other out of the dead-letter queue for ever.
+// maxRepublished is how often a message on its last retry may be republished with fresh retries. Without a limit,
+// two duplicates that always fail could find each other's claim and escape the dead-letter queue for ever.
 const maxRepublished = 3
 
-// timesRepublished returns how often the listener has published m again. The broker keeps this property in retries.
+// timesRepublished returns how often the listener has republished m with its retry count reset.
 func timesRepublished(m *primitive.MessageExt) int {
 	if !rmq.IsSentBack(m) {
 		return 0
@@ -94,9 +94,9 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 	return it.Moved
 }
 
-// split sends the unfinished messages of a batch back one by one, so that the batch can be acknowledged. The
-// client can only retry a whole batch. That is wrong if a finished message has no retries left and would become
-// a dead letter, or if all unfinished messages have failed permanently. In other cases split does nothing.
+// split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
+// acknowledged. It acts only where the client's retry of the whole batch would do harm: a done message has no
+// retries left and would become a dead letter, or all the other messages have failed permanently.
 func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
 	atRisk := func(it *item) bool { return it.Finished() && l.isLast(it) }

@@ -87,7 +87,7 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 	return l, nil
 }
 
-// keyAlias renames the key setting "property:KEYS" to "keys", because both read the same field of a message.
+// keyAlias normalises the name of a key function: "property:KEYS" becomes "keys", since both read the same field.
 func keyAlias(name string) string { return keysProperty.ReplaceAllString(name, "${1}keys$2") }
 
 var keysProperty = regexp.MustCompile(`(^|\{)property:KEYS($|\}| without tag$)`)
@@ -224,7 +224,7 @@ func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.core.Guard.G
 // check of your process. It returns nil while the store is down.
 func (l *DedupConcurrentListener) Healthy() error { return l.core.Guard.Healthy() }
 
-// refuse logs a programming error and returns a callback that acknowledges nothing.
+// refuse logs a misuse of the API, such as a nil handler, and returns a callback that has every message retried.
 func (l *DedupConcurrentListener) refuse(mistake string) Callback {
 	l.core.Log.Error("dedup: "+mistake+": every message will be sent back", "consumerGroup", l.group)
 	return func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

@@ -26,8 +26,8 @@ const (
 	recheckInterval = time.Minute
 )
 
-// monitor compares the offsets of a running consumer with its queues, and reports why it gets no messages. Each
-// member of a group looks only at the queues that it was assigned.
+// monitor polls the brokers while a consumer runs. It corrects out-of-range offsets in the queues assigned to this
+// consumer, and reports problems that keep messages from arriving, such as a deleted topic.
 type monitor struct {
 	brokers rmq.GroupClient
 	queues  *assignment
@@ -37,7 +37,7 @@ type monitor struct {
 	subscribed func(topic string) bool
 }
 
-// topicState is what the monitor remembers of a topic. Only its goroutine uses the fields.
+// topicState is what the offset monitor remembers of a topic between polls. Only the polling goroutine uses it.
 type topicState struct {
 	masters  map[string]string          // the addresses of the master brokers, by broker name
 	markers  map[string]int64           // the group's start marker on each broker, as the latest poll saw it
@@ -50,7 +50,7 @@ func newMonitor(brokers rmq.GroupClient) *monitor {
 	return &monitor{brokers: brokers, queues: newAssignment()}
 }
 
-// watch starts monitoring a topic whose offsets have just been prepared.
+// watch adds a topic to those that the monitor polls. Call it after the topic's initial offsets are committed.
 func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 	state := &topicState{map[string]string{}, map[string]int64{}, map[rmq.QueueSet]time.Time{}, map[string]int64{}}
 	maps.Copy(state.masters, prepared.Masters)
@@ -60,8 +60,8 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 	}
 }
 
-// start runs the monitor in the background, and returns a function that stops it. That function commits unfinished
-// offset resets once more, because the client's shutdown overwrites them.
+// start polls in the background, and returns a function that stops it. That function commits any pending offset
+// corrections again, because the RocketMQ client overwrites them with its cached offsets when it shuts down.
 func (m *monitor) start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -140,8 +140,8 @@ func (m *monitor) pollQueues(ctx context.Context, s rmq.QueueSet, state *topicSt
 	return found
 }
 
-// pollOffsets checks the offsets of this consumer's queues on one broker. RocketMQ 5 deletes the group's start
-// marker with the topic, so a changed marker suggests that the topic was created again.
+// pollOffsets checks the offsets of this consumer's queues on one broker. It also watches a dummy offset (see
+// rmq.GroupClient.Marker) that RocketMQ 5 deletes with the topic: a change suggests that the topic was recreated.
 func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicState) error {
 	marker, err := m.brokers.Marker(ctx, s)
 	if err != nil {
@@ -159,7 +159,7 @@ func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicS
 	return m.brokers.SetMarkers(ctx, []rmq.QueueSet{s}, state.markers, time.Now().UnixMilli())
 }
 
-// pollQueue reports an offset that is out of range, and moves it unless the client does that correctly itself.
+// pollQueue reports an out-of-range offset, and schedules its correction if the queue was truncated or recreated.
 func (m *monitor) pollQueue(
 	ctx context.Context, s rmq.QueueSet, q primitive.MessageQueue, state *topicState, suspect bool,
 ) error {
@@ -195,8 +195,8 @@ func (m *monitor) pollQueue(
 	return nil
 }
 
-// storeTime returns the saved store time of a queue's first message, or 0; a different time on the broker means that
-// the queue is new. It returns false while the deduplication store does not answer.
+// storeTime returns the remembered broker timestamp of a queue's first message, or 0. A later one on the broker
+// means that the queue was recreated. It returns false while the deduplication store is down.
 func (m *monitor) storeTime(ctx context.Context, q primitive.MessageQueue) (int64, bool) {
 	if seen, ok := m.queues.storeTimes.Load(q); ok {
 		return seen.(int64), true
@@ -214,17 +214,17 @@ func (m *monitor) remember(ctx context.Context, q primitive.MessageQueue, storeT
 	m.brokers.SaveHistory(ctx, q.Topic, rmq.History{StoreTimes: map[string]int64{rmq.QueueName(q): storeTime}})
 }
 
-// observe saves the store time of the very first message of a queue. Without it, a topic that is deleted and
-// created again before the next poll would not be recognised as new.
+// observe remembers the broker timestamp of a delivered message if it has offset 0. Comparing it later reveals a
+// topic that was deleted and recreated, even between two polls.
 func (m *monitor) observe(ctx context.Context, msg *primitive.MessageExt) {
 	if msg.QueueOffset == 0 && msg.Queue != nil && msg.Queue.Topic != "" {
 		m.remember(ctx, *msg.Queue, msg.StoreTimestamp)
 	}
 }
 
-// storeMoves commits the new offset of each queue whose offset is being reset. The client can overwrite it until
-// releaseTime after it has given up the queue, so the reset is complete only with a commit after that time. The
-// history is updated only then, so that a member which takes the queue over earlier also resets the offset.
+// storeMoves commits all pending offset corrections. The client can overwrite one for up to releaseTime after losing
+// the queue, so each is repeated on every poll until then. Only then is a recreated queue's new timestamp saved, so
+// that a consumer which takes the queue over earlier also notices the recreation.
 func (m *monitor) storeMoves(ctx context.Context) {
 	for q, move := range m.queues.pending() {
 		last := !move.released.IsZero() && time.Since(move.released) > releaseTime

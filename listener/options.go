@@ -19,7 +19,7 @@ import (
 // DefaultMaxReconsumeTimes is how often RocketMQ retries a message unless it is told otherwise.
 const DefaultMaxReconsumeTimes = 16
 
-// defaultLastWait is the default of Options.LastWait, unless half of ConsumeTimeout is less.
+// defaultLastWait is how long a message on its last retry waits for its key, unless half of ConsumeTimeout is less.
 const defaultLastWait = 100 * time.Second
 
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).

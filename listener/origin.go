@@ -27,9 +27,8 @@ func originKey(m *key.Message) (string, error) {
 	return "", errors.New("listener: default key: this is no message of RocketMQ")
 }
 
-// messageNumber returns a number that all deliveries of one message share. A dead letter blocks only deliveries
-// with its own number. A message that an operator has the broker deliver directly, as dashboards do to resend a dead
-// letter, gets a random number so that it runs.
+// messageNumber returns an ID that all deliveries of one message share. A key's dead record stores it, and blocks
+// only that message. A message that an operator resends from a dashboard gets a random ID, so that it runs.
 func messageNumber(m *primitive.MessageExt) uint64 {
 	if isDirect(m) {
 		return rand.Uint64()
@@ -41,8 +40,8 @@ func messageNumber(m *primitive.MessageExt) uint64 {
 // of its queue, and it gets no retry.
 func isDirect(m *primitive.MessageExt) bool { return m.Queue != nil && m.Queue.Topic == "" }
 
-// storedNumber hashes the default key of m, so that a replay can find the message on the broker by this number.
-// For a first delivery it hashes the parts of that key one by one, which allocates nothing.
+// storedNumber hashes where the broker first stored m and its message ID, so that a replay can find m by this
+// number. It equals the hash of m's default key, but avoids building that string for a first delivery.
 func storedNumber(m *primitive.MessageExt) uint64 {
 	if rmq.IsSentBack(m) {
 		origin, _ := rmq.OriginOf(m) // Without a place it is "", and MaxAttempts then counts per key.

@@ -118,11 +118,11 @@ func (l *DedupConcurrentListener) Shutdown(ctx context.Context, c Stopper) error
 
 var errShutDown = errors.New("listener: shutdown was called before")
 
-// offsetPause is how long the client gets to note the offsets of the last callbacks, because it gives no sign of
-// having done so. With this pause, no message was delivered twice in measurements.
+// offsetPause is how long shutdown sleeps so that the RocketMQ client can update its offsets after the last
+// callbacks return; it gives no signal for that. Without the pause, acknowledged messages could be redelivered.
 const offsetPause = 100 * time.Millisecond
 
-// stop shuts the push consumer down, and then releases the callbacks that hold back their answers.
+// stop shuts the push consumer down, and then unblocks the callbacks that are waiting in consumeUnlessDraining.
 func (l *DedupConcurrentListener) stop(c Stopper) error {
 	defer close(l.gate.stopped)
 	time.Sleep(offsetPause)

@@ -13,12 +13,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// blockedTime is how long a queue is reported as blocked after a failed send-back. It is longer than the client
-// takes to try again, so the report has no gaps while the failure lasts.
+// blockedTime is how long metrics show a queue as blocked after a retry could not be sent to the broker. It is
+// longer than the client takes to try again, so the gauge has no gaps while the failure lasts.
 const blockedTime = 15 * time.Second
 
-// sendBackAgain handles messages that the broker has refused to take back for a retry. The client delivers them
-// again every five seconds without any limit, so only the send is repeated and the handler does not run.
+// sendBackAgain handles messages whose retry the broker has refused to store. The client redelivers those locally
+// every five seconds for ever, so it publishes the retry again without running the handler.
 func (l *DedupConcurrentListener) sendBackAgain(
 	ctx context.Context, c *primitive.ConsumeConcurrentlyContext, msgs []*primitive.MessageExt, level int,
 ) consumer.ConsumeResult {
@@ -33,8 +33,8 @@ func (l *DedupConcurrentListener) sendBackAgain(
 	return consumer.ConsumeRetryLater
 }
 
-// prepareSendBack marks messages that the client is about to send back, so that a refusal can be recognised.
-// If the client would route their retries wrongly, the listener sends them back itself.
+// prepareSendBack adds a property to messages that need a retry, so that they are recognised if the broker refuses
+// the retry and the client redelivers them. If a retry would get the wrong topic, it publishes the retries itself.
 func (l *DedupConcurrentListener) prepareSendBack(
 	ctx context.Context, msgs []*primitive.MessageExt, level int,
 ) consumer.ConsumeResult {
@@ -47,15 +47,15 @@ func (l *DedupConcurrentListener) prepareSendBack(
 	return consumer.ConsumeRetryLater
 }
 
-// hasForeignRetryTopic reports whether m was a retry of another topic before, as dead letters and forwarded messages
-// may have been. The broker would keep that topic in a retry of m, and the client would find no callback for it.
+// hasForeignRetryTopic reports whether m's RETRY_TOPIC property names another topic, as in a forwarded message or
+// dead letter. The client would deliver a retry of m under that topic, and find no callback for it.
 func hasForeignRetryTopic(m *primitive.MessageExt) bool {
 	topic := m.GetProperty(primitive.PropertyRetryTopic)
 	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, rmq.RetryPrefix)
 }
 
-// refusedLevel reports whether the broker has refused to take a message back, and with which delay level. After
-// a refusal the client delivers the same stored message again and counts one more retry.
+// refusedLevel reports whether m is being redelivered because the broker refused to store its retry, and returns the
+// delay level that was asked for. Such a message has the same OffsetMsgId as before and a retry count one higher.
 func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 	if m.ReconsumeTimes == 0 {
 		return 0, false
@@ -66,8 +66,8 @@ func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 	return level, err == nil && id == m.OffsetMsgId && m.ReconsumeTimes == retries+1
 }
 
-// sendAllBack sends each message of a batch back for a retry, and stops at the first failure. The client then sends
-// the whole batch back, so the earlier messages are delivered twice.
+// sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
+// retries the whole batch, so the earlier messages are delivered twice.
 func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
 	for _, m := range msgs {
 		if !l.sendBack(ctx, m, level) {

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// clientSettings are the fields of the client's options that the listener needs, under the client's names.
+// clientSettings is a copy of the RocketMQ client's unexported options, filled by reflection on field names.
 type clientSettings struct {
 	GroupName                  string
 	Namespace                  string
@@ -36,8 +36,8 @@ type clientSettings struct {
 // afterAllOptions returns an option that calls override with the client's final settings, and applies the options
 // that it returns. So the listener also sees options that the user has appended to those of ConsumerOptions.
 //
-// The client has no hook for this. But it asks its resolver for the name servers after it has applied all options
-// and before it uses them, so the resolver is wrapped. The client's options struct is not exported, hence reflection.
+// The client has no hook for this, so override runs inside a wrapped name-server resolver, which the client calls
+// after applying all options and before using them. Reflection is needed because its options struct is unexported.
 func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.Option {
 	option := func(arguments []reflect.Value) []reflect.Value {
 		var given clientSettings

@@ -75,7 +75,6 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 	return produce(ctx, producer, forwardedRecord(r, retry, 0, 0, nil))
 }
 
-// createRetryTopic creates the retry topic if it is missing.
 func (b *Broker) createRetryTopic(ctx context.Context) error {
 	retry := b.listener.options.RetryTopic
 	found, err := describe(ctx, b.admin, retry)
@@ -85,7 +84,7 @@ func (b *Broker) createRetryTopic(ctx context.Context) error {
 	return err
 }
 
-// read passes the latest committed records of a topic to visit, until visit returns false.
+// read passes the last s.Depth records of each partition to visit, until it returns false. It uses read_committed.
 func (b *Broker) read(ctx context.Context, topic string, s admin.Search, visit func(*kgo.Record) bool) error {
 	from, to, err := b.searchRange(ctx, topic, s)
 	if err != nil || len(to) == 0 {

@@ -18,8 +18,8 @@ func balancers() []kgo.GroupBalancer {
 	return []kgo.GroupBalancer{kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer()}
 }
 
-// consumerOptions returns the user's options between our defaults and the settings that must not change.
-// A client with these options joins the group only when topics are added to it.
+// consumerOptions returns the Kafka client's options: our defaults, then the user's, then those that the user must
+// not override. A client with these options joins the group only when topics are added to it.
 func consumerOptions(group string, log *slog.Logger, user []kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
 		kgo.WithLogger(clientLog{log}),
@@ -39,8 +39,8 @@ func consumerOptions(group string, log *slog.Logger, user []kgo.Opt) []kgo.Opt {
 // maxRecordBytes is the size of the largest batch that the client decompresses.
 const maxRecordBytes = 1 << 30
 
-// largeRecords lets a client send every record that it can read. By default it refuses records above 1 MB
-// before it has compressed them.
+// largeRecords raises the producer's size limits, so that any consumed record can be sent on as a retry or dead
+// letter. By default the client refuses records above 1 MB before compression.
 func largeRecords() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.BrokerMaxWriteBytes(maxRecordBytes), kgo.ProducerBatchMaxBytes(maxRecordBytes), kgo.MaxBufferedBytes(0),

@@ -18,7 +18,7 @@ var (
 	ErrTopic = consumer.ErrNoHandler
 )
 
-// decode describes a record for the shared consumer.
+// decode converts a Kafka record to the broker-independent consumer.Message.
 func (l *Listener) decode(it *item, to *consumer.Message) {
 	r := Record{it.record}
 	to.Fields = key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: r}
@@ -29,7 +29,7 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	}
 }
 
-// action is what the listener does with a record after a delivery.
+// action is what happens to a Kafka record after an attempt to handle it: acknowledge, retry or dead-letter.
 type action uint8
 
 const (
@@ -46,8 +46,8 @@ const (
 	noHandlerPause = time.Minute // Meanwhile its partition may go to a process that has a handler.
 )
 
-// nextAction chooses the action and the pause after a delivery, and counts a failure in the item's retries.
-// interrupted says that the handler has failed because of an outage or a drain, which uses up no retry.
+// nextAction decides whether a record is acknowledged, retried (and after what delay) or dead-lettered. A failure
+// increments it.retries, unless interrupted says that a store outage or shutdown has caused it.
 func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (action, time.Duration) {
 	retry := retryInPlace
 	if o.Order == OrderNone {

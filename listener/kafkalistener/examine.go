@@ -49,7 +49,7 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 		b.offsets(ctx, found, sources))
 }
 
-// requestFailed returns the doctor's finding for a request that Kafka refused or did not answer.
+// requestFailed turns the error of a Kafka request into a problem report for dedupctl doctor and the log.
 func requestFailed(check string, err error) admin.Finding {
 	return diag.Found(check, "Kafka refuses or does not answer: %v", err).
 		If(true, diag.Problem, noRecords, checkAccess)
@@ -71,7 +71,7 @@ func examineSources(found kadm.TopicDetails, names []string) (all []admin.Findin
 	return all
 }
 
-// denies reports whether Kafka listed the user's rights and the given right is missing from the list.
+// denies reports whether an ACL operation is missing from those that Kafka allows. An empty list denies nothing.
 func denies(rights []kadm.ACLOperation, right kadm.ACLOperation) bool {
 	return len(rights) > 0 && !slices.Contains(rights, right)
 }

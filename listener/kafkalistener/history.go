@@ -15,8 +15,8 @@ const (
 	topicDeleted = "deleted" // the group has read it, and then found it missing
 )
 
-// history remembers on which topics a group has started. Kafka cannot tell that: it deletes the offsets of a
-// group with their topic, and after a week without members. Without a store it lasts as long as the process.
+// history remembers which topics a group has consumed before, to tell a first start from lost offsets. Kafka cannot:
+// it deletes offsets with their topic, and after a week without members. Without a store, history is kept in memory.
 type history struct {
 	group string
 	store *health.Reporter

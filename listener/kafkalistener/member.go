@@ -95,8 +95,8 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 	return context.Cause(ctx)
 }
 
-// assigned reports to the status that the member has joined its group, if it was assigned no new partitions.
-// Otherwise initOffsets reports this, once the new partitions have their offsets.
+// assigned is the OnPartitionsAssigned callback. If no partitions were added, it notes for Listener.Ready that the
+// group is joined. Otherwise initOffsets does that, once the new partitions have their offsets.
 func (s *session) assigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 	if len(added) == 0 {
 		s.status.joined()
@@ -138,7 +138,7 @@ func (s *session) check(ctx context.Context) error {
 	return err
 }
 
-// syncTopics subscribes the client to the topics that exist, and ends the session if one was deleted or recreated.
+// syncTopics subscribes to topics that now exist, and has the Kafka client replaced if one was deleted or recreated.
 func (s *session) syncTopics(ctx context.Context, found kadm.Metadata) {
 	var added []string
 	for name, topic := range found.Topics {
@@ -184,7 +184,7 @@ func (s *session) verify(ctx context.Context, topic string) (cluster string, _ e
 	return found.Cluster, nil
 }
 
-// describe returns the topics with the user's rights. Asking for the rights also bypasses the client's cache.
+// describe fetches the topics' metadata with the operations that ACLs allow, which also bypasses the client's cache.
 func describe(ctx context.Context, admin *kadm.Client, topics ...string) (kadm.Metadata, error) {
 	found, err := admin.Metadata(kadm.WithAuthorizedOps(ctx), topics...)
 	if err != nil {

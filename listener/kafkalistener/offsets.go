@@ -46,8 +46,8 @@ func (s *session) initTopicOffsets(ctx context.Context, topic string, assigned m
 // commitFirstOffsets fills in and commits the offsets that are missing. If the group has none for the topic,
 // one commit covers all its partitions, so a partition without an offset must have been added after that.
 //
-// The committed offsets are read last, because another member may be starting too. If this member does not see
-// the other's commit, it has read the history and the end offsets before that commit, so it skips no newer record.
+// The order of the reads matters if two members start at once. The committed offsets are read last, so this member
+// either sees the other's commit, or has read end offsets from before it and so skips no newer records.
 func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string, assigned map[int32]kgo.Offset) error {
 	before, errHistory := s.history.load(ctx, cluster, topic)
 	oldest, errOldest := s.admin.ListStartOffsets(ctx, topic)
@@ -101,7 +101,8 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	return nil
 }
 
-// handleErrors deals with the errors of a poll. Call it after the records of that poll were handed over.
+// handleErrors resets out-of-range offsets and reports other fetch errors. Call it only after the records of the
+// same poll were queued or processed.
 func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 	for _, f := range failed {
 		at, err := topicPartition{f.Topic, f.Partition}, f.Err
@@ -122,7 +123,7 @@ func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 	}
 }
 
-// reset moves an offset that is out of range to the nearest end of its partition, and reports that.
+// reset moves an out-of-range offset to the nearest end of its partition, and reports that in the log and metrics.
 func (s *session) reset(ctx context.Context, at topicPartition) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -171,7 +172,6 @@ func positions(
 	return all, cmp.Or(errCommitted, errStarts, errEnds, starts.Error(), ends.Error())
 }
 
-// fetchOffsets returns the offsets that a group has committed.
 func fetchOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.Offsets, error) {
 	found, err := admin.FetchOffsets(ctx, group)
 	if errors.Is(err, kerr.GroupIDNotFound) {
@@ -182,7 +182,7 @@ func fetchOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.O
 	return found.Offsets(), err
 }
 
-// recordBefore returns the record to commit so that the group goes on at offset.
+// recordBefore returns a dummy record at offset-1. Passing it to CommitRecords makes the group resume at offset.
 func recordBefore(at topicPartition, offset int64) *kgo.Record {
 	return &kgo.Record{Topic: at.topic, Partition: at.partition, Offset: offset - 1, LeaderEpoch: -1}
 }

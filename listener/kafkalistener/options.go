@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// defaultBusyWait is the BusyWait of policies with OrderNone. Most handlers are quick, so a duplicate waits for
-// a moment before it moves to the retry topic.
+// defaultBusyWait is how long, with OrderNone, a duplicate waits for the running handler of its key before it moves
+// to the retry topic.
 const defaultBusyWait = time.Second
 
 // Order says which records wait for each other. Zero means OrderKey.
@@ -118,7 +118,7 @@ func (o Options) withDefaults(group string) Options {
 	return o
 }
 
-// fitPolicy fills in the defaults of p. The default AttemptRetention covers the longest pause of Retries.
+// fitPolicy fills in the defaults of p. By default, attempt counts are kept longer than the longest retry delay.
 func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
 		p.BusyWait = cmp.Or(p.BusyWait, defaultBusyWait)
@@ -127,8 +127,8 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	return p.WithDefaults()
 }
 
-// ownTopics returns the topics that the group sends failed records to. A group that keeps the order has no
-// retry topic until the first replay: a member could get that idle partition instead of one with work.
+// ownTopics returns the dead-letter topic and, with OrderNone, the retry topic. Ordered groups retry in memory, and
+// an unused retry topic could leave a member with only an idle partition.
 func (o Options) ownTopics() []string {
 	if o.Order == OrderNone {
 		return []string{o.RetryTopic, o.DeadLetterTopic}
@@ -144,7 +144,7 @@ const (
 	maxWindow   = settings.MaxKafkaWindow
 )
 
-// validate reports every mistake in the options that are specific to Kafka, and policies that do not fit Retries.
+// validate reports every invalid Kafka-specific option, and retention times that are too short for the retry delays.
 func (o Options) validate() error {
 	var errs []error
 	refuse := func(format string, args ...any) {

@@ -36,8 +36,7 @@ type item struct {
 	finished  bool
 }
 
-// markFinished removes the finished items from the front of the window, and marks their offset for the next
-// commit.
+// markFinished advances the partition's offset for the next commit, up to the first record that is still pending.
 func (p *partition) markFinished() {
 	var last *item
 	for first := p.window.first(); first != nil && first.finished; first = p.window.first() {
@@ -50,7 +49,7 @@ func (p *partition) markFinished() {
 	}
 }
 
-// itemStopped counts down the running items, and signals when a revoked partition has none left.
+// itemStopped notes that one record is no longer being processed. The last one of a revoked partition closes p.idle.
 func (p *partition) itemStopped() {
 	p.running--
 	if p.running == 0 && p.idle != nil {
@@ -60,7 +59,6 @@ func (p *partition) itemStopped() {
 
 func (p *partition) asMap() map[string][]int32 { return map[string][]int32{p.topic: {p.partition}} }
 
-// queue is a first-in first-out list.
 type queue struct{ items []*item }
 
 func (q *queue) size() int     { return len(q.items) }

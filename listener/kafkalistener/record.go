@@ -32,7 +32,7 @@ func (r Record) GetProperty(name string) string {
 // again runs again, unless the topic has a business key.
 func DefaultKey() key.Func { return positionKey }
 
-// positionKey is the default key function. It is not a closure, so that it can be recognised by its address.
+// positionKey is the default key function. It is a named function so that the listener can detect it by its address.
 func positionKey(m *key.Message) (string, error) {
 	r, ok := m.Source.(Record)
 	if !ok {

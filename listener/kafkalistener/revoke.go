@@ -32,7 +32,7 @@ func (s *scheduler) rewind(at topicPartition, end int64) int64 {
 	return end
 }
 
-// released reports whether the partition was revoked or discarded.
+// released reports whether this consumer has given up the partition, after a rebalance, a truncation or shutdown.
 func (s *scheduler) released(p *partition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,8 +57,8 @@ func (s *scheduler) release(p *partition) <-chan struct{} {
 	return p.idle
 }
 
-// close releases all partitions, and makes take return nil from now on. It returns one channel for each
-// partition, which is closed when no record of that partition is being processed any more.
+// close stops the scheduler from handing out records, for shutdown. It returns one channel for each partition, which
+// is closed when no record of that partition is being processed any more.
 func (s *scheduler) close() (idle []<-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (s *scheduler) close() (idle []<-chan struct{}) {
 	return idle
 }
 
-// runningCount returns the number of items that occupy a worker.
+// runningCount returns how many records the workers are processing.
 func (s *scheduler) runningCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// commitTime limits a commit of offsets, and the last writes to the store at shutdown.
+// commitTime is the timeout for committing offsets, and for flushing the write-back queue at shutdown.
 const commitTime = 10 * time.Second
 
 // run is the state of a running Listener.
@@ -51,7 +51,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	return l.consumer.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
 }
 
-// consume joins the group and processes records until ctx ends. Then it drains and commits the last offsets.
+// consume joins the group and handles records until ctx ends. Then it waits for the handlers and commits offsets.
 func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 	go r.dispatch(r.consumer.HandlerContext())
 	drain := sync.OnceValue(r.drain)
@@ -110,7 +110,7 @@ func (r *run) items(records []*kgo.Record) []item {
 	return items
 }
 
-// maxBatch is how many records share their calls to the store.
+// maxBatch is the largest number of Kafka records whose keys are claimed in one call to the store.
 const maxBatch = 32
 
 // dispatch starts a goroutine for each batch of records that may run, until the scheduler is closed.
@@ -129,8 +129,8 @@ func (r *run) dispatch(ctx context.Context) {
 	}
 }
 
-// settle acts on the result of a delivery: it finishes the record, schedules another attempt, or sends the record
-// to the retry topic or the dead-letter topic. It does not wait for Kafka.
+// settle acts on the result of handling a record: it lets the offset be committed, schedules a retry in this
+// process, or sends the record to the retry or dead-letter topic in the background.
 func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	it, result := delivered.Source, &delivered.Result
 	interrupted := result.Outcome == dedup.Failed && ctx.Err() != nil || r.consumer.FailedInOutage(ctx, delivered)
@@ -156,7 +156,7 @@ func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
 	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
 
-// revoked is called when partitions go to another consumer. It lets their running records finish and commits.
+// revoked is the OnPartitionsRevoked callback. It waits for those partitions' running handlers and commits offsets.
 func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	limit := 30 * time.Second
 	if t, ok := client.OptValue(kgo.RebalanceTimeout).(time.Duration); ok {
@@ -173,7 +173,7 @@ func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[st
 	r.commit(client)
 }
 
-// lost forgets partitions that another consumer may have already.
+// lost is the OnPartitionsLost callback. It discards those partitions' queued records without committing offsets.
 func (r *run) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 	r.scheduler.drop(partitions)
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxPartitionBytes is how many bytes of unfinished records a partition may hold before its fetches are paused.
+// maxPartitionBytes is how many bytes of pending records a partition may hold in memory before fetching is paused.
 const maxPartitionBytes = 16 << 20
 
-// scheduler holds the records that were fetched and are not finished. It decides which record runs next, and
-// tracks the offset up to which each partition can be committed.
+// scheduler holds fetched records until they are handled or sent to the retry or dead-letter topic. It decides which
+// record runs next, and tracks the offset up to which each partition can be committed.
 type scheduler struct {
 	order    Order
 	window   int
@@ -68,7 +68,7 @@ func (s *scheduler) add(client *kgo.Client, at topicPartition, items []item) {
 	}
 }
 
-// enqueue makes an item ready, or chains it behind the previous unfinished item that it must follow in order.
+// enqueue queues a record for the workers, or behind the previous record of its key or partition if order matters.
 func (s *scheduler) enqueue(it *item) {
 	p := it.partition
 	switch {
@@ -88,7 +88,7 @@ func (s *scheduler) enqueue(it *item) {
 	s.start(it)
 }
 
-// start hands an item to the workers. An item with a retry delay is handed over after that delay.
+// start queues a record for the workers, after its retry delay if it has one.
 func (s *scheduler) start(it *item) {
 	if it.pause > 0 {
 		s.startAfter(it, it.pause)
@@ -110,8 +110,8 @@ func (s *scheduler) startAfter(it *item, d time.Duration) {
 	})
 }
 
-// maxReady is the number of ready items at which polling stops. Partitions are not paused at this limit, because
-// resuming them takes seconds.
+// maxReady is how many records may wait for a worker before polling stops. Partitions are not paused at this limit,
+// because resuming them takes seconds.
 const maxReady = 2000
 
 // waitForRoom blocks until fewer than maxReady items are waiting for a worker, or ctx ends.
@@ -171,8 +171,8 @@ func (s *scheduler) retryAfter(it *item, d time.Duration) {
 	it.partition.itemStopped()
 }
 
-// finish marks an item as finished, starts the next item with the same Kafka key, and advances the offset to
-// commit.
+// finish is called when a record needs no more handling here. It advances the offset to commit, and starts the
+// record that was waiting for this one to keep the order.
 func (s *scheduler) finish(it *item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

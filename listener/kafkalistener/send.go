@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// forward sends a retry or a dead letter until Kafka accepts it, and then finishes the item. It gives up only when
-// the partition is revoked, so a failed send does not make the handler run again.
+// forward sends a retry or a dead letter until Kafka accepts it, and then lets the original's offset be committed.
+// It gives up only when the partition is revoked, so a failed send does not make the handler run again.
 func (r *run) forward(it *item, c *kgo.Record) {
 	p := it.partition
 	r.sending.RLock()

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 )
 
-// status collects the reasons why a member gets no records, and passes them to the reporter.
+// status collects the reasons why a consumer gets no records, for the log, the broker_problems gauge and Ready.
 type status struct {
 	*health.Reporter
 	ready chan struct{} // closed when the member is in its group without a problem for the first time
@@ -31,8 +31,8 @@ func newStatus(r *health.Reporter) *status {
 	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[diag.Finding]time.Time{}}
 }
 
-// checked stores the result of a topic check. It also drops fetch errors that have not recurred for two checks,
-// because the client repeats a failed fetch within seconds.
+// checked saves the problems found by the periodic check of the topics. It also forgets fetch errors older than two
+// check intervals, because a lasting one would have recurred within seconds.
 func (s *status) checked(findings []diag.Finding, err error) {
 	if err != nil {
 		findings = append(findings, requestFailed("topic", err))

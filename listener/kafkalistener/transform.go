@@ -89,7 +89,7 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 	return nil
 }
 
-// transact waits for records and transforms some in one transaction. An error ends the session.
+// transact waits for records and transforms one batch in a Kafka transaction. After an error the client is closed.
 func (t Transform) transact(ctx context.Context, s *session, tx *kgo.GroupTransactSession) error {
 	b := &transformBatch{Transform: t, tx: tx}
 	defer func() { s.handleErrors(ctx, b.fetchErrors) }() // offsets may be reset only between transactions

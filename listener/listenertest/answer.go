@@ -74,7 +74,7 @@ func observe(ctx context.Context, e dedup.Event) {
 
 type eventLogKey struct{}
 
-// eventLog collects the events of one delivery. The observer finds it in the delivery's context.
+// eventLog collects the dedup.Events of one delivery for the test. It travels in the delivery's context.
 type eventLog struct {
 	mu     sync.Mutex // guards events
 	events []dedup.Event

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// defaultGroup names the retry topic of a Consumer whose Group is empty.
+// defaultGroup is the consumer group, and so part of the retry topic's name, if Consumer.Group is empty.
 const defaultGroup = "listenertest"
 
 // Consumer is a push consumer of one group and the broker behind it, in the
@@ -140,7 +140,7 @@ func call(ctx context.Context, cb listener.Callback, msgs []*primitive.MessageEx
 	return a, answered
 }
 
-// disposition returns what the client and the broker would do with the messages after this answer of the callback.
+// disposition returns what RocketMQ would do after this callback result: acknowledge, retry or dead-letter.
 func (c *Consumer) disposition(a Answer, msgs []*primitive.MessageExt) Disposition {
 	c.mu.Lock()
 	stopped := c.stopped

@@ -57,8 +57,8 @@ func (f Fault) String() string {
 	return fmt.Sprintf("Fault(%d)", uint8(f))
 }
 
-// faultPoint is a moment of a run at which a fault can be injected: the nth occurrence of a marked effect, or of a
-// claim, completion or acknowledgement.
+// faultPoint is a place where a crash test can inject a fault: the nth call of Run.Effect with a given name, or the
+// nth claim, write of a done record, or acknowledgement.
 type faultPoint struct {
 	step   string // claim, complete or acknowledgement; "" for an effect
 	effect string

@@ -36,8 +36,8 @@ func (p *process) crashed() bool {
 	return p.dead
 }
 
-// expireClaims simulates the expiry of this process's leases by releasing its claims as failed attempts. Claims that
-// are already settled are left alone.
+// expireClaims simulates the expiry of this process's leases: it releases the claims that it still holds, and counts
+// each as a failed attempt.
 func (p *process) expireClaims() {
 	p.run.mu.Lock()
 	claims := p.claims
@@ -69,7 +69,7 @@ func (p *process) deliver(msgs []*primitive.MessageExt) Answer {
 	return a
 }
 
-// delivery records what happened during one delivery of a run, for the failure report.
+// delivery logs what happened during one call of the consumer callback, for the report of a failed crash test.
 type delivery struct {
 	process *process
 	msgs    []*primitive.MessageExt
@@ -99,7 +99,7 @@ func (t *delivery) addStep(step string) {
 	t.steps = append(t.steps, step)
 }
 
-// die marks the process as crashed. From then on its effects do not happen and its store calls fail.
+// die marks the simulated process as crashed. From then on Run.Effect runs nothing for it, and its store calls fail.
 func (t *delivery) die() {
 	t.addStep("crash")
 	t.process.run.mu.Lock()
@@ -118,7 +118,7 @@ func (t *delivery) panic() {
 	panic("listenertest: " + t.process.run.String())
 }
 
-// exitIfDead ends the calling goroutine if its process has crashed, so that it has no further effects.
+// exitIfDead ends the calling goroutine if its simulated process has crashed, so that the handler cannot go on.
 func (t *delivery) exitIfDead() {
 	if t.process.crashed() {
 		runtime.Goexit()

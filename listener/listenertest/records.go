@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// errDown is the store error after a simulated crash or a refused completion. It wraps store.ErrInvalid, so the
+// errDown is what store calls return in a simulated crash or store failure. It wraps store.ErrInvalid, so the
 // listener does not retry the call and the test does not wait.
 var errDown = fmt.Errorf("listenertest: %w: nothing reaches the store", store.ErrInvalid)
 
@@ -54,7 +54,7 @@ func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement)
 	}
 }
 
-// settle passes settlements to the store. If one completes a key, a fault may be injected before or after the call.
+// settle passes on the store call that ends claims. If it marks a key as done, a fault may be injected around it.
 func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement) error {
 	if s.process.crashed() {
 		return errDown
@@ -112,7 +112,7 @@ func (s faultyStore) injectAfter(ctx context.Context, op string, fault Fault) er
 	return nil
 }
 
-// rememberGranted adds the granted claims to those of the process, and reports whether there were any.
+// rememberGranted saves the granted claims so that they can be expired later, and reports whether there were any.
 func (s faultyStore) rememberGranted(claims []store.Claim) (granted bool) {
 	s.process.run.mu.Lock()
 	defer s.process.run.mu.Unlock()

@@ -172,7 +172,7 @@ func (r *Run) takeOver(ctx context.Context, t *delivery, cancelled bool) {
 	}
 }
 
-// reach records that the run has arrived at a fault point. It returns the fault to inject there, or 0.
+// reach is called at each place where a fault can be injected. It returns this run's fault if it is due there, or 0.
 func (r *Run) reach(p faultPoint) Fault {
 	r.mu.Lock()
 	defer r.mu.Unlock()

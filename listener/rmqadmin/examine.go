@@ -120,7 +120,7 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
 		"the broker filters by one of them, so messages are dropped or never read")}
 }
 
-// subscriptions returns the topics and tags of one group member, which the broker fetches from that member.
+// subscriptions asks one consumer of the group, through the broker, which topics and tags it subscribes to.
 func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (all []string, _ error) {
 	body, err := b.servers.Call(ctx, master, remoting.GetRunningInfo,
 		map[string]string{"consumerGroup": group, "clientId": id, "jstackEnable": "false"})

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// errStopSearch ends a search early, after the caller's function has returned false.
+// errStopSearch ends a search early, when the callback passed to Broker.Search has returned false.
 var errStopSearch = errors.New("rmqadmin: search stopped")
 
 // search holds the state of one call of Broker.Search.
@@ -156,7 +156,7 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 	return nil
 }
 
-// report decodes the messages in a broker's response, and passes those that have a key to the caller's function.
+// report decodes the messages in a broker's response, and passes each with its idempotency key to Search's callback.
 func (s search) report(body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}

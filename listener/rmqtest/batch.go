@@ -2,7 +2,6 @@ package rmqtest
 
 import "fmt"
 
-// batchItem is one message of a batch send.
 type batchItem struct {
 	flag       int32
 	body       []byte

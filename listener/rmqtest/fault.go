@@ -25,8 +25,8 @@ type countedDelay struct {
 
 type countedRefusal struct{ left, code int }
 
-// take decrements the number of times that a fault still applies, and reports whether it applies now. A negative
-// number means always.
+// take reports whether a simulated fault applies to this request, and counts down its remaining uses. A negative
+// count never runs out.
 func take(left *int) bool {
 	if *left > 0 {
 		*left--

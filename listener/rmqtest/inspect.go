@@ -28,7 +28,6 @@ func (d Delivery) Instance() string {
 	return instance
 }
 
-// deliveriesKept is how many of the latest deliveries the broker remembers.
 const deliveriesKept = 1 << 16
 
 // history is a ring buffer of the latest deliveries. When it is full, next is the index of the oldest.

@@ -17,7 +17,6 @@ type messageLog struct {
 	end     int64    // the offset of the next message
 }
 
-// entry is one stored message.
 type entry struct {
 	*queue
 	raw                       []byte
@@ -27,7 +26,6 @@ type entry struct {
 	reconsumed                int32
 }
 
-// queue is one queue of a topic.
 type queue struct {
 	topic   string
 	id      int32

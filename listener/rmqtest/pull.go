@@ -19,7 +19,6 @@ const (
 	maxPulledBytes = 256 << 10
 )
 
-// pull is a request for messages.
 type pull struct {
 	*request
 	group       string

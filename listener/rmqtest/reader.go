@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// reader decodes big-endian numbers and bytes from a slice. Past the end it returns zeros and sets the field short.
+// reader decodes big-endian numbers and bytes from a slice. Past the end it returns zeros and sets r.short.
 type reader struct {
 	rest  []byte
 	short bool

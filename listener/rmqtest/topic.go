@@ -73,7 +73,6 @@ func (b *Broker) CreateTopic(name string, queues int) error {
 	return nil
 }
 
-// setTopic creates or changes a topic.
 func (l *messageLog) setTopic(name string, read, write int) *topic {
 	t := l.topics[name]
 	if t == nil {

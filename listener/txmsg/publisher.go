@@ -131,8 +131,8 @@ func validate(messages []*primitive.Message) error {
 	return nil
 }
 
-// transaction connects a database transaction with the goroutines that send its half messages, one for each
-// message. The delivery does not end until these goroutines have told the broker the outcome.
+// transaction connects a database transaction with the goroutines that send its half messages, one for each message.
+// The consumed message is not acknowledged until they have sent the broker their commit or rollback.
 type transaction struct {
 	stored  chan error    // gets one value for each message: nil once the broker has stored it
 	ended   chan struct{} // closed when the database transaction has ended

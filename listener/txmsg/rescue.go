@@ -43,7 +43,7 @@ func (p *Publisher) Rescue(producer rocketmq.Producer) listener.Callback {
 	}
 }
 
-// rescue publishes one message if its transaction was committed. After an error the message must be retried.
+// rescue publishes a half message that the broker has given up on, if its database transaction was committed.
 func (p *Publisher) rescue(ctx context.Context, producer rocketmq.Producer, m *primitive.MessageExt) (err error) {
 	defer func() { // the RocketMQ client can panic while it sends
 		if v := recover(); v != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// txID identifies a database transaction by the key that it completes and the owner ID that it writes into the
-// key's record. Every half message carries one in the property rmq.TxProperty.
+// txID identifies a database transaction by the key that it marks as done and the owner ID that it writes into the
+// key's record. Every half message carries one, so that a check-back can look up whether it was committed.
 type txID struct {
 	key   store.Key
 	owner store.Owner
@@ -26,7 +26,7 @@ const (
 	maxTxIDBytes = 24 << 10
 )
 
-// encoding never writes a dot, which separates the parts of a transaction ID, or a byte that separates properties.
+// encoding encodes the parts of a transaction ID. Its output has no dots or RocketMQ property separators.
 var encoding = base64.RawURLEncoding.Strict()
 
 func (id txID) String() string {

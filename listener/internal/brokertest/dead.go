@@ -70,7 +70,8 @@ func unmarkedDeadLetter(f *Fixture) {
 	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
 }
 
-// refusesMarks is a store that cannot mark keys as dead. It recognises those claims by their minimal lease.
+// refusesMarks is a store that fails when a key is to be recorded as a dead letter. It recognises that write as a
+// claim with the shortest possible lease.
 type refusesMarks struct{ store.Store }
 
 func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// limitScenarios check that each option limits what it promises to limit, by counting the handler's runs.
+// limitScenarios count handler runs to check that options such as Retries, MaxAttempts and Parallel take effect.
 func limitScenarios() []scenario {
 	all := []scenario{
 		{name: "a duplicate of a retried message is skipped", short: true, run: duplicateAfterRetry},
@@ -114,8 +114,8 @@ func missingKeyIsDeadLetter(f *Fixture) {
 	f.AwaitRuns(0, "keyless")
 }
 
-// outageOnLastTry cuts the store off while the handlers of ten last tries are running. They lose their leases
-// and end with the error of their context.
+// outageOnLastTry checks that a store outage during a message's last retry does not make it a dead letter, although
+// the handler loses its lease and fails.
 func outageOnLastTry(f *Fixture) {
 	records := &faultyStore{Store: f.Store}
 	f.Store, f.Options.Retries, f.Options.Policy.Lease = records, 1, 3*time.Second
@@ -177,8 +177,8 @@ func parallelBounds(n int) func(*Fixture) {
 	}
 }
 
-// runByCustomer consumes one order in shadow mode with the customer as its key. That leaves a record named "new-0",
-// which is also the key of a later order under the correct key setting.
+// runByCustomer sets up the tests of a changed business key. It consumes one order keyed by customer instead of
+// order ID, which leaves a record "new-0" that a later order with that ID would collide with.
 func runByCustomer(f *Fixture) {
 	f.Create(Orders, 1)
 	right := f.Options
@@ -204,7 +204,7 @@ func changedKey(f *Fixture) {
 	f.AwaitRuns(1, f.SendOrders("new", 2)...)
 }
 
-// noKeySettings is a store that cannot read the saved key settings while its field down is true.
+// noKeySettings is a store that, while down is true, fails to read how each topic's business key was configured.
 type noKeySettings struct {
 	*memstore.Store
 	down atomic.Bool

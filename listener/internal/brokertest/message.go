@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
-// messageScenarios send messages at the limits of the broker through retries, dead letters and a replay.
+// messageScenarios check that huge, empty and non-ASCII messages survive retries, dead-lettering and a replay.
 func messageScenarios(b Broker) []scenario {
 	extreme := func(name string, short bool, build func() Message) scenario {
 		return scenario{name: name + " survives retry, dead letter and replay", short: short,

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// outageScenarios test what the consumer writes to its store, and cut it off from that store.
+// outageScenarios check that the consumer saves its records and statistics, and how it behaves in a store outage.
 func outageScenarios() []scenario {
 	return []scenario{
 		{name: "duplicates are counted for dedupctl", run: duplicatesAreCounted},
@@ -24,7 +24,7 @@ func outageScenarios() []scenario {
 	}
 }
 
-// duplicatesAreCounted checks that Run alone saves the counts that dedupctl stats shows.
+// duplicatesAreCounted checks that a skipped duplicate shows up in dedupctl stats without any extra setup.
 func duplicatesAreCounted(f *Fixture) {
 	f.Create(Orders, 1)
 	f.Consume()
@@ -115,7 +115,7 @@ func shadowSkipsSilentStore(f *Fixture) {
 	}
 }
 
-// faultyStore wraps a store so that a scenario can simulate outages and act around each claim.
+// faultyStore wraps a store so that a test can simulate outages and run hooks before and after each claim.
 type faultyStore struct {
 	store.Store
 	down         atomic.Bool // claims and settlements get no answer

@@ -21,7 +21,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// scenario is one test of the suite.
 type scenario struct {
 	name  string
 	short bool // the scenario also runs when Broker.Short is set

@@ -72,8 +72,8 @@ func growsUnderConsumer(f *Fixture) {
 	f.WantNoReset()
 }
 
-// growsWhileDown adds queues while the group is stopped. The group has never received a message, so its only offset
-// is 0.
+// growsWhileDown checks that queues added while the group is stopped are read from their oldest message, even if the
+// group has never received a message.
 func growsWhileDown(f *Fixture) {
 	f.Create(Orders, 1)
 	f.Must(f.Consume().Stop())
@@ -85,7 +85,7 @@ func growsWhileDown(f *Fixture) {
 	f.AwaitRuns(1, waiting...)
 }
 
-// consumeAndStop has the group finish n messages of a new topic with one queue.
+// consumeAndStop creates a topic with one queue, sends and consumes n messages, and stops the consumer.
 func consumeAndStop(f *Fixture, n int) (finished []string) {
 	f.Create(Orders, 1)
 	c := f.Consume()
@@ -200,7 +200,7 @@ func shrinks(f *Fixture) {
 	f.AwaitGauge(c, "broker_problems", 0)
 }
 
-// groupTopicScenarios change the retry topic or the dead-letter topic, and then fail messages.
+// groupTopicScenarios check that retries and dead letters work after their topic is resized, trimmed or deleted.
 func groupTopicScenarios(b Broker) (all []scenario) {
 	for _, t := range []Topic{Retries, DeadLetters} {
 		add := func(name string, trims bool, change func(*Fixture, Consumer)) {
@@ -241,7 +241,7 @@ func groupTopicScenarios(b Broker) (all []scenario) {
 	return all
 }
 
-// failMessages checks that retries run and that a dead letter arrives.
+// failMessages sends messages whose handler fails, and checks that they are retried and one becomes a dead letter.
 func failMessages(f *Fixture, when string) {
 	f.Helper()
 	retried, dead := f.SendOrders("retry "+when, 8), f.SendOrders("dead "+when, 1)

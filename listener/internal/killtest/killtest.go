@@ -153,8 +153,8 @@ func (h *history) record(id string) (store.Record, error) {
 	}
 }
 
-// noteRun checks that a message runs again only if a kill has interrupted it. In an ordered partition, only the
-// newest message may run again, as the first message of the next consumer.
+// noteRun records a handler run, and fails the test if the message was already acknowledged. In an ordered
+// partition, only the newest message may run again, and only as the first message after a restart.
 func (h *history) noteRun(id string, partition int, offset int64, first bool) {
 	if h.ran[id] {
 		h.repeats++

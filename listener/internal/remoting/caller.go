@@ -17,7 +17,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// defaultTimeout is the Timeout of a Caller that has none.
 const defaultTimeout = 3 * time.Second
 
 // CodeError is a response with a code other than Success.

@@ -106,7 +106,7 @@ func covers(route remoting.Route, masters map[string]string) bool {
 	return true
 }
 
-// defaultTimeout limits the creation or preparation of a topic if the caller has set no deadline.
+// defaultTimeout limits the broker requests that set up a topic if the caller has set no deadline.
 const defaultTimeout = 30 * time.Second
 
 // WithDefaultTimeout returns a context that ends after 30 seconds, unless ctx already has a deadline.

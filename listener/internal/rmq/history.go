@@ -24,13 +24,13 @@ type History struct {
 
 const mastersEntry = "masters"
 
-// metadataGroup returns the name under which the store keeps the history of a topic. The name includes the name
-// servers, because groups on different clusters may have the same name and share a store.
+// metadataGroup returns the store's metadata key for what the group remembers about a topic (see History). It
+// includes the name servers, because groups on different clusters may have the same name and share a store.
 func (g GroupClient) metadataGroup(topic string) string {
 	return fmt.Sprintf("rocketmq topic %q %q %q", slices.Sorted(slices.Values(g.nameServers())), g.Group, topic)
 }
 
-// storeTimeEntry returns the name of the metadata entry that holds the store time of a queue's oldest message.
+// storeTimeEntry returns the metadata field that holds the broker timestamp of a queue's oldest message.
 func storeTimeEntry(queue string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(queue))) }
 
 // LoadHistory reads the group's history of a topic from the store.

@@ -16,9 +16,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// A queue without an offset is either new, or was left out by a first start that was interrupted or is still
-// going on. To tell these apart, a group saves the state of its first start on each broker of a topic. This
-// value, the marker, is committed as the offset of the queue with the id markerQueue, which does not exist.
+// markerQueue is the ID of a queue that does not exist. The group's offset in it serves as a flag on each broker,
+// the marker, which says whether the group has committed all its initial offsets for the topic. That tells a queue
+// that was added later from one that the group's first start has not reached yet.
 const markerQueue = 1 << 20
 
 // The values of a marker. A greater one means that the group has started, and is the Unix time in milliseconds.
@@ -124,9 +124,9 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	return done, nil
 }
 
-// reachable returns the queues of a topic that the group can pull from, and an error named down for the brokers that
-// do not answer. It fails if a broker refuses the group or if none answers. The map known has the masters that
-// earlier starts have seen.
+// reachable returns the queues of a topic that the group can pull from; down holds the errors of unreachable
+// brokers. It fails if a broker refuses the group or none answers. known lists the master addresses seen at earlier
+// starts.
 func (g GroupClient) reachable(
 	ctx context.Context, topic string, known map[string]string,
 ) (sets []QueueSet, down, _ error) {

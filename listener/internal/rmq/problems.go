@@ -74,7 +74,7 @@ func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 		"check its process and the network", "the master of %s does not answer: %v", s.Broker, err)
 }
 
-// emptyQueues is how many empty queues in a row end the search for unread messages beyond a topic's readable queues.
+// emptyQueues is how many empty queues in a row end the search for messages stranded by a lowered readQueueNums.
 const emptyQueues = 8
 
 // CheckQueues returns a problem if the group may not pull from a broker, or if unread messages lie in queues that

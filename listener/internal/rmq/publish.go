@@ -78,8 +78,8 @@ func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTi
 	return err
 }
 
-// stored reports whether the broker has stored a message. Like the client, it accepts a message that is not yet
-// on the disk or on a slave: to send it again would only make a duplicate.
+// stored reports whether the response to a send means that the broker has the message. Like the client, it accepts
+// one that is not yet flushed or replicated, because sending it again would only make a duplicate.
 func stored(err error) bool {
 	return err == nil || HasCode(err, remoting.FlushDiskTimeout) ||
 		HasCode(err, remoting.SlaveNotAvailable) || HasCode(err, remoting.FlushSlaveTimeout)

@@ -76,7 +76,7 @@ func (g GroupClient) Request(
 	return g.Ask(ctx, s.Master, &remoting.Command{Code: code, ExtFields: fields, Body: body})
 }
 
-// offset sends a request whose answer is an offset.
+// offset sends a request about one queue, such as MaxOffset, and parses the offset in the response.
 func (g GroupClient) offset(ctx context.Context, code int, s QueueSet, id int, more map[string]string) (int64, error) {
 	answer, err := g.Request(ctx, code, s, id, more, nil)
 	if err != nil {
@@ -197,9 +197,9 @@ func (g GroupClient) CheckFilter(ctx context.Context, topic string, selector con
 	return nil
 }
 
-// checkPull returns the error with which the broker would refuse the group's pulls, or nil. It pulls from a queue
-// that does not exist, which the broker checks last: a real pull would use up an offset reset that an operator
-// has ordered. Like any pull, it creates the group if the broker does that automatically.
+// checkPull tests whether the broker lets the group pull from a topic, and may auto-create the group as any pull
+// does. It asks for a queue that does not exist, which the broker checks after the permissions. Pulling from a real
+// queue would swallow an operator's pending offset reset, which the broker reports only once.
 func (g GroupClient) checkPull(ctx context.Context, s QueueSet) error {
 	_, _, err := g.pull(ctx, s, markerQueue, 0, 1, consumer.MessageSelector{})
 	if refusal, ok := errors.AsType[*remoting.CodeError](err); ok && strings.Contains(refusal.Remark, "is illegal") {
