@@ -1,8 +1,6 @@
 package storetest
 
 import (
-	"sync"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -23,7 +21,7 @@ var batchCases = []Case{{
 			x.request(x.key("done"), b), x.request(x.key("also free"), c),
 		)
 		x.wantAnswers(got, store.Claimed, store.Busy, 0, store.Done, store.Claimed)
-		x.wantRefused(got, 2, store.ErrNotOwner)
+		x.wantError("claim in a batch", got[2].Err, store.ErrNotOwner)
 		x.complete(x.key("free"), b, long, store.Completed)
 		x.complete(x.key("also free"), c, long, store.Completed)
 		x.claimAll()
@@ -41,7 +39,13 @@ var batchCases = []Case{{
 	Name: "of many concurrent batches exactly one is granted each key",
 	Rule: 1,
 	Why:  "after a rebalance, two consumers can receive the same batch at the same moment",
-	run:  func(x *tester) { x.raceOfBatches() },
+	run: func(x *tester) {
+		keys := make([]store.Key, raceKeys)
+		for i := range keys {
+			keys[i] = x.numbered(i)
+		}
+		x.race(keys...)
+	},
 }, {
 	Name: "a batch of claims counts attempts and runs",
 	Rule: 1,
@@ -70,7 +74,7 @@ var batchCases = []Case{{
 		r.Lease = 0
 		got := x.claimAll(x.request(x.key("before"), store.NewOwner()), r, x.request(x.key("after"), store.NewOwner()))
 		x.wantAnswers(got, store.Claimed, 0, store.Claimed)
-		x.wantRefused(got, 1, store.ErrInvalid)
+		x.wantError("claim in a batch", got[1].Err, store.ErrInvalid)
 		x.wantClaimed(x.request(k, store.NewOwner()))
 	},
 }, {
@@ -88,7 +92,8 @@ var batchCases = []Case{{
 			x.releaseOf("failed", a, true), x.completion("finished", b),
 		)
 		x.wantCompletions(got, store.Completed, 0, store.Recreated, 0, store.CompletedByOther)
-		x.wantNotOwner(got, 1)
+		x.wantError("release of another owner's claim", got[1].Err, store.ErrNotOwner)
+		x.failed("release in a batch", got[3].Err)
 		for id, want := range map[string]store.State{"ran": store.Done, "held": store.Busy, "vanished": store.Done,
 			"failed": store.Claimed, "finished": store.Done} {
 			x.wantState(x.request(x.key(id), store.NewOwner()), want)
@@ -172,64 +177,11 @@ func (x *tester) wantAnswers(got []store.Claim, want ...store.State) {
 	}
 }
 
-func (x *tester) wantRefused(got []store.Claim, i int, want error) {
-	x.wantError("claim in a batch", got[i].Err, want)
-}
-
 // wantCompletions checks each result of a batched Settle call. Pass 0 for a release or a request that must fail.
 func (x *tester) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
 	for i, t := range got {
 		if c := t.Result; c != want[i] || c != 0 && t.Err != nil {
 			x.failf("settlement %d of %d in a batch: got %v, %v, want %v", i+1, len(want), c, t.Err, want[i])
-		}
-	}
-}
-
-// wantNotOwner expects ErrNotOwner for request i of a batched Settle call, and success for all others.
-func (x *tester) wantNotOwner(got []store.Settlement, i int) {
-	for j, t := range got {
-		want := error(nil)
-		if j == i {
-			want = store.ErrNotOwner
-		}
-		x.wantError("settlement in a batch", t.Err, want)
-	}
-}
-
-// raceOfBatches claims the same keys in many concurrent batches. Each key must be granted to exactly one batch and be
-// Busy for all others.
-func (x *tester) raceOfBatches() {
-	var (
-		claims [contenders][]store.Claim
-		start  = make(chan struct{})
-		ended  sync.WaitGroup
-	)
-	for i := range contenders {
-		claims[i] = make([]store.Claim, raceKeys)
-		for j := range raceKeys { // each batch starts at a different key
-			claims[i][(i+j)%raceKeys] = x.request(x.numbered(j), store.NewOwner())
-		}
-		ended.Go(func() {
-			<-start
-			x.store.Claim(x.ctx, claims[i])
-		})
-	}
-	close(start)
-	ended.Wait()
-
-	for j := range raceKeys {
-		granted := 0
-		for i := range contenders {
-			switch got := claims[i][(i+j)%raceKeys]; {
-			case x.failed("claim in a concurrent batch", got.Err):
-			case got.Result.State == store.Claimed:
-				granted++
-			case got.Result.State != store.Busy:
-				x.failf("claim in a concurrent batch: got %v, want claimed or busy", got.Result.State)
-			}
-		}
-		if granted != 1 {
-			x.failf("%d of %d concurrent batches were granted a key, want 1", granted, contenders)
 		}
 	}
 }

@@ -7,23 +7,6 @@ import (
 )
 
 var claimCases = []Case{{
-	Name: "a free key is claimed as attempt one",
-	Rule: 1,
-	Why:  "a store that refuses free keys stops the consumer",
-	run: func(x *tester) {
-		x.wantAttempt(x.request(x.key("free"), store.NewOwner()), 1)
-	},
-}, {
-	Name: "a live claim refuses every other owner ID",
-	Rule: 1,
-	Why:  "two duplicates of a message would run at the same time",
-	run: func(x *tester) {
-		k := x.key("live")
-		x.wantClaimed(x.request(k, store.NewOwner()))
-		x.wantState(x.request(k, store.NewOwner()), store.Busy)
-		x.wantState(x.request(k, store.NewOwner()), store.Busy)
-	},
-}, {
 	Name: "busy tells the remaining lease by the store's own clock",
 	Rule: 3,
 	Why:  "a duplicate waits for that long: too short uses up retries, too long delays the run after a crash",
@@ -50,9 +33,7 @@ var claimCases = []Case{{
 	Rule: 1,
 	Why:  "after an outage a duplicate would run before the owner has recorded its success",
 	run: func(x *tester) {
-		k, owner := x.key("no take-over"), store.NewOwner()
-		x.wantClaimed(x.shortClaim(k, owner))
-		x.wait(2 * x.h.Unit)
+		k, owner := x.claimAndExpire("no take-over")
 		other := x.request(k, store.NewOwner())
 		other.NoTakeOver = true
 		if v := x.wantState(other, store.Busy); v.LeaseLeft != 0 {
@@ -62,12 +43,12 @@ var claimCases = []Case{{
 		x.wantClaimed(other)
 	},
 }, {
-	Name: "a take-over counts the attempt",
-	Why:  "a message that kills its process every time would never be dead-lettered",
+	Name: "a take-over counts as an attempt and as no run",
+	Why:  "a message that kills its process every time would never be dead-lettered, or its whole batch would",
 	run: func(x *tester) {
 		k := x.key("attempts")
 		for attempt := 1; attempt <= 3; attempt++ {
-			x.wantAttempt(x.shortClaim(k, store.NewOwner()), attempt)
+			x.wantAttemptAndRuns(x.shortClaim(k, store.NewOwner()), attempt, 0)
 			x.wait(2 * x.h.Unit)
 		}
 	},
@@ -88,9 +69,7 @@ var claimCases = []Case{{
 	Rule: 2,
 	Why:  "a handler starts only with a full lease ahead of it",
 	run: func(x *tester) {
-		k, a := x.key("rearm"), store.NewOwner()
-		x.wantClaimed(x.shortClaim(k, a))
-		x.wait(2 * x.h.Unit)
+		k, a := x.claimAndExpire("rearm")
 		from := time.Now()
 		x.wantAttempt(x.request(k, a), 1)
 		x.wantLeaseLeft(k, long, from, time.Now())
@@ -100,10 +79,11 @@ var claimCases = []Case{{
 	Rule: 2,
 	Why:  "a request that was stuck in the network would hold the key for an owner that is gone",
 	run: func(x *tester) {
-		k, a := x.key("late copy"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("late copy")
 		x.release(k, a, false, nil)
-		x.wantClaimRefused(x.request(k, a))
+		late := x.claimAll(x.request(k, a))
+		x.wantAnswers(late, 0)
+		x.wantError("claim", late[0].Err, store.ErrNotOwner)
 		x.wantClaimed(x.request(k, store.NewOwner()))
 	},
 }}

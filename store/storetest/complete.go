@@ -11,8 +11,7 @@ var completeCases = []Case{{
 	Rule: 6,
 	Why:  "a duplicate that arrives after the work would run again",
 	run: func(x *tester) {
-		k, a := x.key("done"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("done")
 		x.complete(k, a, long, store.Completed)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
 		x.wantState(x.request(k, a), store.Done)
@@ -22,8 +21,7 @@ var completeCases = []Case{{
 	Rule: 4,
 	Why:  "without an end, records fill the store, and a key that is used again later never runs",
 	run: func(x *tester) {
-		k, a := x.key("keep"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("keep")
 		x.complete(k, a, x.h.Unit, store.Completed)
 		x.wait(2 * x.h.Unit)
 		x.wantAttempt(x.request(k, store.NewOwner()), 1)
@@ -41,13 +39,13 @@ var completeCases = []Case{{
 		x.wantElapsed(from, retention)
 	},
 }, {
-	Name: "a shorter second complete does not shorten done",
+	Name: "a second complete tells who completed first, and does not shorten done",
 	Rule: 4,
-	Why:  "a slower duplicate with a shorter retention would make the key run again too early",
+	Why:  "a repeat after a lost reply would look like a second run, or the key would run again too early",
 	run: func(x *tester) {
-		k, a := x.key("shorter"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("shorter")
 		x.complete(k, a, long, store.Completed)
+		x.complete(k, a, long, store.Completed) // the repeat after a lost reply
 		x.complete(k, a, x.h.Unit, store.Completed)
 		x.complete(k, store.NewOwner(), x.h.Unit, store.CompletedByOther)
 		x.wait(2 * x.h.Unit)
@@ -58,31 +56,11 @@ var completeCases = []Case{{
 	Rule: 4,
 	Why:  "each complete is promised its own retention",
 	run: func(x *tester) {
-		k, a := x.key("longer"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("longer")
 		x.complete(k, a, x.h.Unit, store.Completed)
-		x.completeAnyResult(k, store.NewOwner(), long)
+		// The first retention may have ended on a slow machine, so any result is right.
+		x.failed("second complete", x.settleAll(x.completion(k.ID, store.NewOwner()))[0].Err)
 		x.wait(2 * x.h.Unit)
-		x.wantState(x.request(k, store.NewOwner()), store.Done)
-	},
-}, {
-	Name: "a repeated complete answers completed",
-	Rule: 2,
-	Why:  "a complete is repeated if its reply was lost; another answer would report a second run that never happened",
-	run: func(x *tester) {
-		k, a := x.key("twice"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
-		x.complete(k, a, long, store.Completed)
-		x.complete(k, a, long, store.Completed)
-	},
-}, {
-	Name: "completing what somebody else completed answers completed by other",
-	Why:  "this answer is how you notice that a key ran twice",
-	run: func(x *tester) {
-		k, a := x.key("already"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
-		x.complete(k, a, long, store.Completed)
-		x.complete(k, store.NewOwner(), long, store.CompletedByOther)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},
 }, {
@@ -103,8 +81,7 @@ var completeCases = []Case{{
 	Rule: 6,
 	Why:  "a handler that succeeded after its claim was released must not run again",
 	run: func(x *tester) {
-		k, a := x.key("given up"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("given up")
 		x.release(k, a, true, nil)
 		x.complete(k, a, long, store.Late)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
@@ -132,9 +109,7 @@ var completeCases = []Case{{
 	Name: "an expired claim that nobody took over completes as its owner's",
 	Why:  "a handler that outlived its lease without harm would be counted as a conflict",
 	run: func(x *tester) {
-		k, a := x.key("overdue"), store.NewOwner()
-		x.wantClaimed(x.shortClaim(k, a))
-		x.wait(2 * x.h.Unit)
+		k, a := x.claimAndExpire("overdue")
 		x.complete(k, a, long, store.Completed)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
 	},

@@ -7,25 +7,15 @@ import (
 )
 
 var deadLetterCases = []Case{{
-	Name: "the owner dead-letters its key for every owner ID",
+	Name: "the owner dead-letters its key for every owner ID, and may repeat that",
+	Rule: 2,
 	Why:  "a message that can never succeed would take up every retry",
 	run: func(x *tester) {
-		k, a := x.key("dead letter"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("dead letter")
 		x.deadLetter(k, a, long, nil)
 		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)
+		x.deadLetter(k, a, long, nil)
 		x.wantState(x.request(k, a), store.DeadLettered)
-	},
-}, {
-	Name: "a repeated dead letter is accepted",
-	Rule: 2,
-	Why:  "a dead letter whose reply was lost is repeated",
-	run: func(x *tester) {
-		k, a := x.key("dead letter twice"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
-		x.deadLetter(k, a, long, nil)
-		x.deadLetter(k, a, long, nil)
-		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)
 	},
 }, {
 	Name: "a key that its owner dead-lettered is free again when its retention ends",
@@ -58,8 +48,7 @@ var deadLetterCases = []Case{{
 	Rule: 5,
 	Why:  "a later release would make the message run again",
 	run: func(x *tester) {
-		k, a := x.key("dead letter ended"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("dead letter ended")
 		x.deadLetter(k, a, long, nil)
 		x.release(k, a, true, store.ErrNotOwner)
 		x.wantState(x.request(k, store.NewOwner()), store.DeadLettered)

@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -27,9 +26,7 @@ var digestCases = []Case{{
 				if s.Status == store.StatusDone {
 					want = 1
 				}
-				if n := got[rule.Hash(s.Key.Bounded())]; n != want {
-					x.failf("digests: got %d of key %.100q, which is %v, want %d", n, s.Key, s.Status, want)
-				}
+				x.hasDigest(got, s.Key, want)
 			}
 		}
 	},
@@ -60,8 +57,7 @@ var digestCases = []Case{{
 		// These records get the longest retention, so they come last, after the records of other cases.
 		done := func(id string) store.Key {
 			x.wait(x.tolerance())
-			k, a := x.key(id), store.NewOwner()
-			x.wantClaimed(x.request(k, a))
+			k, a := x.claimKey(id)
 			x.complete(k, a, store.MaxDuration, store.Completed)
 			return k
 		}
@@ -93,39 +89,17 @@ var digestCases = []Case{{
 			x.wantNoDigests("digests with "+what, digests, next)
 		}
 	},
-}, {
-	Name:  "a query for digests whose context has ended is an error and no page",
-	Rule:  9,
-	Why:   "an empty page would mean that there are no more",
-	needs: needDigester,
-	run: func(x *tester) {
-		x.makeDone(x.key("there"))
-		ctx, cancel := context.WithCancel(x.ctx)
-		cancel()
-		digests, next, err := x.store.(store.Digester).Digests(ctx, store.DigestQuery{Limit: 1})
-		if err == nil {
-			x.failf("digests with a context that has ended: got no error")
-		}
-		x.wantNoDigests("digests with a context that has ended", digests, next)
-	},
 }}
 
-// digestPage reads one page of the hashes of done keys, and advances q to the next page.
-func (x *tester) digestPage(q *store.DigestQuery) []store.Digest {
-	if x.err != nil {
-		return nil
-	}
-	page, next, err := x.store.(store.Digester).Digests(x.ctx, *q)
-	x.failed("digests", err)
-	q.After = next
-	return page
-}
-
 // digests reads all remaining pages of the hashes of done keys, and counts how often each hash appears.
-func (x *tester) digests(q store.DigestQuery) (times map[store.Digest]int, next string) {
+func (x *tester) digests(q store.DigestQuery) (times map[store.Digest]int, cursor string) {
 	times = make(map[store.Digest]int)
 	for range mostPages {
-		page := x.digestPage(&q)
+		page, next, err := x.store.(store.Digester).Digests(x.ctx, q)
+		if x.failed("digests", err) {
+			return times, ""
+		}
+		q.After = next
 		for _, digest := range page {
 			times[digest]++
 		}

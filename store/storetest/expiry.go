@@ -54,8 +54,7 @@ var expiryCases = []Case{{
 	Why:   "it must neither run again nor be kept for ever",
 	needs: needHasExpiry | needPersist,
 	run: func(x *tester) {
-		k, a := x.key("done"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("done")
 		x.complete(k, a, long, store.Completed)
 		x.runHook("Persist", x.h.Persist, k)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
@@ -82,8 +81,7 @@ var expiryCases = []Case{{
 	Why:   "it may be another version's done: running it or writing over it destroys the only trace",
 	needs: needCorrupt,
 	run: func(x *tester) {
-		k, a := x.key("corrupt"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("corrupt")
 		x.runHook("Corrupt", x.h.Corrupt, k)
 		x.wantState(x.request(k, store.NewOwner()), store.Corrupt)
 		x.wantState(x.request(k, a), store.Corrupt)
@@ -95,8 +93,7 @@ var expiryCases = []Case{{
 	Why:   "the work is done; without its record it would run again",
 	needs: needCorrupt,
 	run: func(x *tester) {
-		k, a := x.key("repaired"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("repaired")
 		x.runHook("Corrupt", x.h.Corrupt, k)
 		x.complete(k, a, long, store.Repaired)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
@@ -106,8 +103,7 @@ var expiryCases = []Case{{
 	Why:   "it belongs to somebody else: an outage would be retried for ever, an overwrite would destroy it",
 	needs: needWrongType,
 	run: func(x *tester) {
-		k, a := x.key("type"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("type")
 		x.runHook("WrongType", x.h.WrongType, k)
 		x.wantState(x.request(k, store.NewOwner()), store.Corrupt)
 		if x.err == nil {
@@ -145,11 +141,7 @@ func (x *tester) forEachWrite(do func(k store.Key, step func())) {
 
 // wantExpiry checks that the key has a record and that the record has an expiry.
 func (x *tester) wantExpiry(k store.Key) {
-	if x.err != nil {
-		return
-	}
-	ok, err := x.h.HasExpiry(x.ctx, x.store, k)
-	if !x.failed("Harness.HasExpiry", err) && !ok {
+	if !x.hasRecord(k) {
 		x.failf("the record of %q has no expiry", k.ID)
 	}
 }

@@ -17,9 +17,9 @@ var failureCases = []Case{{
 	run: func(x *tester) {
 		ctx, cancel := context.WithCancel(x.ctx)
 		cancel()
-		k, a := x.key("ended"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("ended")
 		x.everyCallFails(ctx, x.store, k, a)
+		x.everyInspectionFails(ctx, x.store, x.makeDone(x.key("done")).Key)
 	},
 }, {
 	Name:  "a call returns within its deadline when the server is silent",
@@ -57,8 +57,7 @@ var failureCases = []Case{{
 	Rule: 7,
 	Why:  "a retention of zero would erase a record, or keep it for ever",
 	run: func(x *tester) {
-		k, a := x.key("held"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("held")
 		for _, retention := range invalidDurations {
 			_, err := x.one.Complete(x.ctx, k, a, retention)
 			x.wantError(fmt.Sprintf("complete with retention %v", retention), err, store.ErrInvalid)
@@ -77,8 +76,7 @@ var failureCases = []Case{{
 	Rule: 7,
 	Why:  "a forgotten End would mark a message as done that has failed, or run one again that is done",
 	run: func(x *tester) {
-		k, a := x.key("no end"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("no end")
 		for _, end := range []store.End{0, store.DeadLetter + 1, 255} {
 			for _, t := range x.settleAll(store.Settlement{Key: k, Owner: a, End: end, Retention: long, Ran: true}) {
 				x.wantError(fmt.Sprintf("settlement with %v", end), t.Err, store.ErrInvalid)
@@ -142,18 +140,26 @@ func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key,
 	}
 }
 
-// everyInspectionFails expects a retryable error from Get, Forget, Scan and Sweep, if the store has them.
+// everyInspectionFails expects a retryable error without a result from each method of store.Inspector, store.Digester
+// and store.Sweeper that the store has.
 func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k store.Key) {
-	if g, ok := s.(store.Inspector); ok {
-		_, err := g.Get(ctx, k)
+	if in, ok := s.(store.Inspector); ok {
+		_, err := in.Get(ctx, k)
 		x.wantRetryableError("get", err)
-	}
-	if f, ok := s.(store.Inspector); ok {
-		x.wantRetryableError("forget", f.Forget(ctx, k))
-	}
-	if c, ok := s.(store.Inspector); ok {
-		_, err := c.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
+		x.wantRetryableError("forget", in.Forget(ctx, k))
+		_, err = in.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
 		x.wantRetryableError("scan", err)
+		queries := []store.DoneQuery{{Key: k}}
+		in.LookUp(ctx, queries)
+		x.wantRetryableError("look-up", queries[0].Err)
+		if left := queries[0].ExpiresIn; left != 0 {
+			x.failf("look-up: got %v beside an error, want 0", left)
+		}
+	}
+	if d, ok := s.(store.Digester); ok {
+		digests, next, err := d.Digests(ctx, store.DigestQuery{Limit: 1})
+		x.wantRetryableError("digests", err)
+		x.wantNoDigests("digests", digests, next)
 	}
 	if w, ok := s.(store.Sweeper); ok {
 		_, err := w.Sweep(ctx, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // Fault is what happens to one call of a flaky store.
@@ -100,12 +101,8 @@ func (f *Faults) call(ctx context.Context, op string, do func()) error {
 		do()
 		return flakyError(op, store.MaybeApplied, ErrInjected)
 	case Slow:
-		late := time.NewTimer(delay)
-		defer late.Stop()
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, delay) {
 			return flakyError(op, store.NotApplied, context.Cause(ctx))
-		case <-late.C:
 		}
 	}
 	do()

@@ -10,8 +10,7 @@ var fencingTokenCases = []Case{{
 	Name: "fencing tokens of one owner rise, also when it claims again",
 	Why:  "a database that has seen a number refuses every lower one, even from the current owner",
 	run: func(x *tester) {
-		k, a := x.key("owner"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("owner")
 		var last int64
 		for range 10 {
 			last = x.wantHigherToken(k, a, last)

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -37,12 +38,8 @@ func (y *flaky) Settle(ctx context.Context, settlements []store.Settlement) {
 
 // settleOp names a Settle call for fault injection: by its operation, such as "release", or "settle" if mixed.
 func settleOp(settlements []store.Settlement) string {
-	for _, t := range settlements {
-		if t.End != settlements[0].End {
-			return "settle"
-		}
-	}
-	if len(settlements) == 0 {
+	differs := func(t store.Settlement) bool { return t.End != settlements[0].End }
+	if len(settlements) == 0 || slices.ContainsFunc(settlements, differs) {
 		return "settle"
 	}
 	return settlements[0].End.String()

@@ -7,46 +7,18 @@ import (
 )
 
 var forgetCases = []Case{{
-	Name:  "a done key that was forgotten can run again",
-	Why:   "a message could not run again after its effect was undone by hand",
+	Name:  "a key that was forgotten runs again as attempt one, whatever its record was",
+	Why:   "a message could not run again after its effect was undone, its bug fixed or its record damaged",
 	needs: needInspector,
 	run: func(x *tester) {
-		k := x.makeDone(x.key("consumed")).Key
-		x.forget(k, nil)
-		x.wantAttempt(x.request(k, store.NewOwner()), 1)
-	},
-}, {
-	Name:  "a dead-lettered key that was forgotten can run again",
-	Why:   "a message that was dead-lettered because of a bug would stay lost after the bug is fixed",
-	needs: needInspector,
-	run: func(x *tester) {
-		k := x.makeDead(x.key("dead-lettered")).Key
-		x.forget(k, nil)
-		x.wantAttempt(x.request(k, store.NewOwner()), 1)
-	},
-}, {
-	Name:  "forgetting an expired or released key begins its attempts anew",
-	Why:   "a message would be dead-lettered because of failures that somebody has just cleared",
-	needs: needInspector,
-	run: func(x *tester) {
-		expiring, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
-		x.wait(2 * x.h.Unit)
-		for _, s := range []wantRecord{expiring, released} {
+		for _, s := range x.makeAllKinds() {
+			if s.Status == store.StatusRunning {
+				continue
+			}
 			x.forget(s.Key, nil)
 			x.release(s.Key, s.Owner, true, store.ErrNotOwner)
 			x.wantAttempt(x.request(s.Key, store.NewOwner()), 1)
 		}
-	},
-}, {
-	Name:  "forget removes a record that cannot be understood",
-	Why:   "the key could not be repaired and would never run again",
-	needs: needInspector | needCorrupt,
-	run: func(x *tester) {
-		k := x.key("corrupt")
-		x.wantClaimed(x.request(k, store.NewOwner()))
-		x.runHook("Corrupt", x.h.Corrupt, k)
-		x.forget(k, nil)
-		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},
 }, {
 	Name:  "a claim in flight is not forgotten and loses nothing",
@@ -94,16 +66,7 @@ var forgetCases = []Case{{
 	needs: needInspector,
 	run: func(x *tester) {
 		k := x.makeDone(x.key("a")).Key
-		others := []store.Key{x.key("A"), x.key("a "), x.key("a:"), x.key("%"), x.key("*"), x.key("ab")}
-		for _, change := range []func(*store.Key){
-			func(k *store.Key) { k.Application += "2" },
-			func(k *store.Key) { k.Topic = "refunds" },
-			func(k *store.Key) { k.Tag = "" },
-		} {
-			other := k
-			change(&other)
-			others = append(others, other)
-		}
+		others := similarKeys(k)
 		for _, other := range others {
 			x.makeDone(other)
 		}
@@ -113,16 +76,6 @@ var forgetCases = []Case{{
 			if other != x.key("*") {
 				x.wantState(x.request(other, store.NewOwner()), store.Done)
 			}
-		}
-	},
-}, {
-	Name:  "forget refuses an invalid key",
-	Rule:  7,
-	Why:   "a mistake of the caller's would look like a key without a record",
-	needs: needInspector,
-	run: func(x *tester) {
-		for what, k := range invalidKeys(x.key("invalid")) {
-			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)
 		}
 	},
 }}

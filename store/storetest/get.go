@@ -7,50 +7,6 @@ import (
 )
 
 var getCases = []Case{{
-	Name:  "get shows a claim in flight with its owner, attempt and durations",
-	Why:   "somebody who asks why a message does not run would see the wrong process or the wrong time",
-	needs: needInspector,
-	run:   func(x *tester) { x.wantGet(x.makeRunning(x.key("consuming"))) },
-}, {
-	Name:  "get shows a claim whose lease has ended as retrying, and since when",
-	Why:   "a crash would look like work in progress",
-	needs: needInspector,
-	run: func(x *tester) {
-		want := x.makeExpiring(x.key("expired"))
-		x.wait(2 * x.h.Unit)
-		x.wantGet(want)
-	},
-}, {
-	Name:  "get shows a released claim as retrying, and since when",
-	Why:   "a message that waits for its retry would look like work in progress, or like one that never ran",
-	needs: needInspector,
-	run: func(x *tester) {
-		ran, not := x.makeReleased(x.key("ran"), true), x.makeReleased(x.key("not run"), false)
-		x.wait(x.h.Unit)
-		x.wantGet(ran)
-		x.wantGet(not)
-	},
-}, {
-	Name:  "get shows a completed key as done and until when",
-	Why:   "nobody could tell whether a message was skipped because its work is done",
-	needs: needInspector,
-	run:   func(x *tester) { x.wantGet(x.makeDone(x.key("consumed"))) },
-}, {
-	Name:  "get shows what was dead-lettered and until when",
-	Why:   "a dead-lettered message would look like one that nobody sent",
-	needs: needInspector,
-	run:   func(x *tester) { x.wantGet(x.makeDead(x.key("dead-lettered"))) },
-}, {
-	Name:  "get shows a record that cannot be understood as corrupt",
-	Why:   "the one record that somebody must look at would be shown as something harmless, or not at all",
-	needs: needInspector | needCorrupt,
-	run: func(x *tester) {
-		k := x.key("corrupt")
-		x.wantClaimed(x.request(k, store.NewOwner()))
-		x.runHook("Corrupt", x.h.Corrupt, k)
-		x.wantGet(x.timeWrite(store.Record{Key: k, Status: store.StatusCorrupt}, func() {}))
-	},
-}, {
 	Name:  "get shows the latest fencing token",
 	Why:   "if a database refuses an owner's number, nobody could compare it with the record",
 	needs: needInspector,
@@ -76,8 +32,8 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:  "get changes nothing",
-	Why:   "reading a record would lengthen its life, or take the claim from its owner",
+	Name:  "get shows each kind of record as it is, and changes nothing",
+	Why:   "a crash would look like work in progress, or reading a record would lengthen its life",
 	needs: needInspector,
 	run: func(x *tester) {
 		all := x.makeAllKinds()
@@ -108,7 +64,7 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:  "get refuses an invalid key",
+	Name:  "get and forget refuse an invalid key",
 	Rule:  7,
 	Why:   "a mistake of the caller's would look like a key without a record",
 	needs: needInspector,
@@ -116,6 +72,7 @@ var getCases = []Case{{
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.store.(store.Inspector).Get(x.ctx, k)
 			x.wantError("get with "+what, err, store.ErrInvalid)
+			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)
 		}
 	},
 }}
@@ -165,8 +122,7 @@ func (x *tester) wantClaimAnswer(want wantRecord) {
 // makeExpired creates a done, a dead, a released and a claimed record, and waits until all have expired. It returns
 // their keys, the earliest expiry first.
 func (x *tester) makeExpired() []store.Key {
-	done, a := x.key("was done"), store.NewOwner()
-	x.wantClaimed(x.request(done, a))
+	done, a := x.claimKey("was done")
 	x.complete(done, a, x.h.Unit, store.Completed)
 	dead := x.key("was dead-lettered")
 	x.claimAndDeadLetter(dead, store.NewOwner(), x.h.Unit)

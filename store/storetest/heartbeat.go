@@ -8,19 +8,8 @@ import (
 )
 
 var heartbeatCases = []Case{{
-	Name:  "a heartbeat answers the number of the one before",
+	Name:  "a heartbeat answers the previous number of the same node and application",
 	Why:   "records that a failover lost would go unnoticed, or every start would look like a loss",
-	needs: needHeartbeats,
-	run: func(x *tester) {
-		node := store.NewOwner()
-		x.heartbeat(x.app, node, 7, 0)
-		x.heartbeat(x.app, node, 8, 7)
-		x.heartbeat(x.app, node, 12, 8)
-		x.heartbeat(x.app, node, 13, 12)
-	},
-}, {
-	Name:  "every node of every application counts its heartbeats alone",
-	Why:   "the heartbeats of one node would hide that those of another were lost",
 	needs: needHeartbeats,
 	run: func(x *tester) {
 		a, b := store.NewOwner(), store.NewOwner()
@@ -28,8 +17,9 @@ var heartbeatCases = []Case{{
 		x.heartbeat(x.app, b, 1, 0)
 		x.heartbeat(x.app+":", a, 50, 0)
 		x.heartbeat(x.app, b, 2, 1)
-		x.heartbeat(x.app, a, 101, 100)
+		x.heartbeat(x.app, a, 105, 100)
 		x.heartbeat(x.app+":", a, 51, 50)
+		x.heartbeat(x.app, a, 106, 105)
 	},
 }, {
 	Name:  "a heartbeat is remembered for an hour",

@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -62,12 +61,7 @@ var lookUpCases = []Case{{
 	needs: needInspector,
 	run: func(x *tester) {
 		k := x.makeDone(x.key("a")).Key
-		for _, change := range []func(*store.Key){
-			func(k *store.Key) { k.Application += "2" }, func(k *store.Key) { k.Topic = "refunds" },
-			func(k *store.Key) { k.Tag = "" }, func(k *store.Key) { k.ID = "A" }, func(k *store.Key) { k.ID = "a " },
-		} {
-			other := k
-			change(&other)
+		for _, other := range similarKeys(k) {
 			x.wantNotDone(other)
 		}
 		for _, k := range x.unusualKeys() {
@@ -92,20 +86,6 @@ var lookUpCases = []Case{{
 				x.failf("look-up with %s between two done keys: got %v, %v, %v",
 					what, got[0].ExpiresIn, got[1].ExpiresIn, got[2].ExpiresIn)
 			}
-		}
-	},
-}, {
-	Name:  "a look-up whose context has ended is an error and no answer",
-	Rule:  9,
-	Why:   "a store that is down would look like one that knows nothing",
-	needs: needInspector,
-	run: func(x *tester) {
-		queries := []store.DoneQuery{{Key: x.makeDone(x.key("done")).Key}}
-		ctx, cancel := context.WithCancel(x.ctx)
-		cancel()
-		x.store.(store.Inspector).LookUp(ctx, queries)
-		if q := queries[0]; x.err == nil && (q.Err == nil || q.ExpiresIn != 0) {
-			x.failf("look-up with a context that has ended: got %v, %v, want an error alone", q.ExpiresIn, q.Err)
 		}
 	},
 }}

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -49,37 +50,42 @@ var raceCases = []Case{{
 
 func (x *tester) numbered(i int) store.Key { return x.key(string(rune('a' + i))) }
 
-// race claims a key from many goroutines at once. Exactly one must get Claimed and all others Busy.
-func (x *tester) race(k store.Key) {
+// race claims the keys from many goroutines at once, in one call from each. For every key, exactly one goroutine must
+// get Claimed and all others Busy.
+func (x *tester) race(keys ...store.Key) {
 	if x.err != nil {
 		return
 	}
 	var (
-		verdicts [contenders]store.ClaimResult
-		errs     [contenders]error
-		start    = make(chan struct{})
-		ended    sync.WaitGroup
+		batches [contenders][]store.Claim
+		start   = make(chan struct{})
+		ended   sync.WaitGroup
 	)
-	for i := range contenders {
+	for i := range batches {
+		for j := range keys { // each batch starts at a different key
+			batches[i] = append(batches[i], x.request(keys[(i+j)%len(keys)], store.NewOwner()))
+		}
 		ended.Go(func() {
 			<-start
-			verdicts[i], errs[i] = x.one.Claim(x.ctx, x.request(k, store.NewOwner()))
+			x.store.Claim(x.ctx, batches[i])
 		})
 	}
 	close(start)
 	ended.Wait()
 
-	granted := 0
-	for i, v := range verdicts {
+	granted := map[store.Key]int{}
+	for _, c := range slices.Concat(batches[:]...) {
 		switch {
-		case x.failed("concurrent claim", errs[i]):
-		case v.State == store.Claimed:
-			granted++
-		case v.State != store.Busy:
-			x.failf("concurrent claim: got %v, want claimed or busy", v.State)
+		case x.failed("concurrent claim", c.Err):
+		case c.Result.State == store.Claimed:
+			granted[c.Key]++
+		case c.Result.State != store.Busy:
+			x.failf("concurrent claim: got %v, want claimed or busy", c.Result.State)
 		}
 	}
-	if granted != 1 {
-		x.failf("%d of %d concurrent claims were granted, want 1", granted, contenders)
+	for _, k := range keys {
+		if granted[k] != 1 {
+			x.failf("%d of %d concurrent claims were granted, want 1", granted[k], contenders)
+		}
 	}
 }

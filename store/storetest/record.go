@@ -29,9 +29,7 @@ var recordCases = []Case{{
 	Why:  "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
 	run: func(x *tester) {
 		for _, other := range []time.Duration{limits.MinDuration, 5 * long} {
-			k := x.key(other.String())
-			x.wantClaimed(x.shortClaim(k, store.NewOwner()))
-			x.wait(2 * x.h.Unit)
+			k, _ := x.claimAndExpire(other.String())
 			x.wantAttempt(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, 2)
 		}
 	},

@@ -3,24 +3,6 @@ package storetest
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
 var releaseCases = []Case{{
-	Name: "a released key is granted at once as the next attempt",
-	Why:  "a failed handler would wait for its own lease, and failures would not be counted",
-	run: func(x *tester) {
-		k, a := x.key("released"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
-		x.release(k, a, true, nil)
-		x.wantAttempt(x.request(k, store.NewOwner()), 2)
-	},
-}, {
-	Name: "a release that did not run gives the attempt back",
-	Why:  "deferring a message without running it would bring it closer to being dead-lettered",
-	run: func(x *tester) {
-		k, a := x.key("not run"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
-		x.release(k, a, false, nil)
-		x.wantAttempt(x.request(k, store.NewOwner()), 1)
-	},
-}, {
 	Name: "a repeated release is accepted and subtracts nothing",
 	Rule: 2,
 	Why:  "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
@@ -34,17 +16,7 @@ var releaseCases = []Case{{
 		x.wantAttempt(x.request(k, store.NewOwner()), 2)
 	},
 }, {
-	Name: "a release by an owner ID that never claimed changes nothing",
-	Rule: 5,
-	Why:  "a refused duplicate that releases its owner ID would let a third one run beside the first",
-	run: func(x *tester) {
-		k := x.key("stranger")
-		x.wantClaimed(x.request(k, store.NewOwner()))
-		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
-		x.wantState(x.request(k, store.NewOwner()), store.Busy)
-	},
-}, {
-	Name: "a release by an earlier owner changes nothing",
+	Name: "a release by an earlier owner or by an owner ID that never claimed changes nothing",
 	Rule: 5,
 	Why:  "the original deleted the next owner's claim this way: three handlers for one key",
 	run: func(x *tester) {
@@ -52,6 +24,7 @@ var releaseCases = []Case{{
 		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.release(k, a, true, store.ErrNotOwner)
+		x.release(k, store.NewOwner(), true, store.ErrNotOwner)
 		x.wantState(x.request(k, store.NewOwner()), store.Busy)
 		x.release(k, b, true, nil)
 		x.wantClaimed(x.request(k, store.NewOwner()))
@@ -72,9 +45,7 @@ var releaseCases = []Case{{
 	Rule: 5,
 	Why:  "a message that waited too long for its start would lose an attempt that it never used",
 	run: func(x *tester) {
-		k, a := x.key("overdue"), store.NewOwner()
-		x.wantClaimed(x.shortClaim(k, a))
-		x.wait(2 * x.h.Unit)
+		k, a := x.claimAndExpire("overdue")
 		x.release(k, a, false, nil)
 		x.wantAttempt(x.request(k, store.NewOwner()), 1)
 	},

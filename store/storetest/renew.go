@@ -11,8 +11,7 @@ var renewCases = []Case{{
 	Rule: 7,
 	Why:  "a duplicate would run beside a handler that takes longer than one lease",
 	run: func(x *tester) {
-		k, a := x.key("renew"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("renew")
 		x.wait(x.h.Unit)
 		from := time.Now()
 		x.renew(k, a, nil)
@@ -38,9 +37,7 @@ var renewCases = []Case{{
 	Rule: 5,
 	Why:  "a pause of the process would cancel handlers although nobody else wants their keys",
 	run: func(x *tester) {
-		k, a := x.key("overdue"), store.NewOwner()
-		x.wantClaimed(x.shortClaim(k, a))
-		x.wait(2 * x.h.Unit)
+		k, a := x.claimAndExpire("overdue")
 		from := time.Now()
 		x.renew(k, a, nil)
 		x.takeOver(x.request(k, store.NewOwner()))
@@ -65,8 +62,7 @@ var renewCases = []Case{{
 	Rule: 5,
 	Why:  "a renewal that was under way would hold a key that its owner has given back",
 	run: func(x *tester) {
-		k, a := x.key("released"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("released")
 		x.release(k, a, true, nil)
 		x.renew(k, a, store.ErrNotOwner)
 		x.wantClaimed(x.request(k, store.NewOwner()))
@@ -76,8 +72,7 @@ var renewCases = []Case{{
 	Rule: 6,
 	Why:  "a renewal that was under way would turn done back into in flight",
 	run: func(x *tester) {
-		k, a := x.key("completed"), store.NewOwner()
-		x.wantClaimed(x.request(k, a))
+		k, a := x.claimKey("completed")
 		x.complete(k, a, long, store.Completed)
 		x.renew(k, a, store.ErrNotOwner)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)

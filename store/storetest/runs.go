@@ -14,15 +14,6 @@ var runCases = []Case{{
 		x.release(k, b, false, nil)
 		x.wantAttemptAndRuns(x.request(k, store.NewOwner()), 2, 1)
 	},
-}, {
-	Name: "a claim that ended without a word counts as an attempt and as no run",
-	Why:  "messages that share a batch with one that kills the process would be dead-lettered without having run",
-	run: func(x *tester) {
-		k := x.key("silent")
-		x.wantClaimed(x.shortClaim(k, store.NewOwner()))
-		x.wait(2 * x.h.Unit)
-		x.wantAttemptAndRuns(x.request(k, store.NewOwner()), 2, 0)
-	},
 }}
 
 // wantAttemptAndRuns expects a claim to be granted with this attempt number and this count of earlier handler runs.

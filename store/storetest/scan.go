@@ -48,8 +48,7 @@ var scanCases = []Case{{
 			}
 		}, all)
 		for i := range raceKeys {
-			k, a := x.key(fmt.Sprintf("going %02d", i)), store.NewOwner()
-			x.wantClaimed(x.request(k, a))
+			k, a := x.claimKey(fmt.Sprintf("going %02d", i))
 			x.complete(k, a, x.h.Unit, store.Completed)
 		}
 		x.wantScanIncludes(store.Query{Application: x.app, Limit: 2}, func(page int) {

@@ -61,7 +61,7 @@ var sweepCases = []Case{{
 		x.wantClaimed(store.Claim{Key: keys[1], Owner: a, Lease: x.h.Unit, AttemptRetention: 2 * x.h.Unit})
 		x.complete(keys[2], a, 5*x.h.Unit, store.Completed)
 		x.wait(6 * x.h.Unit)
-		x.sweepUntil(func() bool { return x.oldestLeft(keys) == len(keys) })
+		x.sweepUntil(func() bool { return x.allRemoved(keys) })
 	},
 }, {
 	Name:  "of many concurrent claims beside sweeps exactly one is granted",
@@ -107,6 +107,7 @@ func (x *tester) sweepUntil(done func() bool) {
 	}
 }
 
+// hasRecord reports whether the key has a record with an expiry, even one that has passed.
 func (x *tester) hasRecord(k store.Key) bool {
 	if x.err != nil {
 		return false
@@ -116,25 +117,19 @@ func (x *tester) hasRecord(k store.Key) bool {
 	return there
 }
 
-// oldestLeft returns the index of the first key whose record has not been swept; keys are in order of expiry. With
-// Harness.FakeTime, it fails the test case if a later key was swept first.
-func (x *tester) oldestLeft(keys []store.Key) int {
-	for range 5 {
-		oldest, gone, skipped := len(keys), false, false
-		for i, k := range slices.Backward(keys) {
-			if !x.hasRecord(k) {
-				gone = true
-				continue
-			}
-			oldest, skipped = i, skipped || gone
+// allRemoved reports whether none of the keys has a record. The keys must be in the order of their expiry, and with
+// FakeTime must be removed in that order. On a real server that is not required, because other cases sweep too and
+// each shard has its own order.
+func (x *tester) allRemoved(keys []store.Key) bool {
+	olderLeft := false
+	for _, k := range keys {
+		left := x.hasRecord(k)
+		if olderLeft && !left && x.h.FakeTime {
+			x.failf("sweep: removed a record and left one that had expired longer ago")
 		}
-		if !skipped || !x.h.FakeTime {
-			return oldest
-		}
-		x.wait(x.h.Unit / 5)
+		olderLeft = olderLeft || left
 	}
-	x.failf("sweep: removed a record and left one that had expired longer ago")
-	return 0
+	return !olderLeft
 }
 
 // raceBesideSweeps claims expired keys while concurrent sweeps try to remove their old records.

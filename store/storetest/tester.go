@@ -106,40 +106,33 @@ func (x *tester) wantState(r store.Claim, want store.State) store.ClaimResult {
 	return v
 }
 
-// wantClaimRefused sends a claim and expects ErrNotOwner without a state.
-func (x *tester) wantClaimRefused(r store.Claim) {
-	if x.err != nil {
-		return
-	}
-	v, err := x.one.Claim(x.ctx, r)
-	x.wantError("claim", err, store.ErrNotOwner)
-	if v.State != 0 {
-		x.failf("claim: got %v beside an error, want no state", v.State)
-	}
-}
-
-// claimWhile repeats a claim as long as the store answers with the given state, and returns the first other answer.
-func (x *tester) claimWhile(r store.Claim, while store.State) store.ClaimResult {
-	limit := time.Now().Add(20*x.h.Unit + 10*time.Second)
-	for {
-		v := x.claim(r)
-		if x.err != nil || v.State != while {
-			return v
-		}
-		if time.Now().After(limit) {
-			x.failf("claim: still %v long after that must have ended", v.State)
-			return v
-		}
-		x.wait(x.h.Unit / 5)
-	}
-}
-
 // wantClaimedAfter repeats a claim until the key leaves the given state, and then expects the claim to be granted.
 // Cases use it to wait for the end of a lease or a retention.
 func (x *tester) wantClaimedAfter(while store.State, r store.Claim) {
-	if v := x.claimWhile(r, while); v.State != store.Claimed {
-		x.failf("claim after %v: got %v, want claimed", while, v.State)
+	limit := time.Now().Add(20*x.h.Unit + 10*time.Second)
+	v := x.claim(r)
+	for v.State == while && time.Now().Before(limit) {
+		x.wait(x.h.Unit / 5)
+		v = x.claim(r)
 	}
+	if v.State != store.Claimed {
+		x.failf("claim after the time for %v had ended: got %v, want claimed", while, v.State)
+	}
+}
+
+// claimKey claims a key of the case for a new owner, with a lease that outlasts the case.
+func (x *tester) claimKey(id string) (store.Key, store.Owner) {
+	k, a := x.key(id), store.NewOwner()
+	x.wantClaimed(x.request(k, a))
+	return k, a
+}
+
+// claimAndExpire claims a key of the case for a new owner, and waits until the lease has expired.
+func (x *tester) claimAndExpire(id string) (store.Key, store.Owner) {
+	k, a := x.key(id), store.NewOwner()
+	x.wantClaimed(x.shortClaim(k, a))
+	x.wait(2 * x.h.Unit)
+	return k, a
 }
 
 // takeOver waits for the lease of another owner to end and claims the key.
@@ -152,15 +145,6 @@ func (x *tester) complete(k store.Key, t store.Owner, retention time.Duration, w
 	got, err := x.one.Complete(x.ctx, k, t, retention)
 	if !x.failed("complete", err) && got != want {
 		x.failf("complete: got %v, want %v", got, want)
-	}
-}
-
-// completeAnyResult marks a key as done and only checks that there is no error. Use it when the key's earlier done
-// record may or may not have expired, depending on the speed of the machine.
-func (x *tester) completeAnyResult(k store.Key, t store.Owner, retention time.Duration) {
-	if x.err == nil {
-		_, err := x.one.Complete(x.ctx, k, t, retention)
-		x.failed("second complete", err)
 	}
 }
 

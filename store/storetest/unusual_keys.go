@@ -36,6 +36,16 @@ func (x *tester) displayedKey(k store.Key) (seen store.Key, hashed bool) {
 	return seen, hashed
 }
 
+// similarKeys returns keys that differ from k in one part only, or that would match k as a pattern.
+func similarKeys(k store.Key) []store.Key {
+	keys := []store.Key{k, k, k}
+	keys[0].Application, keys[1].Topic, keys[2].Tag = k.Application+"2", "refunds", ""
+	for _, id := range []string{strings.ToUpper(k.ID), k.ID + " ", k.ID + ":", k.ID + "b", "%", "*"} {
+		keys = append(keys, store.Key{Application: k.Application, Topic: k.Topic, Tag: k.Tag, ID: id})
+	}
+	return keys
+}
+
 func invalidKeys(k store.Key) map[string]store.Key {
 	return map[string]store.Key{
 		"no application": {Topic: k.Topic, ID: k.ID},

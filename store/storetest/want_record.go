@@ -81,9 +81,8 @@ func (x *tester) makeAllKinds() []wantRecord {
 		x.makeReleased(x.key("not run"), false), x.makeDone(x.key("consumed")), x.makeDead(x.key("dead-lettered")),
 	}
 	if x.h.Corrupt != nil {
-		k := x.key("corrupt")
-		x.wantClaimed(x.request(k, store.NewOwner()))
-		all = append(all, x.timeWrite(store.Record{Key: k, Status: store.StatusCorrupt}, func() {
+		k, a := x.claimKey("corrupt")
+		all = append(all, x.timeWrite(store.Record{Key: k, Status: store.StatusCorrupt, Owner: a}, func() {
 			x.runHook("Corrupt", x.h.Corrupt, k)
 		}))
 	}

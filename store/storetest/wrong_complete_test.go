@@ -34,9 +34,8 @@ var wrongCompletes = []wrong{{
 		"the next step after a record lost its expiry gives it one",
 		"a done key that lost its expiry stays done, and the next complete gives it one",
 		"a batch remembers each completion for its own retention",
-		"get shows a completed key as done and until when",
+		"get shows each kind of record as it is, and changes nothing",
 		"get finds no record where there is none, or only an expired one",
-		"get changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
 		"there is nothing to forget where there is no record, or only an expired one",
 		"the pages of a scan show every record exactly once",
@@ -79,7 +78,7 @@ var wrongCompletes = []wrong{{
 		}
 	},
 	caught: []string{
-		"a shorter second complete does not shorten done",
+		"a second complete tells who completed first, and does not shorten done",
 	},
 }, {
 	mistake: "keeps done for the first retention it was given",
@@ -108,8 +107,7 @@ var wrongCompletes = []wrong{{
 	},
 	caught: []string{
 		"an answer leaves nothing of the one that its element had before",
-		"a shorter second complete does not shorten done",
-		"a repeated complete answers completed",
+		"a second complete tells who completed first, and does not shorten done",
 		"concurrent calls with lost replies and repeats look as if they had happened one after the other",
 	},
 }, {
@@ -123,8 +121,7 @@ var wrongCompletes = []wrong{{
 		}
 	},
 	caught: []string{
-		"a shorter second complete does not shorten done",
-		"completing what somebody else completed answers completed by other",
+		"a second complete tells who completed first, and does not shorten done",
 		"a done key that lost its expiry stays done, and the next complete gives it one",
 		"a batch of settlements answers each in its place",
 		"concurrent calls look as if they had happened one after the other",
@@ -141,9 +138,8 @@ var wrongCompletes = []wrong{{
 		}
 	},
 	caught: []string{
-		"a shorter second complete does not shorten done",
+		"a second complete tells who completed first, and does not shorten done",
 		"a longer second complete prolongs done",
-		"completing what somebody else completed answers completed by other",
 		"completing after a take-over answers late and makes the key done",
 		"completing after a release answers late and makes the key done",
 		"completing without a record answers recreated and makes the key done",

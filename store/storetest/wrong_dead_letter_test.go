@@ -31,7 +31,7 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"the owner dead-letters its key for every owner ID",
+		"the owner dead-letters its key for every owner ID, and may repeat that",
 		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
 	},
 }, {
@@ -45,7 +45,7 @@ var wrongParks = []wrong{{
 		}
 	},
 	caught: []string{
-		"a repeated dead letter is accepted",
+		"the owner dead-letters its key for every owner ID, and may repeat that",
 	},
 }, {
 	mistake: "dead-letters for ever when the owner dead-letters",
@@ -56,9 +56,8 @@ var wrongParks = []wrong{{
 	},
 	caught: []string{
 		"a key that its owner dead-lettered is free again when its retention ends",
-		"get shows what was dead-lettered and until when",
+		"get shows each kind of record as it is, and changes nothing",
 		"get finds no record where there is none, or only an expired one",
-		"get changes nothing",
 		"there is nothing to forget where there is no record, or only an expired one",
 		"a scan shows each record as it is",
 		"a scan does not show what has expired",

@@ -17,7 +17,7 @@ const (
 	leavesOut  = "the digests leave out what has expired, expires too soon or has lost its expiry"
 	goesOn     = "the digests go on with what is done later"
 	refuses    = "a query for digests that is out of bounds is refused"
-	endedQuery = "a query for digests whose context has ended is an error and no page"
+	endedQuery = "a call whose context has ended is an error and no result"
 )
 
 var wrongDigests = []wrong{{

@@ -20,8 +20,6 @@ var wrongFailures = []wrong{{
 	},
 	caught: []string{
 		"a call whose context has ended is an error and no result",
-		"a look-up whose context has ended is an error and no answer",
-		"a query for digests whose context has ended is an error and no page",
 	},
 }, {
 	mistake: "reports a context that has ended as permanent",
@@ -78,8 +76,7 @@ var wrongFailures = []wrong{{
 		"an answer leaves nothing of the one that its element had before",
 		"a settlement that does not say how its claim ends is refused and changes nothing",
 		"an invalid heartbeat is refused",
-		"get refuses an invalid key",
-		"forget refuses an invalid key",
+		"get and forget refuse an invalid key",
 		"a query that is out of bounds is refused",
 		"a sweep without a limit is refused",
 		"look-up refuses an invalid key alone and leaves no earlier answer beside an error",

@@ -39,7 +39,7 @@ var wrongForgets = []wrong{{
 	mistake: "does not forget what is consumed",
 	change:  forgetting(done, leave),
 	caught: []string{
-		"a done key that was forgotten can run again",
+		"a key that was forgotten runs again as attempt one, whatever its record was",
 		"there is nothing to forget where there is no record, or only an expired one",
 		"a key that was forgotten can be transacted again",
 	},
@@ -47,13 +47,13 @@ var wrongForgets = []wrong{{
 	mistake: "does not forget what is dead-lettered",
 	change:  forgetting(parked, leave),
 	caught: []string{
-		"a dead-lettered key that was forgotten can run again",
+		"a key that was forgotten runs again as attempt one, whatever its record was",
 	},
 }, {
 	mistake: "does not forget a released claim",
 	change:  forgetting(givenBack, leave),
 	caught: []string{
-		"forgetting an expired or released key begins its attempts anew",
+		"a key that was forgotten runs again as attempt one, whatever its record was",
 	},
 }, {
 	mistake: "lets the owner of a forgotten claim release it",
@@ -62,7 +62,7 @@ var wrongForgets = []wrong{{
 		return nil
 	}),
 	caught: []string{
-		"forgetting an expired or released key begins its attempts anew",
+		"a key that was forgotten runs again as attempt one, whatever its record was",
 	},
 }, {
 	mistake: "does not forget what it does not understand",
@@ -70,7 +70,7 @@ var wrongForgets = []wrong{{
 		return errors.New("a record that cannot be understood")
 	}),
 	caught: []string{
-		"forget removes a record that cannot be understood",
+		"a key that was forgotten runs again as attempt one, whatever its record was",
 	},
 }, {
 	mistake: "forgets claims in flight",

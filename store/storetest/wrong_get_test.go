@@ -25,9 +25,8 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows the latest fencing token",
-		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 	},
@@ -35,11 +34,8 @@ var wrongGets = []wrong{{
 	mistake: "shows how many attempts failed",
 	change:  showing(func(r *store.Record, _ *record) { r.Attempt-- }),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and durations",
-		"get shows a claim whose lease has ended as retrying, and since when",
-		"get shows a released claim as retrying, and since when",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows the latest fencing token",
-		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan for overdue claims shows those whose lease ended so long ago, and no others",
@@ -52,9 +48,8 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a claim in flight with its owner, attempt and durations",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows the latest fencing token",
-		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 	},
@@ -66,8 +61,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a claim whose lease has ended as retrying, and since when",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan does not show what has expired",
 		"a scan by status shows the records in it and no others",
@@ -77,9 +71,7 @@ var wrongGets = []wrong{{
 	mistake: "shows no time left, instead of how long ago a lease ended",
 	change:  showing(func(r *store.Record, _ *record) { r.LeaseLeft = max(r.LeaseLeft, 0) }),
 	caught: []string{
-		"get shows a claim whose lease has ended as retrying, and since when",
-		"get shows a released claim as retrying, and since when",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan for overdue claims shows those whose lease ended so long ago, and no others",
@@ -92,8 +84,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a released claim as retrying, and since when",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan for overdue claims shows those whose lease ended so long ago, and no others",
@@ -106,8 +97,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a completed key as done and until when",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
 		"the pages of a scan show every record exactly once",
 		"a scan shows each record as it is",
@@ -125,8 +115,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a completed key as done and until when",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows every key byte for byte, and of long parts the digest",
 		"the pages of a scan show every record exactly once",
 		"a scan shows each record as it is",
@@ -144,11 +133,10 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan does not show what has expired",
 		"a scan by status shows the records in it and no others",
-		"get shows what was dead-lettered and until when",
 	},
 }, {
 	mistake: "shows as the owner of what was dead-lettered somebody else",
@@ -158,10 +146,9 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
-		"get shows what was dead-lettered and until when",
 	},
 }, {
 	mistake: "shows nothing of what it does not understand",
@@ -171,8 +158,7 @@ var wrongGets = []wrong{{
 		}
 	}),
 	caught: []string{
-		"get shows a record that cannot be understood as corrupt",
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 	},
@@ -203,7 +189,7 @@ var wrongGets = []wrong{{
 		}
 	},
 	caught: []string{
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 	},
@@ -218,7 +204,7 @@ var wrongGets = []wrong{{
 		}
 	},
 	caught: []string{
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan does not show what has expired",
@@ -235,7 +221,7 @@ var wrongGets = []wrong{{
 		}
 	},
 	caught: []string{
-		"get changes nothing",
+		"get shows each kind of record as it is, and changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 	},

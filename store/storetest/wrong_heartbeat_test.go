@@ -54,8 +54,7 @@ var wrongPulses = []wrong{{
 	mistake: "answers a heartbeat with its own number",
 	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Before = p.Number }),
 	caught: []string{
-		"a heartbeat answers the number of the one before",
-		"every node of every application counts its heartbeats alone",
+		"a heartbeat answers the previous number of the same node and application",
 		"a heartbeat is remembered for an hour",
 		"the same server answers heartbeats with the same run and counts what it evicts",
 		"a heartbeat tells the time of the store",
@@ -69,8 +68,7 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"a heartbeat answers the number of the one before",
-		"every node of every application counts its heartbeats alone",
+		"a heartbeat answers the previous number of the same node and application",
 	},
 }, {
 	mistake: "has the nodes of an application count together",
@@ -82,7 +80,7 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of every application counts its heartbeats alone",
+		"a heartbeat answers the previous number of the same node and application",
 	},
 }, {
 	mistake: "has the applications of a node count together",
@@ -94,7 +92,7 @@ var wrongPulses = []wrong{{
 		}
 	},
 	caught: []string{
-		"every node of every application counts its heartbeats alone",
+		"a heartbeat answers the previous number of the same node and application",
 	},
 }, {
 	mistake: "forgets a heartbeat after a minute",

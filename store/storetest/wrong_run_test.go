@@ -16,10 +16,8 @@ var wrongRuns = []wrong{{
 		"a run is on record when its claim is released after it",
 		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
 		"a batch of claims counts attempts and runs",
-		"get shows a claim in flight with its owner, attempt and durations",
-		"get shows a released claim as retrying, and since when",
+		"get shows each kind of record as it is, and changes nothing",
 		"get shows the latest fencing token",
-		"get changes nothing",
 		"a scan shows each record as it is",
 		"a scan by status shows the records in it and no others",
 		"a scan for overdue claims shows those whose lease ended so long ago, and no others",
@@ -35,7 +33,7 @@ var wrongRuns = []wrong{{
 		}
 	},
 	caught: []string{
-		"a claim that ended without a word counts as an attempt and as no run",
+		"a take-over counts as an attempt and as no run",
 		"a batch of claims counts attempts and runs",
 	},
 }}
