@@ -125,14 +125,8 @@ var breakables = map[string]struct {
 	},
 	"MySQL": {
 		func(t testing.TB) breakable {
-			return breakableSQL{testserver.NewestMySQL(t, "--innodb-flush-log-at-trx-commit=1")}
+			return testserver.NewestMySQL(t, "--innodb-flush-log-at-trx-commit=1")
 		},
 		(*testEnv).keepRecordsInMySQL,
 	},
 }
-
-type breakableSQL struct{ *testserver.SQLServer }
-
-func (b breakableSQL) Restart() { b.Kill(); b.Start() }
-func (b breakableSQL) Pause()   { b.Freeze() }
-func (b breakableSQL) Resume()  { b.Thaw() }

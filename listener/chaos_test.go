@@ -53,7 +53,7 @@ type chaos struct {
 	server    breakable
 	dead      bool // the server
 	proxy     *testserver.Proxy
-	front     *testserver.RedisServer // nil without layers
+	front     *testserver.Server // nil without layers
 	frontAway bool
 }
 

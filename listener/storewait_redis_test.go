@@ -22,7 +22,7 @@ import (
 )
 
 // onRedis is a fixture whose records are in server.
-func onRedis(t *testing.T, server *testserver.RedisServer, o listener.Options) *fixture {
+func onRedis(t *testing.T, server *testserver.Server, o listener.Options) *fixture {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: server.Addr(), ReadTimeout: time.Second, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { client.Close() })
@@ -37,9 +37,9 @@ func onRedis(t *testing.T, server *testserver.RedisServer, o listener.Options) *
 // is tested where time does not depend on the machine.
 func TestRedisWaitingMessagesResumeWhenTheServerIsBack(t *testing.T) {
 	t.Parallel()
-	for name, ways := range map[string]struct{ lose, find func(*testserver.RedisServer) }{
-		"killed": {(*testserver.RedisServer).Kill, (*testserver.RedisServer).Restart},
-		"frozen": {(*testserver.RedisServer).Pause, (*testserver.RedisServer).Resume},
+	for name, ways := range map[string]struct{ lose, find func(*testserver.Server) }{
+		"killed": {(*testserver.Server).Kill, (*testserver.Server).Restart},
+		"frozen": {(*testserver.Server).Pause, (*testserver.Server).Resume},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -124,7 +124,7 @@ func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *
 			eventually(t, "heartbeats", func() bool { return pulses() >= 2 })
 
 			old.Kill()
-			old.Start()
+			old.Restart()
 			before := pulses()
 			eventually(t, "heartbeats after the restart", func() bool { return pulses() >= before+2 })
 			select {

@@ -150,7 +150,7 @@ func redisCluster(c *testserver.RedisCluster) *redis.ClusterClient {
 }
 
 // promoted waits until a replica is a master, and returns when that was.
-func (l *lossObserver) promoted(t *testing.T, replica *testserver.RedisServer) moment {
+func (l *lossObserver) promoted(t *testing.T, replica *testserver.Server) moment {
 	t.Helper()
 	client := redisAt(replica.Addr())
 	defer client.Close()

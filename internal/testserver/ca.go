@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -76,9 +75,7 @@ func (ca *CA) Issue(t testing.TB, host string, notAfter time.Time) Certificate {
 	key := newKey(t)
 	ca.sign(t, c.CertFile, key, template)
 	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatalf("testserver: private key: %v", err)
-	}
+	must(t, err)
 	writePEM(t, c.KeyFile, "PRIVATE KEY", der)
 	return c
 }
@@ -95,23 +92,14 @@ func (c Certificate) RedisArgs(ca *CA) []string {
 // self-signed.
 func (ca *CA) sign(t testing.TB, file string, key *ecdsa.PrivateKey, template *x509.Certificate) *x509.Certificate {
 	t.Helper()
-	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
-	if err != nil {
-		t.Fatalf("testserver: serial number: %v", err)
-	}
-	template.SerialNumber = serial
 	parent := ca.cert
 	if parent == nil {
 		parent = template
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, ca.key)
-	if err != nil {
-		t.Fatalf("testserver: certificate: %v", err)
-	}
+	must(t, err)
 	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatalf("testserver: certificate: %v", err)
-	}
+	must(t, err)
 	writePEM(t, file, "CERTIFICATE", der)
 	return cert
 }
@@ -119,15 +107,11 @@ func (ca *CA) sign(t testing.TB, file string, key *ecdsa.PrivateKey, template *x
 func newKey(t testing.TB) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatalf("testserver: private key: %v", err)
-	}
+	must(t, err)
 	return key
 }
 
 func writePEM(t testing.TB, file, kind string, der []byte) {
 	t.Helper()
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
+	must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 }

@@ -18,8 +18,8 @@ const (
 
 // RedisCluster is a private Redis Cluster.
 type RedisCluster struct {
-	Masters  []*RedisServer // each with an equal share of the slots, in order
-	Replicas []*RedisServer // Replicas[i] replicates Masters[i]
+	Masters  []*Server // each with an equal share of the slots, in order
+	Replicas []*Server // Replicas[i] replicates Masters[i]
 }
 
 // Cluster starts a Redis Cluster of Redis 7.0 or later, as [Redis] starts a
@@ -31,12 +31,9 @@ type RedisCluster struct {
 // A node that restarts takes two seconds before it works again.
 func Cluster(t testing.TB, masters, replicas int, args ...string) *RedisCluster {
 	t.Helper()
-	needRedis(t)
-	nodes := startAll(t, func() []*RedisServer { return newClusterNodes(t, masters, replicas, args) })
+	nodes := startAll(t, func() []*Server { return newClusterNodes(t, masters, replicas, args) })
 	for _, s := range nodes[masters:] {
-		if !s.proc.await(syncedLog) {
-			t.Fatalf("testserver: a replica did not follow its master:\n%s", s.proc.output())
-		}
+		s.wantLog(syncedLog)
 	}
 	return &RedisCluster{Masters: nodes[:masters], Replicas: nodes[masters:]}
 }
@@ -54,16 +51,16 @@ func (c *RedisCluster) Watch() {
 // Addrs returns the addresses of the nodes that started as masters.
 func (c *RedisCluster) Addrs() []string { return addrs(c.Masters) }
 
-func newClusterNodes(t testing.TB, masters, replicas int, args []string) []*RedisServer {
+func newClusterNodes(t testing.TB, masters, replicas int, args []string) []*Server {
 	t.Helper()
-	var nodes []*RedisServer
+	var nodes []*Server
 	var dirs []string
 	var lines [][2]string // each node's line in nodes.conf, split where the flag "myself" goes
 	for i := range masters + replicas {
 		dir, port, bus := t.TempDir(), freePort(t), freePort(t)
 		options := append(baseOptions(dir), "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
 			"--repl-diskless-sync", "no")
-		nodes = append(nodes, &RedisServer{t: t, port: port, args: append(options, args...), readyLog: clusterReadyLog})
+		nodes = append(nodes, newRedis(t, port, clusterReadyLog, append(options, args...)))
 		dirs = append(dirs, dir)
 		role, share := "master -", fmt.Sprintf("%d-%d", i*slots/masters, (i+1)*slots/masters-1)
 		if i >= masters {
@@ -93,15 +90,13 @@ func writeNodes(t testing.TB, dir string, lines [][2]string, self int) {
 		b.WriteString(line[1])
 	}
 	fmt.Fprintf(&b, "vars currentEpoch %d lastVoteEpoch 0\n", len(lines))
-	if err := os.WriteFile(filepath.Join(dir, "nodes.conf"), []byte(b.String()), 0o600); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, "nodes.conf"), []byte(b.String()), 0o600))
 }
 
 // nodeID returns the 40-digit ID of the cluster node or sentinel with index i.
 func nodeID(i int) string { return fmt.Sprintf("%040x", i+1) }
 
-func addrs(servers []*RedisServer) []string {
+func addrs(servers []*Server) []string {
 	var all []string
 	for _, s := range servers {
 		all = append(all, s.Addr())

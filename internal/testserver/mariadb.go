@@ -20,19 +20,12 @@ import (
 // fails it instead.
 func MariaDB(t testing.TB, args ...string) *SQLServer {
 	t.Helper()
-	server, client := findProgram(t, "mariadbd"), findProgram(t, "mariadb")
+	program := findProgram(t, "mariadbd", "mariadb-server-core")
 	data, err := mariaData()
-	if err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
-	dir := t.TempDir()
-	if err := os.CopyFS(filepath.Join(dir, "data"), data); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
-	options := slices.Concat([]string{"--no-defaults"}, sqlOptions(t, dir), []string{redoLog}, args)
-	s := &SQLServer{t: t, client: client, command: func() *exec.Cmd { return exec.Command(server, options...) }}
-	s.startOnFreePort()
-	return s
+	must(t, err)
+	return startSQL(t, data, func(options []string) *exec.Cmd {
+		return exec.Command(program, slices.Concat(options, []string{redoLog}, args)...)
+	})
 }
 
 // mariaData returns the data folder of a newly installed MariaDB (20 MB), held in memory. Installing takes

@@ -28,22 +28,15 @@ func NewestMySQL(t testing.TB, args ...string) *SQLServer {
 // copy of the subfolder data/mysql, which holds a newly initialized data folder.
 func mysqld(t testing.TB, env string, args []string) *SQLServer {
 	t.Helper()
-	client, home := findProgram(t, "mariadb"), os.Getenv(env)
+	skipIfDisabled(t)
+	home := os.Getenv(env)
 	if home == "" {
 		noServer(t, "set "+env+" to the folder of mysqld, or run scripts/test.sh, which fetches it")
 	}
-	dir := t.TempDir()
-	if err := os.CopyFS(filepath.Join(dir, "data"), os.DirFS(filepath.Join(home, "data", "mysql"))); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
-	options := slices.Concat([]string{"--no-defaults"}, sqlOptions(t, dir), []string{
-		"--basedir=" + home, "--lc-messages-dir=" + filepath.Join(home, "share"),
-	}, args)
-	s := &SQLServer{t: t, client: client, command: func() *exec.Cmd {
-		cmd := exec.Command(filepath.Join(home, "mysqld"), options...)
+	folders := []string{"--basedir=" + home, "--lc-messages-dir=" + filepath.Join(home, "share")}
+	return startSQL(t, os.DirFS(filepath.Join(home, "data", "mysql")), func(options []string) *exec.Cmd {
+		cmd := exec.Command(filepath.Join(home, "mysqld"), slices.Concat(options, folders, args)...)
 		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+home) // MySQL 5.6 needs a library from its own folder.
 		return cmd
-	}}
-	s.startOnFreePort()
-	return s
+	})
 }

@@ -25,13 +25,9 @@ func start(t testing.TB, cmd *exec.Cmd) *process {
 	t.Helper()
 	p := &process{cmd: cmd, ended: make(chan struct{}), more: make(chan struct{})}
 	out, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatalf("testserver: %s: %v", cmd.Path, err)
-	}
+	must(t, err)
 	p.cmd.Stderr = p.cmd.Stdout
-	if err := p.cmd.Start(); err != nil {
-		t.Fatalf("testserver: %s: %v", cmd.Path, err)
-	}
+	must(t, p.cmd.Start())
 	go p.read(out)
 	return p
 }
@@ -49,8 +45,7 @@ func (p *process) read(out io.Reader) {
 
 // await waits until the server has logged text. It reports false if the server exits first or 30 seconds pass.
 func (p *process) await(text string) bool {
-	limit := time.NewTimer(30 * time.Second)
-	defer limit.Stop()
+	limit := time.After(30 * time.Second)
 	for ended := p.ended; ; {
 		p.mu.Lock()
 		logged, more := strings.Contains(p.log.String(), text), p.more
@@ -62,7 +57,7 @@ func (p *process) await(text string) bool {
 		case <-more:
 		case <-ended:
 			ended = nil // Check the complete log one last time.
-		case <-limit.C:
+		case <-limit:
 			return false
 		}
 	}
@@ -83,9 +78,7 @@ func (p *process) signal(t testing.TB, send func(*os.Process) error) {
 		t.Fatal("testserver: the server does not run")
 		return
 	}
-	if err := send(p.cmd.Process); err != nil {
-		t.Fatalf("testserver: signal: %v", err)
-	}
+	must(t, send(p.cmd.Process))
 }
 
 func (p *process) output() string {

@@ -116,9 +116,7 @@ func (p *Proxy) set(change func(*faults)) {
 func (p *Proxy) open() {
 	p.t.Helper()
 	l, err := net.Listen("tcp", p.addr)
-	if err != nil {
-		p.t.Fatalf("testserver: proxy: %v", err)
-	}
+	must(p.t, err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listen = l
@@ -242,10 +240,8 @@ func (p *Proxy) request() action {
 func (p *Proxy) reply() action {
 	act, delay := p.nextReplyFault()
 	if delay > 0 {
-		wait := time.NewTimer(delay)
-		defer wait.Stop()
 		select {
-		case <-wait.C:
+		case <-time.After(delay):
 		case <-p.done:
 			return disconnect
 		}

@@ -14,8 +14,8 @@ const MasterName = "records"
 // SentinelSet is a master with a replica, under three sentinels of which two
 // must agree that the master is gone.
 type SentinelSet struct {
-	Master, Replica *RedisServer // their roles at the start; a failover swaps them
-	Sentinels       []*RedisServer
+	Master, Replica *Server // their roles at the start; a failover swaps them
+	Sentinels       []*Server
 }
 
 // Sentinel starts a [SentinelSet], as [Redis] starts a server, and returns when the replica has synchronized.
@@ -23,12 +23,9 @@ type SentinelSet struct {
 // healthy master can be silent for seconds. args are options of the sentinels.
 func Sentinel(t testing.TB, args ...string) *SentinelSet {
 	t.Helper()
-	needRedis(t)
-	all := startAll(t, func() []*RedisServer { return newSentinelServers(t, args) })
+	all := startAll(t, func() []*Server { return newSentinelServers(t, args) })
 	set := &SentinelSet{Master: all[0], Replica: all[1], Sentinels: all[2:]}
-	if !set.Replica.proc.await(syncedLog) {
-		t.Fatalf("testserver: the replica did not follow its master:\n%s", set.Replica.proc.output())
-	}
+	set.Replica.wantLog(syncedLog)
 	return set
 }
 
@@ -44,31 +41,28 @@ func (s *SentinelSet) Watch() {
 // Addrs are the addresses of the sentinels.
 func (s *SentinelSet) Addrs() []string { return addrs(s.Sentinels) }
 
-func newSentinelServers(t testing.TB, args []string) []*RedisServer {
+func newSentinelServers(t testing.TB, args []string) []*Server {
 	t.Helper()
 	ports := []int{freePort(t), freePort(t), freePort(t), freePort(t), freePort(t)}
 	master, replica, sentinels := ports[0], ports[1], ports[2:]
-	all := []*RedisServer{
+	all := []*Server{
 		newConfiguredServer(t, master, readyLog, serverConfig(t.TempDir())),
 		newConfiguredServer(t, replica, readyLog, serverConfig(t.TempDir())+fmt.Sprintf("replicaof 127.0.0.1 %d\n", master)),
 	}
 	for i, port := range sentinels {
-		s := newConfiguredServer(t, port, "+monitor master "+MasterName, sentinelConfig(i, sentinels, master, replica))
-		s.args = append(append(s.args, "--sentinel"), args...)
-		all = append(all, s)
+		config, options := sentinelConfig(i, sentinels, master, replica), append([]string{"--sentinel"}, args...)
+		all = append(all, newConfiguredServer(t, port, "+monitor master "+MasterName, config, options...))
 	}
 	return all
 }
 
 // newConfiguredServer returns a server that reads its options from a configuration file. Sentinels need such
 // files, because they rewrite their own options and those of the servers that they watch.
-func newConfiguredServer(t testing.TB, port int, readyLog, text string) *RedisServer {
+func newConfiguredServer(t testing.TB, port int, readyLog, text string, args ...string) *Server {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "redis.conf")
-	if err := os.WriteFile(file, []byte("bind 127.0.0.1\n"+text), 0o600); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
-	return &RedisServer{t: t, port: port, args: []string{file}, readyLog: readyLog}
+	must(t, os.WriteFile(file, []byte("bind 127.0.0.1\n"+text), 0o600))
+	return newRedis(t, port, readyLog, append([]string{file}, args...))
 }
 
 func serverConfig(dir string) string {

@@ -10,7 +10,7 @@ import (
 
 // until asks again and again, on new connections, for an answer that takes an
 // election.
-func until(t *testing.T, s *testserver.RedisServer, command, want string) {
+func until(t *testing.T, s *testserver.Server, command, want string) {
 	t.Helper()
 	var got string
 	for began := time.Now(); time.Since(began) < 3*late; time.Sleep(10 * time.Millisecond) {

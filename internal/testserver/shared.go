@@ -2,6 +2,7 @@ package testserver
 
 import (
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -10,12 +11,42 @@ import (
 // DEDUP_TEST_STRICT=1 in CI to make the test fail instead.
 func Shared(t testing.TB, env string) string {
 	t.Helper()
-	if address := os.Getenv(env); address != "" {
-		return address
+	address := os.Getenv(env)
+	if address == "" {
+		noServer(t, "set "+env+" to host:port, or run scripts/test.sh, which starts the servers")
 	}
-	if os.Getenv("DEDUP_TEST_STRICT") == "1" {
-		t.Fatalf("NO SERVER: %s is not set and DEDUP_TEST_STRICT=1; scripts/test.sh starts the servers and sets it", env)
+	return address
+}
+
+// findProgram returns the path of a program, or skips or fails the test with the advice to install the package pkg.
+// It also looks in /usr/sbin, which is often not in PATH.
+func findProgram(t testing.TB, name, pkg string) string {
+	t.Helper()
+	skipIfDisabled(t)
+	for _, file := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(file); err == nil {
+			return path
+		}
 	}
-	t.Skipf("SKIPPED, NO SERVER: set %s to host:port, or run scripts/test.sh, which starts the servers", env)
+	noServer(t, name+" is not in PATH; install the package "+pkg+" or run scripts/test.sh")
 	return ""
+}
+
+// skipIfDisabled skips the test under go test -short or DEDUP_TEST_SERVERS=none.
+func skipIfDisabled(t testing.TB) {
+	t.Helper()
+	if os.Getenv("DEDUP_TEST_SERVERS") == "none" {
+		noServer(t, "DEDUP_TEST_SERVERS is none; unset it or run scripts/test.sh")
+	}
+	if testing.Short() {
+		t.Skip("SKIPPED, NO SERVER: go test -short starts no servers")
+	}
+}
+
+func noServer(t testing.TB, hint string) {
+	t.Helper()
+	if os.Getenv("DEDUP_TEST_STRICT") == "1" {
+		t.Fatalf("NO SERVER and DEDUP_TEST_STRICT=1: %s", hint)
+	}
+	t.Skipf("SKIPPED, NO SERVER: %s", hint)
 }

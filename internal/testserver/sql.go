@@ -2,9 +2,11 @@ package testserver
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,18 +14,26 @@ import (
 )
 
 // SQLServer is a private MariaDB or MySQL process with a database "dedup". The
-// user root needs no password. Its methods fail the test if they do not work; they are
-// not safe for concurrent use.
+// user root needs no password. Committed data survives Kill and Restart.
 type SQLServer struct {
-	t       testing.TB
-	client  string // path of the mariadb program
-	port    int
-	command func() *exec.Cmd // returns the command that starts the server, without the port option
-	proc    *process         // nil after Kill
+	*Server
+	client string // path of the mariadb program
 }
 
-// Addr is the server's host:port. It stays the same over Start.
-func (s *SQLServer) Addr() string { return loopback(s.port) }
+// startSQL starts an SQL server with a copy of the data folder. newCmd returns the server's command for the given
+// options, which come before the caller's own.
+func startSQL(t testing.TB, data fs.FS, newCmd func(options []string) *exec.Cmd) *SQLServer {
+	t.Helper()
+	client, dir := findProgram(t, "mariadb", "mariadb-client-core"), t.TempDir()
+	must(t, os.CopyFS(filepath.Join(dir, "data"), data))
+	options := sqlOptions(t, dir)
+	command := func(port string) *exec.Cmd {
+		return newCmd(slices.Concat([]string{"--no-defaults", "--port=" + port}, options))
+	}
+	return &SQLServer{client: client, Server: startAll(t, func() []*Server {
+		return []*Server{{t: t, port: freePort(t), command: command, readyLog: "ready for connections"}}
+	})[0]}
+}
 
 // DSN is the data source name of database db for go-sql-driver/mysql, with
 // params such as "parseTime=true".
@@ -51,63 +61,6 @@ func (s *SQLServer) Exec(sql string) string {
 	return strings.TrimSuffix(string(out), "\n")
 }
 
-// Kill ends the process at once, as kill -9 does, and returns when it is gone.
-// What was committed is there after Start.
-func (s *SQLServer) Kill() {
-	if s.proc != nil {
-		s.proc.kill()
-		s.proc = nil
-	}
-}
-
-// Start starts the server again after Kill, on the same port and with the same data. It returns when the
-// server accepts connections.
-func (s *SQLServer) Start() {
-	s.t.Helper()
-	if s.proc != nil {
-		s.t.Fatal("testserver: the server runs already")
-	}
-	if !s.launch() {
-		s.t.Fatalf("testserver: the server did not start again:\n%s", s.proc.output())
-	}
-}
-
-// Freeze stops the process from doing anything: connections stay open, new ones
-// are made by the operating system alone, and nothing is answered.
-func (s *SQLServer) Freeze() {
-	s.t.Helper()
-	s.proc.signal(s.t, Freeze)
-}
-
-// Thaw lets a frozen process go on; what was sent meanwhile is then answered.
-func (s *SQLServer) Thaw() {
-	s.t.Helper()
-	s.proc.signal(s.t, Thaw)
-}
-
-// startOnFreePort starts the server for the first time and kills it when the test ends. It tries another port
-// if the server does not start.
-func (s *SQLServer) startOnFreePort() {
-	s.t.Helper()
-	s.t.Cleanup(s.Kill)
-	for range 5 {
-		s.port = freePort(s.t)
-		if s.launch() {
-			return
-		}
-		s.proc.kill()
-	}
-	s.t.Fatalf("testserver: the server did not start:\n%s", s.proc.output())
-}
-
-func (s *SQLServer) launch() bool {
-	s.t.Helper()
-	cmd := s.command()
-	cmd.Args = append(cmd.Args, "--port="+strconv.Itoa(s.port))
-	s.proc = start(s.t, cmd)
-	return s.proc.await("ready for connections")
-}
-
 // redoLog keeps the InnoDB redo log small, because a new server writes the whole log once.
 const redoLog = "--innodb-log-file-size=8M"
 
@@ -117,9 +70,7 @@ const redoLog = "--innodb-log-file-size=8M"
 func sqlOptions(t testing.TB, dir string) []string {
 	t.Helper()
 	init := filepath.Join(dir, "init.sql")
-	if err := os.WriteFile(init, []byte("CREATE DATABASE IF NOT EXISTS dedup;\n"), 0o600); err != nil {
-		t.Fatalf("testserver: %v", err)
-	}
+	must(t, os.WriteFile(init, []byte("CREATE DATABASE IF NOT EXISTS dedup;\n"), 0o600))
 	return append(sqlUser(), "--datadir="+filepath.Join(dir, "data"), "--tmpdir="+dir, "--init-file="+init,
 		"--bind-address=127.0.0.1", "--socket=", "--skip-name-resolve", "--performance-schema=OFF",
 		"--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0")
@@ -131,18 +82,4 @@ func sqlUser() []string {
 		return nil
 	}
 	return []string{"--user=root"}
-}
-
-// findProgram returns the path of a MariaDB program, or skips or fails the test. It also looks in /usr/sbin,
-// which is often not in PATH.
-func findProgram(t testing.TB, name string) string {
-	t.Helper()
-	skipIfDisabled(t)
-	for _, file := range []string{name, "/usr/sbin/" + name} {
-		if path, err := exec.LookPath(file); err == nil {
-			return path
-		}
-	}
-	noServer(t, name+" is not in PATH; install mariadb-server-core and mariadb-client-core or run scripts/test.sh")
-	return ""
 }

@@ -54,7 +54,7 @@ func TestSQLServersKeepWhatWasCommitted(t *testing.T) {
 			c.Close()
 			t.Fatal("a killed server still accepts connections")
 		}
-		s.Start()
+		s.Restart()
 		if s.Addr() != addr {
 			t.Fatalf("address after a start: got %s, want %s", s.Addr(), addr)
 		}
@@ -66,11 +66,11 @@ func TestAFrozenSQLServerAnswersLater(t *testing.T) {
 	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
 		s := begin(t)
 		c := login(t, s.Addr())
-		s.Freeze()
+		s.Pause()
 		if _, err := query(c, soon, "CREATE TABLE t (a INT)"); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("a frozen server: got %v, want no answer", err)
 		}
-		s.Thaw()
+		s.Resume()
 		if reply, err := packet(c, late); err != nil || reply[0] != sqlOK {
 			t.Fatalf("a thawed server: got %q, %v, want the answer", reply, err)
 		}

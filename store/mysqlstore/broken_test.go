@@ -40,7 +40,7 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
 	k, token := newKey(), store.NewOwner()
 	claims(t, s, request(k, token), 1)
-	server.Freeze()
+	server.Pause()
 	const callers, patience = 30, 200 * time.Millisecond
 	var all sync.WaitGroup
 	for i := range callers {
@@ -62,7 +62,7 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 		})
 	}
 	all.Wait()
-	server.Thaw()
+	server.Resume()
 	if err := s.Wait(within(t, ample)); err != nil {
 		t.Errorf("wait: %v", err)
 	}
@@ -113,7 +113,7 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 			claimAndComplete(s, newKey()) // under load, too; whether it fails does not matter
 		}
 		server.Kill()
-		server.Start()
+		server.Restart()
 	}
 	close(stop)
 	all.Wait()

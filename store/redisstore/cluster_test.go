@@ -17,7 +17,7 @@ import (
 )
 
 // cluster starts two masters with half of the slots each.
-func cluster(t *testing.T) (*redis.ClusterClient, []*testserver.RedisServer) {
+func cluster(t *testing.T) (*redis.ClusterClient, []*testserver.Server) {
 	t.Helper()
 	c := testserver.Cluster(t, 2, 0, "--appendonly", "yes")
 	return connectCluster(t, c.Addrs()[0], nil), c.Masters

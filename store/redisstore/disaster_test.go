@@ -17,12 +17,12 @@ import (
 // failureScenario befalls one of the servers of a load.
 type failureScenario struct {
 	client redis.UniversalClient
-	had    func(slot int) bool     // whether that server had the slot; nil: it had all
-	before func()                  // at a third of the load; may be nil
-	strike func()                  // at half of it; then that server answers nothing more
-	heir   *testserver.RedisServer // has its records afterwards
-	crown  func()                  // has the heir replace that server; may be nil
-	after  func()                  // when the load has gone on; may be nil
+	had    func(slot int) bool // whether that server had the slot; nil: it had all
+	before func()              // at a third of the load; may be nil
+	strike func()              // at half of it; then that server answers nothing more
+	heir   *testserver.Server  // has its records afterwards
+	crown  func()              // has the heir replace that server; may be nil
+	after  func()              // when the load has gone on; may be nil
 }
 
 // damage is what a disaster did to a load of which every message was finished.
@@ -95,7 +95,7 @@ func (l *load) judge(t *testing.T, d failureScenario, left map[string]string, fo
 
 // recordsOf are the records that a server has, by name, once it gets no more
 // of them from one that is gone.
-func recordsOf(t *testing.T, s *testserver.RedisServer) map[string]string {
+func recordsOf(t *testing.T, s *testserver.Server) map[string]string {
 	t.Helper()
 	conn := connect(t, s.Addr(), func(o *redis.Options) { o.ReadTimeout = ample }).Conn() // it may be starting still
 	defer conn.Close()

@@ -182,7 +182,7 @@ func TestTLSFailsClosed(t *testing.T) {
 	good := testserver.Redis(t, ca.Issue(t, "127.0.0.1", tomorrow).RedisArgs(ca)...)
 	for _, c := range []struct {
 		name   string
-		server *testserver.RedisServer
+		server *testserver.Server
 		tls    *tls.Config
 		class  store.ErrorClass
 		text   string

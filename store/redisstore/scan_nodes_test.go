@@ -123,7 +123,7 @@ func survived(t *testing.T, s opened, keys []store.Key, exactly bool, strike fun
 }
 
 // replicated waits until n replicas have what was written.
-func replicated(t *testing.T, master *testserver.RedisServer, n int) {
+func replicated(t *testing.T, master *testserver.Server, n int) {
 	t.Helper()
 	conn := connect(t, master.Addr(), func(o *redis.Options) { o.ReadTimeout = ample }).Conn()
 	defer conn.Close()
