@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -39,15 +40,9 @@ type ManagerOptions struct {
 }
 
 func (o ManagerOptions) withDefaults() ManagerOptions {
-	if o.Rate == 0 {
-		o.Rate = bloom.DefaultRate
-	}
-	if o.Every == 0 {
-		o.Every = minEvery
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Rate = cmp.Or(o.Rate, bloom.DefaultRate)
+	o.Every = cmp.Or(o.Every, minEvery)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 

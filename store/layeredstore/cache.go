@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 const (
@@ -212,11 +213,7 @@ func (r *cache) write(all []doneKey) {
 
 // forget removes a key from the cache. It first waits until no process can still have a write of that key in flight.
 func (r *cache) forget(ctx context.Context, k store.Key) error {
-	late := time.NewTimer(r.writeDelay)
-	defer late.Stop()
-	select {
-	case <-late.C:
-	case <-ctx.Done():
+	if !sleep.For(ctx, r.writeDelay) {
 		return ctx.Err()
 	}
 	return r.inspector.Forget(ctx, cacheKey(k))

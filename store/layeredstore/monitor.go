@@ -40,13 +40,3 @@ func (s *Store) Heartbeat(ctx context.Context, h store.Heartbeat) ([]store.Heart
 	}
 	return replies, err
 }
-
-// PutMetadata saves the entries in the index.
-func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error {
-	return s.index.PutMetadata(ctx, entries)
-}
-
-// GetMetadata reads the entries from the index.
-func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
-	return s.index.GetMetadata(ctx, groups)
-}

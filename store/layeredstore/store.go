@@ -1,6 +1,7 @@
 package layeredstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ type Index interface {
 	store.Transactor
 }
 
+// index lets Store embed an Index without exporting the field.
+type index = Index
+
 // Options tune a [Store]. The zero value works.
 type Options struct {
 	// Retention is how long the cache remembers a done key, 1 s or more; 0 means 15 minutes. It is never more
@@ -36,10 +40,10 @@ type Options struct {
 // Store is a durable index with a cache of done keys in front. Make one with [New]. It is safe for concurrent use and
 // needs no closing. Before you close its layers, call [Store.Wait].
 //
-// [store.As] finds the index's other interfaces, such as [store.Sweeper], and its method Check. Check the cache
-// yourself.
+// A Store has every method of [Index]. Those that are not listed here go straight to the index. [store.As] finds the
+// index's other interfaces, such as [store.Sweeper], and its method Check. Check the cache yourself.
 type Store struct {
-	index       Index
+	index
 	cache       *cache
 	filter      interface{ Seen(store.Key) bool }
 	reads       sampler // decides whether Transact reads the index before it begins a transaction
@@ -78,9 +82,7 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 		errs = append(errs, errors.New("the cache shares its records with the Java original, which can give two keys"+
 			" the same name; make it with redisstore.New"))
 	}
-	if o.Retention == 0 {
-		o.Retention = settings.CacheRetention
-	}
+	o.Retention = cmp.Or(o.Retention, settings.CacheRetention)
 	if o.Retention < maxWriteDelay || o.Retention > store.MaxDuration {
 		errs = append(errs, fmt.Errorf("Options.Retention is %v, want %v to %v, or 0 for %v",
 			o.Retention, maxWriteDelay, store.MaxDuration, settings.CacheRetention))
@@ -166,27 +168,6 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 			s.cache.add(doneKey{t.Key, t.Owner, began, began.Add(t.Retention)})
 		}
 	}
-}
-
-// Renew restarts the lease of each claim at the index.
-func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) { s.index.Renew(ctx, renewals) }
-
-// FencingToken gets the token from the index.
-func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	return s.index.FencingToken(ctx, k, t)
-}
-
-// Get reads the record from the index.
-func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
-	return s.index.Get(ctx, k)
-}
-
-// LookUp asks the index.
-func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) { s.index.LookUp(ctx, queries) }
-
-// Scan lists the records of the index.
-func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
-	return s.index.Scan(ctx, q)
 }
 
 // Forget removes the record of k from both layers, so that the key can run again. It takes a second longer than the

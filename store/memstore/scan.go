@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // Scan lists records in the order in which they were added. Ask for large pages, because
@@ -83,7 +84,7 @@ func (p *page) add(r *record, now int64) {
 		return
 	}
 	v := r.view(now)
-	if p.query.Status != 0 && v.Status != p.query.Status || p.query.Overdue != 0 && -v.LeaseLeft < p.query.Overdue {
+	if !rule.Matches(&v, p.query) {
 		return
 	}
 	p.rows = append(p.rows, row{r.number, v})

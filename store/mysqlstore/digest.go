@@ -11,27 +11,28 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // Digests lists done keys by their digests, with one SELECT for each page. The query reads only an index.
 func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
-	at, err := s.parseCursor(q.After, 1)
+	at, err := sqlrows.ParseCursor(q.After, 1, s.layout.uniqueColumns)
 	if err := errors.Join(q.Validate(), err); err != nil {
 		return nil, "", fmt.Errorf("mysqlstore: digests: %w", err)
 	}
-	last := cursor{names: make([]string, s.layout.uniqueColumns)}
+	last := sqlrows.Cursor{Names: make([]string, s.layout.uniqueColumns)}
 	page, err := readFromPrimary(ctx, s, func(conn *sql.Conn) (page []store.Digest, err error) {
 		var names [4]sql.RawBytes // valid only until the next row is scanned
 		var lastNames [4][]byte
-		targets := scanTargets(names[:s.layout.uniqueColumns], &last.expires)
-		err = forEachRow(ctx, conn, s.digestsAfter(at, q), targets, func() {
+		targets := sqlrows.Targets(names[:s.layout.uniqueColumns], &last.Expires)
+		err = sqlrows.ForEach(ctx, conn, s.digestsAfter(at, q), targets, func() {
 			page = append(page, s.digestOf(names))
 			for i, name := range names {
 				lastNames[i] = append(lastNames[i][:0], name...)
 			}
 		})
-		for i := range last.names {
-			last.names[i] = string(lastNames[i])
+		for i := range last.Names {
+			last.Names[i] = string(lastNames[i])
 		}
 		return page, err
 	})
@@ -44,7 +45,7 @@ func (s *Store) Digests(ctx context.Context, q store.DigestQuery) ([]store.Diges
 	return page, last.String(), nil
 }
 
-func (s *Store) digestsAfter(at cursor, q store.DigestQuery) string {
+func (s *Store) digestsAfter(at sqlrows.Cursor, q store.DigestQuery) string {
 	fragments := s.statements.digests
 	return fragments[0] + strconv.FormatInt(q.MinExpiresIn.Milliseconds(), 10) + fragments[1] +
 		s.pageClause(at, []string{rule.Consumed}) + " LIMIT " + strconv.Itoa(q.Limit)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // Table is the quoted name of the table.
@@ -54,7 +55,7 @@ func NewGate() func(context.Context) (release func(), err error) {
 
 // DigestsQuery is the statement for a page of digests.
 func (s *Store) DigestsQuery(q store.DigestQuery) string {
-	at, err := s.parseCursor(q.After, 1)
+	at, err := sqlrows.ParseCursor(q.After, 1, s.layout.uniqueColumns)
 	if err != nil {
 		panic(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // tableInfo describes an existing table, as information_schema reports it.
@@ -86,7 +88,7 @@ func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where strin
 		&name, &c.kind, &c.length, &c.declared, &c.unsigned, &c.nullable, &c.hasDefault, &c.autoIncrement,
 		&c.charset, &c.chars,
 	}
-	return forEachRow(ctx, conn, query, targets, func() { l.columns[strings.ToLower(name)] = c })
+	return sqlrows.ForEach(ctx, conn, query, targets, func() { l.columns[strings.ToLower(name)] = c })
 }
 
 func (l *tableInfo) readIndexes(ctx context.Context, conn *sql.Conn, where string) error {
@@ -94,7 +96,7 @@ func (l *tableInfo) readIndexes(ctx context.Context, conn *sql.Conn, where strin
 		" FROM information_schema.STATISTICS" + where + " ORDER BY INDEX_NAME, SEQ_IN_INDEX"
 	var name, column string
 	var unique, partial bool
-	return forEachRow(ctx, conn, query, []any{&name, &unique, &partial, &column}, func() {
+	return sqlrows.ForEach(ctx, conn, query, []any{&name, &unique, &partial, &column}, func() {
 		i := l.indexes[name]
 		if i == nil {
 			i = &index{unique: unique}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // LookUp reports which keys are done, with one SELECT on the primary for every 128 keys. It locks nothing.
@@ -48,7 +49,7 @@ func (s *Store) doneKeys(ctx context.Context, conn *sql.Conn, calls []*call) (ma
 	left := make(map[store.Digest]time.Duration, len(calls))
 	var key [4]sql.RawBytes
 	var ms int64
-	err := forEachRow(ctx, conn, string(text), scanTargets(key[:s.layout.uniqueColumns], &ms),
+	err := sqlrows.ForEach(ctx, conn, string(text), sqlrows.Targets(key[:s.layout.uniqueColumns], &ms),
 		func() { left[s.idOf(key)] = positiveDuration(ms) })
 	if err != nil {
 		return nil, err

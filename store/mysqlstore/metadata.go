@@ -10,11 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
-)
-
-var (
-	_ store.Monitor = (*Store)(nil)
-	_ store.Monitor = (*Sharded)(nil)
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // maxMetadataRows keeps a statement below the 4 MB that MySQL 5.6 accepts.
@@ -67,7 +63,7 @@ func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metad
 		parts := names[len(names)-4:] // application, topic, tag, ID
 		var text string
 		var age int64
-		err = forEachRow(ctx, conn, query, scanTargets(names, &text, &age), func() {
+		err = sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &text, &age), func() {
 			group := byApplication[parts[0]]
 			items = append(items, store.Metadata{Group: group, Name: parts[3], Text: text, Age: duration(age)})
 		})

@@ -1,6 +1,7 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -35,9 +36,7 @@ const (
 var tablePattern = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 func (o Options) withDefaults(table string) Options {
-	if o.Table == "" {
-		o.Table = table
-	}
+	o.Table = cmp.Or(o.Table, table)
 	switch o.Retries {
 	case 0:
 		o.Retries = defaultRetries

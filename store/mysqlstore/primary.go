@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // beginOnPrimary starts a read-write transaction. A proxy that splits reads from writes sends the whole
@@ -49,7 +50,7 @@ var errReadOnly = &mysql.MySQLError{
 // checkWritable returns errReadOnly on a read-only server, even if the user is privileged to write there. It is a
 // separate query, because with binlog_format=STATEMENT a check inside a write would also run on the read-only
 // replicas, fail there and stop replication.
-func checkWritable(ctx context.Context, on querier) error {
+func checkWritable(ctx context.Context, on sqlrows.Querier) error {
 	var refuses bool
 	err := on.QueryRowContext(ctx, "SELECT @@read_only OR @@innodb_read_only").Scan(&refuses)
 	if err == nil && refuses {

@@ -11,12 +11,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // setResults fills in the results of the calls that one statement has executed. The statement encodes them in its
 // last insert ID and affected row count. If these are ambiguous, or a trigger or an AUTO_INCREMENT column has
 // overwritten the ID, setResults selects the rows instead.
-func (s *Store) setResults(ctx context.Context, from querier, result sql.Result, calls ...*call) error {
+func (s *Store) setResults(ctx context.Context, from sqlrows.Querier, result sql.Result, calls ...*call) error {
 	id, errID := result.LastInsertId()
 	rows, errRows := result.RowsAffected()
 	switch {
@@ -150,14 +151,14 @@ type row struct {
 }
 
 // readBack selects the rows that a statement has just tried to write, and derives each call's result from its row.
-func (s *Store) readBack(ctx context.Context, from querier, calls []*call) error {
+func (s *Store) readBack(ctx context.Context, from sqlrows.Querier, calls []*call) error {
 	byID := make(map[[sha256.Size]byte]row, len(calls))
 	var key [4]sql.RawBytes
 	var state, owner sql.RawBytes
 	var r row
-	targets := scanTargets(key[:s.layout.uniqueColumns],
+	targets := sqlrows.Targets(key[:s.layout.uniqueColumns],
 		&state, &owner, &r.attempts, &r.runs, &r.found, &r.decision, &r.fencingToken, &r.absent, &r.leaseLeft)
-	err := forEachRow(ctx, from, s.readBackText(calls), targets, func() {
+	err := sqlrows.ForEach(ctx, from, s.readBackText(calls), targets, func() {
 		r.state = string(state)
 		copy(r.owner[:], owner)
 		byID[s.idOf(key)] = r

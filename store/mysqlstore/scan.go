@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // Get reads the record of k.
@@ -34,10 +34,10 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 // Scan lists records. With Query.Status they are in the order of their expiry.
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	err := q.Validate()
-	var at cursor
+	var at sqlrows.Cursor
 	stages := s.layout.scanStatuses[q.Status]
 	if err == nil {
-		at, err = s.parseCursor(q.After, len(stages))
+		at, err = sqlrows.ParseCursor(q.After, len(stages), s.layout.uniqueColumns)
 	}
 	if err != nil {
 		return store.Page{}, fmt.Errorf("mysqlstore: scan: %w", err)
@@ -53,18 +53,18 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 			return store.Page{}, s.storeError("scan", err)
 		}
 		for _, e := range entries {
-			if !e.absent && e.matches(q) {
+			if !e.absent && (q.Application == "" || e.application == q.Application) && rule.Matches(&e.record, q) {
 				page.Records = append(page.Records, e.record)
 			}
 		}
 		left -= len(entries)
 		if left == 0 {
 			last := entries[len(entries)-1]
-			page.Next = cursor{at.stage, last.expires, last.names}.String()
-		} else if at.stage+1 >= len(stages) {
+			page.Next = sqlrows.Cursor{Stage: at.Stage, Expires: last.expires, Names: last.names}.String()
+		} else if at.Stage+1 >= len(stages) {
 			break
 		}
-		at = cursor{stage: at.stage + 1}
+		at = sqlrows.Cursor{Stage: at.Stage + 1}
 	}
 	return page, nil
 }
@@ -78,14 +78,6 @@ type entry struct {
 	record      store.Record
 }
 
-// matches reports whether the row passes the query's Application, Status and Overdue filters.
-func (e *entry) matches(q store.Query) bool {
-	if q.Application != "" && e.application != q.Application {
-		return false
-	}
-	return (q.Status == 0 || e.record.Status == q.Status) && (q.Overdue == 0 || -e.record.LeaseLeft >= q.Overdue)
-}
-
 // entries reads the rows that meet an SQL condition from the primary.
 func (s *Store) entries(ctx context.Context, where string) ([]entry, error) {
 	return readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, where) })
@@ -97,9 +89,9 @@ func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, where string) (
 	var owner []byte
 	var attempts, runs, lease, attemptRetention, retention, fencingToken, expires, leaseLeft, left int64
 	var absent bool
-	targets := scanTargets(names, &state, &owner, &attempts, &runs, &lease, &attemptRetention, &retention,
+	targets := sqlrows.Targets(names, &state, &owner, &attempts, &runs, &lease, &attemptRetention, &retention,
 		&fencingToken, &expires, &leaseLeft, &left, &absent)
-	err = forEachRow(ctx, conn, s.statements.scan[0]+where+s.statements.scan[1], targets, func() {
+	err = sqlrows.ForEach(ctx, conn, s.statements.scan[0]+where+s.statements.scan[1], targets, func() {
 		r := store.Record{
 			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fencingToken,
 		}
@@ -153,62 +145,19 @@ func duration(ms int64) time.Duration {
 	return time.Duration(max(-most, min(ms, most))) * time.Millisecond
 }
 
-// cursor is the position of a scan. A scan reads the rows of one status value after another, so the cursor holds the
-// index of the current value (stage) and the last row read.
-type cursor struct {
-	stage   int
-	expires int64
-	names   []string // the last row's unique key values; empty before the first row
-}
-
-// String encodes the cursor in the form that parseCursor reads.
-func (c cursor) String() string {
-	text := fmt.Sprintf("%d.%d", c.stage, c.expires)
-	for _, name := range c.names {
-		text += fmt.Sprintf(".%x", name)
-	}
-	return text
-}
-
-func (s *Store) parseCursor(text string, stages int) (cursor, error) {
-	if text == "" {
-		return cursor{}, nil
-	}
-	fields := strings.Split(text, ".")
-	invalid := fmt.Errorf("%w: Query.After is not a Page.Next of this query", store.ErrInvalid)
-	if len(fields) != 2+s.layout.uniqueColumns {
-		return cursor{}, invalid
-	}
-	var c cursor
-	var errStage, errExpires error
-	c.stage, errStage = strconv.Atoi(fields[0])
-	c.expires, errExpires = strconv.ParseInt(fields[1], 10, 64)
-	if errStage != nil || errExpires != nil || c.stage < 0 || c.stage >= max(stages, 1) {
-		return cursor{}, invalid
-	}
-	for _, field := range fields[2:] {
-		name, err := hex.DecodeString(field)
-		if err != nil {
-			return cursor{}, invalid
-		}
-		c.names = append(c.names, string(name))
-	}
-	return c, nil
-}
-
 // pageClause returns the SQL condition and the ORDER BY clause that select the rows after the cursor.
-func (s *Store) pageClause(at cursor, stages []string) string {
+func (s *Store) pageClause(at sqlrows.Cursor, stages []string) string {
 	key := strings.Join(s.layout.keyColumns[:s.layout.uniqueColumns], ", ")
 	if len(stages) == 0 {
-		if at.names == nil {
+		if at.Names == nil {
 			return "1 ORDER BY " + key
 		}
-		return s.keyGreater(at.names) + " ORDER BY " + key
+		return s.keyGreater(at.Names) + " ORDER BY " + key
 	}
-	where := "status = '" + stages[at.stage] + "'"
-	if at.names != nil {
-		e := strconv.FormatInt(at.expires, 10)
-		where += " AND expire_time >= " + e + " AND (expire_time > " + e + " OR " + s.keyGreater(at.names) + ")"
+	where := "status = '" + stages[at.Stage] + "'"
+	if at.Names != nil {
+		e := strconv.FormatInt(at.Expires, 10)
+		where += " AND expire_time >= " + e + " AND (expire_time > " + e + " OR " + s.keyGreater(at.Names) + ")"
 	}
 	return where + " ORDER BY expire_time, " + key
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // errLocked means that another connection holds the named lock for a migration or a sweep.
@@ -100,7 +101,7 @@ func (s *Store) findExpired(ctx context.Context, conn *sql.Conn, limit int) (fou
 	var at int64
 	for _, status := range s.layout.sweepConditions {
 		query := fragments[0] + status + fragments[1] + strconv.Itoa(limit) + fragments[2]
-		err := forEachRow(ctx, conn, query, scanTargets(names, &at), func() {
+		err := sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &at), func() {
 			c := &call{}
 			if s.compat() {
 				c.parts = store.Key{Application: names[0], Topic: names[1], Tag: names[2], ID: names[3]}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // Transact runs do in a transaction that also writes the record. Your tables must be
@@ -278,7 +279,7 @@ func (x *transaction) committed(ctx context.Context, lockingClause string) (bool
 
 // ownsRow reports whether the record exists with the owner ID of this transaction.
 // The suffix is appended to the WHERE clause of the query.
-func (x *transaction) ownsRow(ctx context.Context, from querier, suffix string) (bool, error) {
+func (x *transaction) ownsRow(ctx context.Context, from sqlrows.Querier, suffix string) (bool, error) {
 	text := x.store.appendOwned([]byte("SELECT 1 FROM "+x.store.table()+" WHERE "), []*call{&x.record})
 	err := from.QueryRowContext(ctx, string(text)+suffix).Scan(new(int))
 	if errors.Is(err, sql.ErrNoRows) {

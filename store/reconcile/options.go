@@ -81,9 +81,7 @@ func (o Options) withDefaults() Options {
 	o.Timeout = cmp.Or(o.Timeout, min(10*time.Second, o.Lease/3))
 	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
 	o.RetryAgain = cmp.Or(o.RetryAgain, 3)
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 

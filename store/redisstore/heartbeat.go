@@ -29,23 +29,17 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 		return nil, storeError("heartbeat", neterr.NotSent(err))
 	}
 	shards, err := s.shards(ctx)
-	replies, errs := make([]*store.HeartbeatReply, len(shards)), make([]error, len(shards))
+	replies, errs := make([][]store.HeartbeatReply, len(shards)), make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, part := range shards {
 		wg.Go(func() { replies[i], errs[i] = s.heartbeat(ctx, part, p) })
 	}
 	wg.Wait()
-	var answered []store.HeartbeatReply
-	for _, b := range replies {
-		if b != nil {
-			answered = append(answered, *b)
-		}
-	}
 	err = errors.Join(append(errs, err)...)
 	if err != nil {
 		s.reloadSlots(ctx)
 	}
-	return answered, err
+	return slices.Concat(replies...), err
 }
 
 // shard is a Redis master together with a hash tag that maps to one of its slots. Heartbeat replies identify a
@@ -83,7 +77,7 @@ func (s *Store) shards(ctx context.Context) ([]shard, error) {
 }
 
 // heartbeat sends the heartbeat to one shard, in one round trip.
-func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) (*store.HeartbeatReply, error) {
+func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	q := s.newHeartbeatCmds(ctx, at.tag, p)
 	pipe := at.client.Pipeline()
 	for _, cmd := range q.all() {
@@ -100,7 +94,7 @@ func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) (*st
 		s.closeIdleConns(at.tag, err)
 		return nil, storeError("heartbeat of "+at.server, err)
 	}
-	return b, nil
+	return []store.HeartbeatReply{*b}, nil
 }
 
 // heartbeatCmds holds the Redis commands of one heartbeat to one shard. INFO is sent twice, because Redis 6.2

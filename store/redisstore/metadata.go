@@ -11,8 +11,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var _ store.Monitor = (*Store)(nil)
-
 var putMetadataLua, getMetadataLua = lua("put_metadata"), lua("master") + lua("get_metadata")
 
 // PutMetadata saves the items in one round trip. The Redis user needs the right to HSET.

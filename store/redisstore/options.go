@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -47,12 +48,8 @@ func ClientOptions(address string) *redis.Options {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Prefix == "" {
-		o.Prefix = settings.RedisPrefix
-	}
-	if o.MinLease == 0 {
-		o.MinLease = 30 * time.Second
-	}
+	o.Prefix = cmp.Or(o.Prefix, settings.RedisPrefix)
+	o.MinLease = cmp.Or(o.MinLease, 30*time.Second)
 	return o
 }
 

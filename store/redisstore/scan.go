@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // Scan lists records in no particular order. Read "Scans" in the package comment first: a scan can be slow,
@@ -56,7 +57,7 @@ func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.P
 			if err != nil {
 				return store.Page{}, err
 			}
-			if matches(&r, q) {
+			if r.Status != 0 && rule.Matches(&r, q) {
 				r.Key, r.Hashed, _ = s.keyOf(c.name)
 				page.Records = append(page.Records, r)
 			}
@@ -111,11 +112,6 @@ func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) [
 	}
 	s.do(ctx, calls)
 	return calls
-}
-
-// matches reports whether the record passes the query's Status and Overdue filters.
-func matches(r *store.Record, q store.Query) bool {
-	return r.Status != 0 && (q.Status == 0 || q.Status == r.Status) && (q.Overdue == 0 || -r.LeaseLeft >= q.Overdue)
 }
 
 // kindsByStatus lists, for each status, the first bytes that a record's value can have. The zero byte stands

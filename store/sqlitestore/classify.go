@@ -59,12 +59,10 @@ func classify(err error) store.ErrorClass {
 // classifyCommit returns the error class for a failed commit. After an I/O error the outcome is unknown, because
 // SQLite may find the transaction complete in its log after a restart.
 func classifyCommit(err error) store.ErrorClass {
-	switch code := resultCode(err); code {
-	case codeIO, 0:
+	if code := resultCode(err); code == codeIO || code == 0 {
 		return store.MaybeApplied
-	default:
-		return classify(err)
 	}
+	return classify(err)
 }
 
 func storeError(op string, class store.ErrorClass, err error) error {

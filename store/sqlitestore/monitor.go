@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 var _ store.Monitor = (*Store)(nil)
@@ -39,33 +40,22 @@ func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error
 
 // GetMetadata reads the groups with one statement. It does not wait for writers.
 func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
-	entries, err := s.readMetadata(ctx, groups)
-	if err != nil {
-		return nil, storeError("get metadata", classify(err), err)
-	}
-	return entries, nil
-}
-
-func (s *Store) readMetadata(ctx context.Context, groups []string) (entries []store.Metadata, _ error) {
 	now := time.Now().UnixMilli()
 	args := []any{now}
 	for _, group := range groups {
 		args = append(args, []byte(group))
 	}
-	rows, err := s.db.QueryContext(ctx, `SELECT board, name, text, post_time FROM `+s.metadataTable()+
-		` WHERE +expire_time > ? AND board IN (NULL`+strings.Repeat(", ?", len(groups))+`)`, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var n store.Metadata
-		var posted int64
-		if err := rows.Scan(&n.Group, &n.Name, &n.Text, &posted); err != nil {
-			return nil, err
-		}
+	query := `SELECT board, name, text, post_time FROM ` + s.metadataTable() +
+		` WHERE +expire_time > ? AND board IN (NULL` + strings.Repeat(", ?", len(groups)) + `)`
+	var entries []store.Metadata
+	var n store.Metadata
+	var posted int64
+	err := sqlrows.ForEach(ctx, s.db, query, []any{&n.Group, &n.Name, &n.Text, &posted}, func() {
 		n.Age = time.Duration(max(now-posted, 0)) * time.Millisecond
 		entries = append(entries, n)
+	}, args...)
+	if err != nil {
+		return nil, storeError("get metadata", classify(err), err)
 	}
-	return entries, rows.Err()
+	return entries, nil
 }

@@ -13,6 +13,7 @@ import (
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // readers is how many connections Open allows besides the write connection.
@@ -148,9 +149,7 @@ func (s *Store) retryWhileBusy(ctx context.Context, do func() error) error {
 		if !isBusy(err) || time.Since(since) > s.options.BusyTimeout {
 			return err
 		}
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Millisecond) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

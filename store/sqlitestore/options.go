@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -27,15 +28,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Table == "" {
-		o.Table = settings.Table
-	}
-	if o.Synchronous == "" {
-		o.Synchronous = "FULL"
-	}
-	if o.BusyTimeout == 0 {
-		o.BusyTimeout = settings.SQLiteBusyTimeout
-	}
+	o.Table = cmp.Or(o.Table, settings.Table)
+	o.Synchronous = cmp.Or(o.Synchronous, "FULL")
+	o.BusyTimeout = cmp.Or(o.BusyTimeout, settings.SQLiteBusyTimeout)
 	return o
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // rowColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound.
@@ -14,14 +15,6 @@ const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms
 
 // values holds the scanned columns of a row. SQLite can return any type in any column.
 type values [9]any
-
-func (v *values) targets() []any {
-	targets := make([]any, len(v))
-	for i := range v {
-		targets[i] = &v[i]
-	}
-	return targets
-}
 
 // row converts the scanned columns to a record. If a value is of the wrong type or out of range, the record gets an
 // empty status, which means corrupt. A record without a valid expiry never expires.
@@ -59,7 +52,7 @@ var maxDuration = store.MaxDuration.Milliseconds()
 // readRow scans the result of a query for one record. If there is no row, exists is false and the record is zero.
 func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
 	var v values
-	err = row.Scan(v.targets()...)
+	err = row.Scan(sqlrows.Targets(v[:])...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return r, false, nil
 	}

@@ -1,11 +1,14 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	_ "embed"
 	"fmt"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 //go:embed schema.sql
@@ -50,21 +53,11 @@ var schemaObjects = map[string]string{"": "table", "_schema": "table", "_expiry"
 
 // objectTypes returns which of the store's tables and indexes exist, as a map from lower-case name to SQLite type.
 func objectTypes(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
-	rows, err := c.QueryContext(ctx, `SELECT lower(name), type FROM sqlite_schema
-		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_expiry'))`, table)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+	const query = `SELECT lower(name), type FROM sqlite_schema
+		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_expiry'))`
 	kinds := map[string]string{}
-	for rows.Next() {
-		var name, kind string
-		if err := rows.Scan(&name, &kind); err != nil {
-			return nil, err
-		}
-		kinds[name] = kind
-	}
-	return kinds, rows.Err()
+	var name, kind string
+	return kinds, sqlrows.ForEach(ctx, c, query, []any{&name, &kind}, func() { kinds[name] = kind }, table)
 }
 
 // checkVersion refuses a table whose layout was written by a newer version of this library.
@@ -87,11 +80,11 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	var wrong []string
 	for _, want := range columns {
 		if got := found[want.name]; got != want.kind {
-			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, orMissing(got), want.kind))
+			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, cmp.Or(got, "missing"), want.kind))
 		}
 	}
 	if key := found[primaryKey]; key != "key_hash" {
-		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want key_hash", orMissing(key)))
+		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want key_hash", cmp.Or(key, "missing")))
 	}
 	if len(wrong) > 0 {
 		return fmt.Errorf("table %q has the wrong columns: %s; %s", table, strings.Join(wrong, ", "), remedy(table))
@@ -104,31 +97,16 @@ const primaryKey = ""
 
 // columnsOf returns the type of each column by name, and under primaryKey the names of the primary key's columns.
 func columnsOf(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
-	rows, err := c.QueryContext(ctx, `SELECT name, type, pk FROM pragma_table_info(?) ORDER BY pk`, table)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+	const query = `SELECT name, type, pk FROM pragma_table_info(?) ORDER BY pk`
 	found := map[string]string{}
-	for rows.Next() {
-		var name, kind string
-		var place int
-		if err := rows.Scan(&name, &kind, &place); err != nil {
-			return nil, err
-		}
+	var name, kind string
+	var place int
+	return found, sqlrows.ForEach(ctx, c, query, []any{&name, &kind, &place}, func() {
 		found[name] = strings.ToUpper(kind)
 		if place > 0 {
 			found[primaryKey] = strings.TrimPrefix(found[primaryKey]+", "+name, ", ")
 		}
-	}
-	return found, rows.Err()
-}
-
-func orMissing(s string) string {
-	if s == "" {
-		return "missing"
-	}
-	return s
+	}, table)
 }
 
 func remedy(table string) string {

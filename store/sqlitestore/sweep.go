@@ -3,11 +3,11 @@ package sqlitestore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // sweepStep is how many rows Sweep removes in one transaction. It is small, so that claims can run in between.
@@ -57,21 +57,22 @@ type expiredRow struct {
 
 // sweep deletes up to limit expired rows of any status, the oldest first.
 func (w *writer) sweep(table string, now int64, limit int) (int, error) {
-	statuses, err := collect(w.conn, func(rows *sql.Rows) (status any, err error) {
-		return status, rows.Scan(&status)
-	}, withTable(statusesQuery, table))
+	ctx := context.Background()
+	var status any
+	var statuses []any
+	err := sqlrows.ForEach(ctx, w.conn, withTable(statusesQuery, table), []any{&status},
+		func() { statuses = append(statuses, status) })
 	if err != nil {
 		return 0, err
 	}
+	var row expiredRow
 	var all []expiredRow
 	for _, status := range statuses {
-		some, err := collect(w.conn, func(rows *sql.Rows) (e expiredRow, err error) {
-			return e, rows.Scan(&e.hash, &e.time)
-		}, withTable(expiredQuery, table), status, now, limit)
+		err := sqlrows.ForEach(ctx, w.conn, withTable(expiredQuery, table), []any{&row.hash, &row.time},
+			func() { all = append(all, row) }, status, now, limit)
 		if err != nil {
 			return 0, err
 		}
-		all = append(all, some...)
 	}
 	slices.SortFunc(all, func(a, b expiredRow) int { return cmp.Compare(a.time, b.time) })
 	all = all[:min(limit, len(all))]
@@ -81,21 +82,4 @@ func (w *writer) sweep(table string, now int64, limit int) (int, error) {
 		}
 	}
 	return len(all), nil
-}
-
-func collect[T any](c *sql.Conn, read func(*sql.Rows) (T, error), query string, args ...any) ([]T, error) {
-	rows, err := c.QueryContext(context.Background(), query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var all []T
-	for rows.Next() {
-		one, err := read(rows)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, one)
-	}
-	return all, rows.Err()
 }

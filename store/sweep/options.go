@@ -43,9 +43,7 @@ func (o Options) withDefaults() Options {
 	o.Every = cmp.Or(o.Every, settings.SweepEvery)
 	o.Share = cmp.Or(o.Share, settings.SweepShare)
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 

@@ -7,6 +7,7 @@
 package redisfilter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,15 +73,9 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 // New returns the filter of this name for so many keys: as many as the index has at a time. If there
 // are more, it grows. It does no I/O. The error lists all mistakes in the arguments.
 func New(client redis.UniversalClient, name string, index Index, keys uint64, o Options) (*Filter, error) {
-	if o.Rate == 0 {
-		o.Rate = bloom.DefaultRate
-	}
-	if o.MaxBytes == 0 {
-		o.MaxBytes = bloom.DefaultMaxBytes
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Rate = cmp.Or(o.Rate, bloom.DefaultRate)
+	o.MaxBytes = cmp.Or(o.MaxBytes, bloom.DefaultMaxBytes)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	var errs []error
 	if client == nil || index == nil {
 		errs = append(errs, errors.New("the client or the index is nil"))

@@ -52,3 +52,8 @@ func (r *Record) status(now int64) store.Status {
 	}
 	return store.StatusRetrying
 }
+
+// Matches reports whether a record passes the Status and Overdue filters of a query.
+func Matches(r *store.Record, q store.Query) bool {
+	return (q.Status == 0 || r.Status == q.Status) && (q.Overdue == 0 || -r.LeaseLeft >= q.Overdue)
+}
