@@ -23,13 +23,7 @@ const DefaultMaxReconsumeTimes = 16
 const defaultLastWait = 100 * time.Second
 
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
-func DefaultDelayLevels() []time.Duration {
-	const s, m, h = time.Second, time.Minute, time.Hour
-	return []time.Duration{
-		1 * s, 5 * s, 10 * s, 30 * s, 1 * m, 2 * m, 3 * m, 4 * m, 5 * m, 6 * m, 7 * m, 8 * m, 9 * m, 10 * m,
-		20 * m, 30 * m, 1 * h, 2 * h,
-	}
-}
+func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels() }
 
 // Topic says how the messages of one topic are treated.
 type Topic struct {

@@ -1,31 +1,30 @@
 package rmqtest
 
-import "fmt"
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+)
 
-type batchItem struct {
-	flag       int32
-	body       []byte
-	properties properties
-}
-
-// decodeBatch splits the body of a batch send into its messages, without copying their bodies.
-func decodeBatch(body []byte) ([]batchItem, error) {
-	var items []batchItem
-	r := reader{rest: body}
-	for len(r.rest) > 0 {
-		before := len(r.rest)
-		size := r.uint32()
-		r.bytes(4 + 4) // magic code and checksum, which producers leave empty
-		p := batchItem{flag: int32(r.uint32())}
-		p.body = r.bytes(int64(r.uint32()))
-		p.properties = properties(r.bytes(int64(r.uint16())))
-		if r.short {
-			return nil, errShort
+// decodeBatch splits a batch send into its messages. Each has its own flag, body and properties, and takes its other
+// fields from the batch. The bodies are not copied.
+func decodeBatch(batch message) (all []message, _ error) {
+	for rest := bytes.NewBuffer(batch.body); rest.Len() > 0; {
+		var header struct{ Size, Magic, Checksum, Flag, BodySize int32 } // producers leave Magic and Checksum empty
+		var propertiesSize uint16
+		m, before := batch, rest.Len()
+		errHeader := binary.Read(rest, binary.BigEndian, &header)
+		m.flag, m.body = header.Flag, rest.Next(max(int(header.BodySize), 0))
+		errSize := binary.Read(rest, binary.BigEndian, &propertiesSize)
+		m.properties = properties(rest.Next(int(propertiesSize)))
+		if errHeader != nil || errSize != nil || header.BodySize < 0 || len(m.properties) < int(propertiesSize) {
+			return nil, errors.New("rmqtest: message cut short")
 		}
-		if took := before - len(r.rest); int64(size) != int64(took) {
-			return nil, fmt.Errorf("rmqtest: a message of a batch has %d bytes and says %d", took, size)
+		if took := before - rest.Len(); took != int(header.Size) {
+			return nil, fmt.Errorf("rmqtest: a message of a batch has %d bytes and says %d", took, header.Size)
 		}
-		items = append(items, p)
+		all = append(all, m)
 	}
-	return items, nil
+	return all, nil
 }

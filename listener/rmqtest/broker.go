@@ -30,7 +30,7 @@ type Broker struct {
 	producers map[string]map[string]*conn // by group and client id
 	locks     map[lockedQueue]lock
 	halves    map[int64]*half // open transactions, by the log offset of each stored copy of the half message
-	delivered history
+	delivered []Delivery      // the latest ones, oldest first
 }
 
 // New starts a broker. Close it when it is no longer needed.
@@ -47,6 +47,7 @@ func New(o Options) (*Broker, error) {
 		o:         o,
 		listener:  l,
 		scheduler: newScheduler(),
+		faults:    faults{byTarget: map[faultTarget]fault{}},
 		done:      make(chan struct{}),
 		conns:     map[*conn]bool{},
 		random:    rand.New(rand.NewPCG(o.Seed, 0)),

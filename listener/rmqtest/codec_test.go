@@ -30,21 +30,6 @@ func TestClientReadsWhatTheBrokerEncodes(t *testing.T) {
 	}
 }
 
-func FuzzDecodeMessage(f *testing.F) {
-	f.Add(rmqtest.EncodeMessage(rmqtest.Wire{Topic: "orders", Body: []byte("b"), Properties: "KEYS\x01A\x02"}))
-	f.Add([]byte{0, 0, 0, 91})
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		again, err := rmqtest.Reencode(raw)
-		if err != nil {
-			return
-		}
-		// Ports have 16 bits in 32; what is above them is lost.
-		if twice, err := rmqtest.Reencode(again); err != nil || !bytes.Equal(twice, again) || len(again) != len(raw) {
-			t.Fatalf("got %x, %v, want %x", twice, err, again)
-		}
-	})
-}
-
 func FuzzDecodeBatch(f *testing.F) {
 	f.Add(producer.MarshalMessageBatch(message("orders", "A-1", "one"), message("orders", "A-2", "two")))
 	f.Add([]byte{0, 0, 0, 22})

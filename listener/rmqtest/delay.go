@@ -32,28 +32,28 @@ func (m *message) deliverAt() (time.Time, bool) {
 
 // putDelayed hides a message from consumers for the delay of its level. A level that is too high counts as the
 // highest.
-func (b *Broker) putDelayed(m *message) (*entry, error) {
+func (b *Broker) putDelayed(m *message) (*message, error) {
 	level := min(m.delayLevel(), len(b.o.DelayLevels))
 	m.properties = m.properties.with(propDelay, strconv.Itoa(level))
 	return b.putInSystemTopic(m, scheduleTopic, level-1, b.o.DelayLevels[level-1])
 }
 
 // putTimed hides a message from consumers until the time that its producer has set.
-func (b *Broker) putTimed(m *message, at time.Time) (*entry, error) {
+func (b *Broker) putTimed(m *message, at time.Time) (*message, error) {
 	m.properties = m.properties.with(propTimerOut, decimal(at.UnixMilli()))
 	return b.putInSystemTopic(m, timerTopic, 0, time.Until(at))
 }
 
 // putInSystemTopic stores a message in one of the broker's internal topics, and moves it to its real topic after a
 // delay.
-func (b *Broker) putInSystemTopic(m *message, systemTopic string, queue int, d time.Duration) (*entry, error) {
+func (b *Broker) putInSystemTopic(m *message, systemTopic string, queue int, d time.Duration) (*message, error) {
 	m.moveTo(systemTopic, queue)
 	if err := m.check(); err != nil {
 		return nil, err
 	}
 	b.log.ensure(systemTopic, max(len(b.o.DelayLevels), 1))
-	e := b.log.append(m)
-	b.scheduler.after(d, func() { b.deliver(e) })
+	e := b.log.append(*m)
+	b.scheduler.after(d, func() { b.deliver(*e) })
 	return e, nil
 }
 
@@ -71,12 +71,11 @@ func (m *message) moveBack() {
 }
 
 // deliver moves a delayed message that is now due to its real topic, unless that topic or queue was deleted.
-func (b *Broker) deliver(e *entry) {
+func (b *Broker) deliver(m message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m := e.message()
 	m.moveBack()
 	if t := b.log.topics[m.topic]; t != nil && int(m.queue) < len(t.queues) {
-		b.store(m)
+		b.store(&m)
 	}
 }

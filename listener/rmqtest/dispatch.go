@@ -66,8 +66,9 @@ func (b *Broker) handle(r *request) {
 		b.answer(r, refuse(remoting.NotSupported, "request type %d not supported", r.Code), nil)
 		return
 	}
-	if code, refused := b.faults.refuses(Request(r.Code)); refused {
-		b.answer(r, refuse(code, "refused by a fault of the test"), nil)
+	f, refused := b.faults.take(refuseRequest, r)
+	if refused {
+		b.answer(r, refuse(f.code, "refused by a fault of the test"), nil)
 		return
 	}
 	if reply := handler(b, r); reply != nil {
@@ -81,7 +82,7 @@ func (b *Broker) answer(r *request, reply *remoting.Command, sent func()) {
 	if r.Flag&remoting.IsOneWay != 0 {
 		return
 	}
-	drop, delay := b.faults.replies(Request(r.Code))
+	_, drop := b.faults.take(dropReply, r)
 	if drop {
 		return
 	}
@@ -93,23 +94,27 @@ func (b *Broker) answer(r *request, reply *remoting.Command, sent func()) {
 		}
 		r.conn.send(reply)
 	}
-	if delay == 0 {
+	f, _ := b.faults.take(delayReply, r)
+	if f.delay == 0 {
 		write()
 		return
 	}
 	b.work.Go(func() {
-		if b.sleep(r.conn, delay) {
+		if b.sleep(r.conn, f.delay, nil) {
 			write()
 		}
 	})
 }
 
-// sleep waits for a duration. It returns false if the connection ends or the broker closes first.
-func (b *Broker) sleep(c *conn, d time.Duration) bool {
+// sleep waits for a duration, or until the optional channel wake is closed. It returns false if the connection ends
+// or the broker closes first.
+func (b *Broker) sleep(c *conn, d time.Duration, wake <-chan struct{}) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
+		return true
+	case <-wake:
 		return true
 	case <-c.ended:
 	case <-b.done:

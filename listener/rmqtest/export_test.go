@@ -26,21 +26,12 @@ func EncodeMessage(w Wire) []byte {
 		sysFlag: w.SysFlag, reconsumed: w.Reconsumed, queueOffset: w.QueueOffset, logOffset: w.LogOffset,
 		born: w.Born, bornHost: host, stored: w.Store, storeHost: host,
 	}
-	return m.encode()
-}
-
-// Reencode decodes a stored message and encodes it again.
-func Reencode(raw []byte) ([]byte, error) {
-	m, err := decodeMessage(raw)
-	if err != nil {
-		return nil, err
-	}
-	return m.encode(), nil
+	return m.appendTo(nil)
 }
 
 // DecodeBatch returns the bodies and properties of a batch.
 func DecodeBatch(body []byte) (bodies [][]byte, props []string, err error) {
-	items, err := decodeBatch(body)
+	items, err := decodeBatch(message{body: body})
 	for _, p := range items {
 		bodies, props = append(bodies, p.body), append(props, string(p.properties))
 	}

@@ -12,51 +12,66 @@ import (
 // faults holds the failures that a test has asked the broker to simulate.
 type faults struct {
 	mu          sync.Mutex // guards everything below
-	dropping    map[Request]int
-	delaying    map[Request]*countedDelay
-	refusing    map[Request]*countedRefusal
+	byTarget    map[faultTarget]fault
 	duplication duplication
 }
 
-type countedDelay struct {
-	left  int
-	delay time.Duration
+// faultTarget names one way to disturb one kind of request.
+type faultTarget struct {
+	kind    faultKind
+	request Request
 }
 
-type countedRefusal struct{ left, code int }
+type faultKind int
 
-// take reports whether a simulated fault applies to this request, and counts down its remaining uses. A negative
-// count never runs out.
-func take(left *int) bool {
-	if *left > 0 {
-		*left--
-		return true
+const (
+	dropReply faultKind = iota
+	delayReply
+	refuseRequest
+)
+
+type fault struct {
+	left  int           // how many more requests are disturbed; negative for all
+	delay time.Duration // for delayReply
+	code  int           // for refuseRequest
+}
+
+func (f *faults) set(kind faultKind, r Request, to fault) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.byTarget[faultTarget{kind, r}] = to
+}
+
+// take returns the fault of this kind that applies to a request, if there is one, and counts that use of the fault.
+func (f *faults) take(kind faultKind, r *request) (_ fault, applies bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	target := faultTarget{kind, Request(r.Code)}
+	found := f.byTarget[target]
+	switch {
+	case found.left == 0:
+		return fault{}, false
+	case found.left > 0:
+		found.left--
+		f.byTarget[target] = found
 	}
-	return *left < 0
+	return found, true
 }
 
 // DropReplies makes the broker do the next n requests of a kind without answering them. The
 // client sees a timeout and may send the request again. n < 0 means all requests.
-func (b *Broker) DropReplies(r Request, n int) {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	put(&b.faults.dropping, r, n)
-}
+func (b *Broker) DropReplies(r Request, n int) { b.faults.set(dropReply, r, fault{left: n}) }
 
 // DelayReplies makes the broker do the next n requests of a kind at once but answer them
 // after d. n < 0 means all requests.
 func (b *Broker) DelayReplies(r Request, n int, d time.Duration) {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	put(&b.faults.delaying, r, &countedDelay{left: n, delay: d})
+	b.faults.set(delayReply, r, fault{left: n, delay: d})
 }
 
 // RefuseReplies makes the broker refuse the next n requests of a kind with an error code,
 // such as 1 for a system error. n < 0 means all requests.
 func (b *Broker) RefuseReplies(r Request, n, code int) {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	put(&b.faults.refusing, r, &countedRefusal{left: n, code: code})
+	b.faults.set(refuseRequest, r, fault{left: n, code: code})
 }
 
 // RefuseSendBack makes the broker refuse the next n messages that consumers send back. The
@@ -67,7 +82,7 @@ func (b *Broker) RefuseSendBack(n int) { b.RefuseReplies(SendBack, n, remoting.S
 func (b *Broker) ClearFaults() {
 	b.faults.mu.Lock()
 	defer b.faults.mu.Unlock()
-	b.faults.dropping, b.faults.delaying, b.faults.refusing = nil, nil, nil
+	clear(b.faults.byTarget)
 	b.faults.duplication = duplication{}
 }
 
@@ -80,34 +95,4 @@ func (b *Broker) CutConnections(instances ...string) {
 		_, instance, _ := strings.Cut(c.client, "@")
 		return len(instances) == 0 || slices.Contains(instances, instance)
 	})
-}
-
-func (f *faults) refuses(r Request) (code int, refused bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if x := f.refusing[r]; x != nil && take(&x.left) {
-		return x.code, true
-	}
-	return 0, false
-}
-
-func (f *faults) replies(r Request) (drop bool, delay time.Duration) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	left := f.dropping[r]
-	if take(&left) {
-		f.dropping[r] = left
-		return true, 0
-	}
-	if x := f.delaying[r]; x != nil && take(&x.left) {
-		return false, x.delay
-	}
-	return false, 0
-}
-
-func put[V any](m *map[Request]V, r Request, v V) {
-	if *m == nil {
-		*m = map[Request]V{}
-	}
-	(*m)[r] = v
 }

@@ -1,6 +1,7 @@
 package rmqtest
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -30,45 +31,18 @@ func (d Delivery) Instance() string {
 
 const deliveriesKept = 1 << 16
 
-// history is a ring buffer of the latest deliveries. When it is full, next is the index of the oldest.
-type history struct {
-	ring []Delivery
-	next int
-}
-
-func (h *history) add(d Delivery) {
-	if len(h.ring) < deliveriesKept {
-		h.ring = append(h.ring, d)
-		return
-	}
-	h.ring[h.next] = d
-	h.next = (h.next + 1) % deliveriesKept
-}
-
-// each calls a function for every remembered delivery, oldest first.
-func (h *history) each(yield func(Delivery)) {
-	for i := range h.ring {
-		yield(h.ring[(h.next+i)%len(h.ring)])
-	}
-}
-
-func (b *Broker) recordDeliveries(p *pull, found []*entry) {
+func (b *Broker) recordDeliveries(p *pull, found []*message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, e := range found {
-		d := Delivery{
-			Group: p.group, Client: p.conn.client, Topic: e.queue.topic, Queue: int(e.queue.id), QueueOffset: e.queueOffset,
-			MsgID: e.unique, OffsetMsgID: b.log.id(e), Keys: e.keys, OriginalTopic: e.origin,
-			ReconsumeTimes: int(e.reconsumed), At: time.Now(),
-		}
-		if d.MsgID == "" {
-			d.MsgID = d.OffsetMsgID
-		}
-		if d.OriginalTopic == "" {
-			d.OriginalTopic = d.Topic
-		}
-		b.delivered.add(d)
+	for _, m := range found {
+		b.delivered = append(b.delivered, Delivery{
+			Group: p.group, Client: p.conn.client, Topic: m.topic, Queue: int(m.queue), QueueOffset: m.queueOffset,
+			MsgID: cmp.Or(m.properties.get(propUniqueKey), m.offsetID()), OffsetMsgID: m.offsetID(),
+			Keys: m.properties.get(propKeys), OriginalTopic: cmp.Or(m.properties.get(propRetryTopic), m.topic),
+			ReconsumeTimes: int(m.reconsumed), At: time.Now(),
+		})
 	}
+	b.delivered = b.delivered[max(len(b.delivered)-deliveriesKept, 0):]
 }
 
 // Deliveries returns, in order, the deliveries of messages with key in their KEYS to all
@@ -88,11 +62,11 @@ func (b *Broker) DeliveriesTo(group string) []Delivery {
 func (b *Broker) deliveriesIf(wanted func(Delivery) bool) (found []Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.delivered.each(func(d Delivery) {
+	for _, d := range b.delivered {
 		if wanted(d) {
 			found = append(found, d)
 		}
-	})
+	}
 	return found
 }
 
@@ -143,7 +117,7 @@ func (b *Broker) Messages(topic string) []*primitive.MessageExt {
 	}
 	var all []*primitive.MessageExt
 	for _, q := range t.queues {
-		all = append(all, primitive.DecodeMessage(concat(q.entries))...)
+		all = append(all, primitive.DecodeMessage(encodeAll(q.entries))...)
 	}
 	return all
 }

@@ -2,14 +2,13 @@ package rmqtest
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"net/netip"
-	"strings"
+	"slices"
 )
 
-// message is a decoded message as the broker sees it.
+// message is a message as the broker sees it.
 type message struct {
 	topic      string
 	queue      int32
@@ -59,10 +58,9 @@ func (m *message) check() error {
 
 func (m *message) size() int { return fixedSize + len(m.body) + len(m.topic) + len(m.properties) }
 
-// encode returns the form in which messages are stored and sent. The hosts must
-// be IPv4 addresses.
-func (m *message) encode() []byte {
-	out, be := make([]byte, 0, m.size()), binary.BigEndian
+// appendTo appends the message in the form in which brokers send it. The hosts must be IPv4 addresses.
+func (m *message) appendTo(out []byte) []byte {
+	out, be := slices.Grow(out, m.size()), binary.BigEndian
 	out = be.AppendUint32(out, uint32(m.size()))
 	out = be.AppendUint32(out, magicCode)
 	out = be.AppendUint32(out, crc32.ChecksumIEEE(m.body)&0x7FFFFFFF)
@@ -89,37 +87,15 @@ func appendHost(out []byte, host netip.AddrPort) []byte {
 	return binary.BigEndian.AppendUint32(append(out, ip[:]...), uint32(host.Port()))
 }
 
-var errShort = errors.New("rmqtest: message cut short")
-
-// decodeMessage decodes exactly one stored message. Trailing bytes are an error.
-func decodeMessage(raw []byte) (*message, error) {
-	r := reader{rest: raw}
-	size, magic, crc := r.uint32(), r.uint32(), r.uint32()
-	m := &message{queue: int32(r.uint32()), flag: int32(r.uint32())}
-	m.queueOffset, m.logOffset = int64(r.uint64()), int64(r.uint64())
-	m.sysFlag, m.born = int32(r.uint32()), int64(r.uint64())
-	m.bornHost = r.host()
-	m.stored = int64(r.uint64())
-	m.storeHost = r.host()
-	m.reconsumed, m.prepared = int32(r.uint32()), int64(r.uint64())
-	m.body = r.bytes(int64(r.uint32()))
-	m.topic = string(r.bytes(int64(r.uint8())))
-	m.properties = properties(r.bytes(int64(r.uint16())))
-	switch {
-	case r.short:
-		return nil, errShort
-	case int64(size) != int64(len(raw)) || len(r.rest) > 0:
-		return nil, fmt.Errorf("rmqtest: a message of %d bytes, %d over, says %d", len(raw), len(r.rest), size)
-	case magic != magicCode || m.sysFlag&(bornHostV6|storeHostV6) != 0:
-		return nil, fmt.Errorf("rmqtest: a message with magic code %#x and flags %#x", magic, m.sysFlag)
-	case crc != crc32.ChecksumIEEE(m.body)&0x7FFFFFFF:
-		return nil, fmt.Errorf("rmqtest: the body does not match its checksum %#x", crc)
+// encodeAll returns messages in the form of a pull response.
+func encodeAll(messages []*message) (out []byte) {
+	for _, m := range messages {
+		out = m.appendTo(out)
 	}
-	return m, nil
+	return out
 }
 
-// offsetID builds an OffsetMsgId from the broker's address and the message's offset in the commit log.
-func offsetID(host netip.AddrPort, logOffset int64) string {
-	id := binary.BigEndian.AppendUint64(appendHost(nil, host), uint64(logOffset))
-	return strings.ToUpper(fmt.Sprintf("%x", id))
+// offsetID returns the OffsetMsgId of a stored message: the broker's address and the offset in the commit log.
+func (m *message) offsetID() string {
+	return fmt.Sprintf("%X%016X", appendHost(nil, m.storeHost), m.logOffset)
 }

@@ -1,10 +1,13 @@
 package rmqtest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // Options are the settings of a broker. The zero value works.
@@ -36,33 +39,17 @@ type Options struct {
 
 const maxQueues = 1024
 
-// rocketmqLevels are the default retry delays of a real broker (messageDelayLevel).
-var rocketmqLevels = []time.Duration{
-	time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second,
-	time.Minute, 2 * time.Minute, 3 * time.Minute, 4 * time.Minute, 5 * time.Minute, 6 * time.Minute,
-	7 * time.Minute, 8 * time.Minute, 9 * time.Minute, 10 * time.Minute, 20 * time.Minute, 30 * time.Minute,
-	time.Hour, 2 * time.Hour,
-}
-
 func (o Options) withDefaults() Options {
 	o.DelayLevels = slices.Clone(o.DelayLevels)
 	if len(o.DelayLevels) == 0 {
-		for _, d := range rocketmqLevels {
+		for _, d := range settings.RocketMQDelayLevels() {
 			o.DelayLevels = append(o.DelayLevels, d/1000)
 		}
 	}
-	if o.Queues == 0 {
-		o.Queues = 4
-	}
-	if o.CheckAfter == 0 {
-		o.CheckAfter = 200 * time.Millisecond
-	}
-	if o.LockExpiry == 0 {
-		o.LockExpiry = time.Minute
-	}
-	if o.MaxBytes == 0 {
-		o.MaxBytes = 256 << 20
-	}
+	o.Queues = cmp.Or(o.Queues, 4)
+	o.CheckAfter = cmp.Or(o.CheckAfter, 200*time.Millisecond)
+	o.LockExpiry = cmp.Or(o.LockExpiry, time.Minute)
+	o.MaxBytes = cmp.Or(o.MaxBytes, 256<<20)
 	return o
 }
 

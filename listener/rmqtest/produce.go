@@ -27,9 +27,7 @@ func (b *Broker) Produce(topic string, messages ...*primitive.Message) error {
 			topic: topic, flag: p.Flag, body: p.Body, properties: properties(p.MarshallProperties()).and(serverProperties),
 			born: time.Now().UnixMilli(), bornHost: b.log.host,
 		}
-		if m.properties.get(propUniqueKey) == "" {
-			m.properties = m.properties.with(propUniqueKey, primitive.CreateUniqID())
-		}
+		m.properties = m.properties.withDefault(propUniqueKey, primitive.CreateUniqID())
 		if err := b.produce(t, m, p); err != nil {
 			return fmt.Errorf("rmqtest: produce message %d to %s: %w", i, topic, err)
 		}

@@ -1,6 +1,9 @@
 package rmqtest
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // properties are a message's properties in wire format: name, byte 1, value, byte 2, and so on. A later property
 // replaces an earlier one with the same name.
@@ -37,37 +40,28 @@ const (
 )
 
 // get returns the value of a property, or "" if it is not set.
-func (p properties) get(name string) string {
-	start, end := p.find(name)
-	if start < 0 {
-		return ""
+func (p properties) get(name string) (value string) {
+	for pair := range strings.SplitSeq(string(p), valueEnd) {
+		if n, v, ok := strings.Cut(pair, nameEnd); ok && n == name {
+			value = v
+		}
 	}
-	return string(p[start+len(name)+1 : end])
-}
-
-// find returns the byte range of the last property with this name, from its name to the end of its value, or -1 if
-// there is none.
-func (p properties) find(name string) (start, end int) {
-	for from := string(p); ; from = from[:start] {
-		start = strings.LastIndex(from, name+nameEnd)
-		if start < 0 {
-			return -1, -1
-		}
-		if start > 0 && p[start-1] != valueEnd[0] {
-			continue // the match is inside a longer name or a value
-		}
-		end = start + len(name) + 1
-		if n := strings.Index(string(p[end:]), valueEnd); n >= 0 {
-			return start, end + n
-		}
-		return start, len(p)
-	}
+	return value
 }
 
 // with returns a copy of the properties in which one property is set.
 func (p properties) with(name, value string) properties {
-	p = p.without(name)
-	return p.and(properties(name + nameEnd + value + valueEnd))
+	pairs := strings.SplitAfter(string(p), valueEnd)
+	others := slices.DeleteFunc(pairs, func(pair string) bool { return strings.HasPrefix(pair, name+nameEnd) })
+	return properties(strings.Join(others, "")).and(properties(name + nameEnd + value + valueEnd))
+}
+
+// withDefault returns a copy of the properties in which one property is set, unless it has a value already.
+func (p properties) withDefault(name, value string) properties {
+	if p.get(name) != "" {
+		return p
+	}
+	return p.with(name, value)
 }
 
 // and concatenates two lists of properties. If both have a name, the second list wins.
@@ -76,14 +70,4 @@ func (p properties) and(more properties) properties {
 		p += valueEnd
 	}
 	return p + more
-}
-
-func (p properties) without(name string) properties {
-	for {
-		start, end := p.find(name)
-		if start < 0 {
-			return p
-		}
-		p = p[:start] + p[min(end+1, len(p)):]
-	}
 }

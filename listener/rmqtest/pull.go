@@ -1,9 +1,11 @@
 package rmqtest
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // The bits of a pull's sysFlag.
@@ -25,7 +27,7 @@ type pull struct {
 	queue       *queue
 	offset      int64
 	maxMessages int64
-	accepted    tagFilter
+	tags        []string // the subscribed tags; nil for all messages
 }
 
 // onPull serves a long poll: it responds at once if the queue has messages, and otherwise when one arrives or the
@@ -81,7 +83,9 @@ func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
 	if !ok {
 		return nil, refuse(remoting.SubscriptionNotExist, "the consumer's subscription not exist")
 	}
-	p.accepted = newTagFilter(expression)
+	if expression != "*" {
+		p.tags = rmq.SplitTags(expression)
+	}
 	if flags&pullCommits != 0 {
 		b.offsets[groupQueue{p.group, topic, p.queue.id}] = commit
 	}
@@ -90,14 +94,7 @@ func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
 
 // longPoll waits for the next message or the client's timeout, and then answers the pull.
 func (b *Broker) longPoll(p *pull, arrived <-chan struct{}, timeout time.Duration) {
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
-	select {
-	case <-arrived:
-	case <-timer.C:
-	case <-p.conn.ended:
-		return
-	case <-b.done:
+	if !b.sleep(p.conn, timeout, arrived) {
 		return
 	}
 	b.mu.Lock()
@@ -106,12 +103,12 @@ func (b *Broker) longPoll(p *pull, arrived <-chan struct{}, timeout time.Duratio
 	b.answerPull(p, reply, found)
 }
 
-func (b *Broker) answerPull(p *pull, reply *remoting.Command, found []*entry) {
+func (b *Broker) answerPull(p *pull, reply *remoting.Command, found []*message) {
 	b.answer(p.request, reply, func() { b.recordDeliveries(p, found) })
 }
 
 // read builds the response to a pull from the messages that are in the queue now.
-func (b *Broker) read(p *pull) (*remoting.Command, []*entry) {
+func (b *Broker) read(p *pull) (*remoting.Command, []*message) {
 	q, next := p.queue, p.offset
 	answer := func(code int) *remoting.Command {
 		reply := refuse(code, "")
@@ -137,22 +134,22 @@ func (b *Broker) read(p *pull) (*remoting.Command, []*entry) {
 		return answer(remoting.PullRetryImmediately), nil
 	}
 	reply := answer(remoting.Success)
-	reply.Body = concat(found)
+	reply.Body = encodeAll(found)
 	return reply, found
 }
 
 // choose returns the messages for one pull response, and how many messages it has examined, including those that the
 // tag filter skips.
-func (p *pull) choose(entries []*entry) (found []*entry, passed int) {
+func (p *pull) choose(entries []*message) (found []*message, passed int) {
 	size, most := 0, int(min(max(p.maxMessages, 1), maxPulled))
 	for _, e := range entries {
-		if len(found) == most || len(found) > 0 && size+len(e.raw) > maxPulledBytes {
+		if len(found) == most || len(found) > 0 && size+e.size() > maxPulledBytes {
 			break
 		}
 		passed++
-		if p.accepted.has(e.tag) {
+		if p.tags == nil || slices.Contains(p.tags, e.properties.get(propTags)) {
 			found = append(found, e)
-			size += len(e.raw)
+			size += e.size()
 		}
 	}
 	return found, passed

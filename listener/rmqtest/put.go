@@ -3,7 +3,7 @@ package rmqtest
 import "strings"
 
 // put accepts a new message. Delayed messages and half messages stay hidden from consumers for now.
-func (b *Broker) put(m *message) (*entry, error) {
+func (b *Broker) put(m *message) (*message, error) {
 	if err := m.check(); err != nil {
 		return nil, err
 	}
@@ -22,14 +22,14 @@ func (b *Broker) put(m *message) (*entry, error) {
 func (m *message) committed() bool { return m.sysFlag&transactionAny == commitType }
 
 // store makes a message visible to consumers, and adds a duplicate if a test has asked for duplicates.
-func (b *Broker) store(m *message) *entry {
-	e := b.log.append(m)
+func (b *Broker) store(m *message) *message {
+	e := b.log.append(*m)
 	if !strings.HasPrefix(m.topic, deadPrefix) && b.faults.duplicates() {
 		duplicate := *m
 		if m.properties.get(propShardingKey) == "" {
 			duplicate.queue = (m.queue + 1) % int32(max(b.log.topics[m.topic].write, 1))
 		}
-		b.log.append(&duplicate)
+		b.log.append(duplicate)
 	}
 	return e
 }

@@ -7,15 +7,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// queueData is the part of a route response that gives the number of a topic's queues on one broker.
-type queueData struct {
-	Broker     string `json:"brokerName"`
-	Read       int    `json:"readQueueNums"`
-	Write      int    `json:"writeQueueNums"`
-	Permission int    `json:"perm"`
-	SysFlag    int    `json:"topicSysFlag"`
-}
-
 func (b *Broker) brokerData() remoting.Broker {
 	return remoting.Broker{
 		Name: brokerName, Cluster: clusterName, Addresses: map[string]string{"0": b.NameServer()},
@@ -29,15 +20,15 @@ func (b *Broker) onRoute(r *request) *remoting.Command {
 		return refuse(remoting.TopicNotExist, "No topic route info in name server for the topic: %s", r.text("topic"))
 	}
 	return asJSON(map[string]any{
-		"brokerDatas": []remoting.Broker{b.brokerData()}, "queueDatas": []queueData{queues},
+		"brokerDatas": []remoting.Broker{b.brokerData()}, "queueDatas": []remoting.Queues{queues},
 		"filterServerTable": struct{}{},
 	})
 }
 
-func (b *Broker) queuesOf(name string) (queueData, bool) {
-	q := queueData{Broker: brokerName, Permission: readAndWrite}
+func (b *Broker) queuesOf(name string) (remoting.Queues, bool) {
+	q := remoting.Queues{Broker: brokerName, Perm: readAndWrite}
 	if name == defaultTopic {
-		q.Read, q.Write, q.Permission = b.o.Queues, b.o.Queues, readAndWrite|1 // 1: new topics may inherit this route
+		q.Read, q.Write, q.Perm = b.o.Queues, b.o.Queues, readAndWrite|1 // 1: new topics may inherit this route
 		return q, true
 	}
 	b.mu.Lock()
@@ -47,7 +38,7 @@ func (b *Broker) queuesOf(name string) (queueData, bool) {
 		t = b.log.ensure(name, 1)
 	}
 	if t == nil {
-		return queueData{}, false
+		return remoting.Queues{}, false
 	}
 	q.Read, q.Write = t.read, t.write
 	return q, true

@@ -1,6 +1,7 @@
 package rmqtest
 
 import (
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -10,7 +11,7 @@ import (
 // scheduler calls functions at given times, one after the other. Unlike separate timers, it keeps functions that are
 // due at the same time in the order in which they were added, so delayed messages stay in order.
 type scheduler struct {
-	changed chan struct{} // wakes the run loop after a task was added; capacity 1
+	timer *time.Timer // fires when the first task is due; reset only while mu is held
 
 	mu    sync.Mutex // guards tasks
 	tasks []task     // sorted by time
@@ -21,52 +22,40 @@ type task struct {
 	do func()
 }
 
-func newScheduler() *scheduler { return &scheduler{changed: make(chan struct{}, 1)} }
+func newScheduler() *scheduler { return &scheduler{timer: time.NewTimer(math.MaxInt64)} }
 
 // after schedules a function to run after a delay. The function must not block for long.
 func (s *scheduler) after(delay time.Duration, do func()) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	at := time.Now().Add(delay)
 	i := sort.Search(len(s.tasks), func(i int) bool { return s.tasks[i].at.After(at) })
 	s.tasks = slices.Insert(s.tasks, i, task{at, do})
-	s.mu.Unlock()
-	select {
-	case s.changed <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	s.timer.Reset(time.Until(s.tasks[0].at))
 }
 
 // run executes the scheduled functions until the done channel is closed.
 func (s *scheduler) run(done <-chan struct{}) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	defer s.timer.Stop()
 	for {
 		select {
 		case <-done:
 			return
-		case <-s.changed:
-		case <-timer.C:
+		case <-s.timer.C:
+			s.takeFirst().do()
 		}
-		do, wait := s.next()
-		for ; do != nil; do, wait = s.next() {
-			do()
-		}
-		timer.Reset(wait)
 	}
 }
 
-// next removes and returns the first function that is due. If none is due, it returns the time until one will be.
-func (s *scheduler) next() (do func(), wait time.Duration) {
+// takeFirst removes and returns the first task, and sets the timer for the next one.
+func (s *scheduler) takeFirst() task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.tasks) == 0 {
-		return nil, time.Hour
-	}
 	first := s.tasks[0]
-	if wait := time.Until(first.at); wait > 0 {
-		return nil, wait
-	}
 	s.tasks[0] = task{} // lets the garbage collector free the function
 	s.tasks = s.tasks[1:]
-	return first.do, 0
+	if len(s.tasks) > 0 {
+		s.timer.Reset(time.Until(s.tasks[0].at))
+	}
+	return first
 }

@@ -64,10 +64,7 @@ func (b *Broker) onSend(r *request) *remoting.Command {
 }
 
 func (b *Broker) sendSingle(m *message, maxReconsumed int64) *remoting.Command {
-	m.properties = m.properties.and(serverProperties)
-	if m.properties.get(propUniqueKey) == "" {
-		m.properties = m.properties.with(propUniqueKey, primitive.CreateUniqID())
-	}
+	m.properties = m.properties.and(serverProperties).withDefault(propUniqueKey, primitive.CreateUniqID())
 	asked := m.queue
 	if group, ok := strings.CutPrefix(m.topic, retryPrefix); ok {
 		b.deadLetterIfExhausted(m, group, maxReconsumed)
@@ -76,7 +73,7 @@ func (b *Broker) sendSingle(m *message, maxReconsumed int64) *remoting.Command {
 	if err != nil {
 		return refuse(remoting.MessageIllegal, "the message is illegal: %v", err)
 	}
-	return sent(e.queueOffset, asked, b.log.id(e), e.unique)
+	return sent(e.queueOffset, asked, e.offsetID(), e.properties.get(propUniqueKey))
 }
 
 // deadLetterIfExhausted handles a message that a client sends directly to its retry topic. It redirects the message
@@ -90,7 +87,7 @@ func (b *Broker) deadLetterIfExhausted(m *message, group string, maxReconsumed i
 }
 
 func (b *Broker) sendBatch(m *message) *remoting.Command {
-	items, err := decodeBatch(m.body)
+	batch, err := decodeBatch(*m)
 	if err == nil && strings.HasPrefix(m.topic, retryPrefix) {
 		err = errors.New("a batch to a retry topic")
 	}
@@ -100,20 +97,16 @@ func (b *Broker) sendBatch(m *message) *remoting.Command {
 	// The Java client sets one UNIQ_KEY on the whole batch. As in the real broker, every message of the batch
 	// inherits it.
 	shared := m.properties.and(serverProperties)
-	batch := make([]*message, len(items))
-	for i, p := range items {
-		single := *m
-		single.flag, single.body, single.properties = p.flag, p.body, p.properties.and(shared)
-		if err := single.check(); err != nil {
+	for i := range batch {
+		batch[i].properties = batch[i].properties.and(shared)
+		if err := batch[i].check(); err != nil {
 			return refuse(remoting.MessageIllegal, "the message is illegal: %v", err)
 		}
-		batch[i] = &single
 	}
-	ids := make([]string, len(batch))
-	first := b.store(batch[0])
-	ids[0] = b.log.id(first)
-	for i, single := range batch[1:] {
-		ids[i+1] = b.log.id(b.store(single))
+	first := b.store(&batch[0])
+	ids := []string{first.offsetID()}
+	for _, single := range batch[1:] {
+		ids = append(ids, b.store(&single).offsetID())
 	}
 	return sent(first.queueOffset, m.queue, strings.Join(ids, ","), m.properties.get(propUniqueKey))
 }

@@ -21,13 +21,8 @@ func (b *Broker) onSendBack(r *request) *remoting.Command {
 	if e == nil {
 		return refuse(remoting.SystemError, "look message by offset failed, %d", offset)
 	}
-	m := e.message()
-	if m.properties.get(propRetryTopic) == "" {
-		m.properties = m.properties.with(propRetryTopic, m.topic)
-	}
-	if m.properties.get(propOriginID) == "" {
-		m.properties = m.properties.with(propOriginID, b.log.id(e))
-	}
+	m := *e
+	m.properties = m.properties.withDefault(propRetryTopic, m.topic).withDefault(propOriginID, m.offsetID())
 	if int64(m.reconsumed) >= maxReconsumed || level < 0 {
 		m.topic, m.queue = b.log.ensure(deadPrefix+group, 1).name, 0
 		level = 0
@@ -40,7 +35,7 @@ func (b *Broker) onSendBack(r *request) *remoting.Command {
 	m.properties = m.properties.with(propDelay, decimal(level)).with(propWait, "false")
 	m.prepared = 0
 	m.reconsumed++
-	if _, err := b.put(m); err != nil {
+	if _, err := b.put(&m); err != nil {
 		return refuse(remoting.SystemError, "%v", err)
 	}
 	return succeed(nil, nil)

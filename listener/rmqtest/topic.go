@@ -81,7 +81,7 @@ func (l *messageLog) setTopic(name string, read, write int) *topic {
 	}
 	t.read, t.write = read, write
 	for len(t.queues) < max(read, write) {
-		t.queues = append(t.queues, &queue{topic: name, id: int32(len(t.queues))})
+		t.queues = append(t.queues, &queue{id: int32(len(t.queues))})
 	}
 	return t
 }
@@ -101,19 +101,16 @@ func (l *messageLog) remove(name string) {
 		return
 	}
 	delete(l.topics, name)
-	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool {
-		gone := e.queue.topic == name
+	l.entries = slices.DeleteFunc(l.entries, func(e *message) bool {
+		gone := e.topic == name
 		if gone {
-			l.bytes -= int64(len(e.raw))
+			l.bytes -= int64(e.size())
 		}
 		return gone
 	})
 	for _, q := range t.queues {
 		q.entries = nil
-		if q.arrived != nil {
-			close(q.arrived)
-			q.arrived = nil
-		}
+		q.wake()
 	}
 }
 

@@ -9,15 +9,15 @@ import (
 
 // half is a transactional message that is neither committed nor rolled back yet.
 type half struct {
-	copies   []*entry // the message as sent, and one more copy for each check-back
-	producer string   // the producer group
+	copies   []*message // the message as sent, and one more copy for each check-back
+	producer string     // the producer group
 }
 
 // maxChecks is how often the broker asks producers about an open transaction before it drops the message.
 const maxChecks = 15
 
 // putHalf hides a transactional message from consumers until its transaction ends.
-func (b *Broker) putHalf(m *message) (*entry, error) {
+func (b *Broker) putHalf(m *message) (*message, error) {
 	if id := m.properties.get(propUniqueKey); id != "" {
 		m.properties = m.properties.with(propTransaction, id)
 	}
@@ -28,20 +28,20 @@ func (b *Broker) putHalf(m *message) (*entry, error) {
 	}
 	b.log.ensure(halfTopic, 1)
 	h := &half{producer: m.properties.get(propProducer)}
-	e := b.appendHalf(h, m)
+	e := b.appendHalf(h, *m)
 	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
 	return e, nil
 }
 
-func (b *Broker) appendHalf(h *half, m *message) *entry {
+func (b *Broker) appendHalf(h *half, m message) *message {
 	e := b.log.append(m)
 	h.copies = append(h.copies, e)
 	b.halves[e.logOffset] = h
 	return e
 }
 
-func (h *half) copy(logOffset int64) *entry {
-	i := slices.IndexFunc(h.copies, func(e *entry) bool { return e.logOffset == logOffset })
+func (h *half) copy(logOffset int64) *message {
+	i := slices.IndexFunc(h.copies, func(e *message) bool { return e.logOffset == logOffset })
 	return h.copies[i]
 }
 
@@ -75,11 +75,11 @@ func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 	if outcome != commitType {
 		return succeed(nil, nil)
 	}
-	m := h.copy(offset).message()
+	m := *h.copy(offset)
 	m.moveBack()
 	m.sysFlag |= commitType
 	m.prepared = offset
-	if _, err := b.put(m); err != nil {
+	if _, err := b.put(&m); err != nil {
 		return refuse(remoting.MessageIllegal, "%v", err)
 	}
 	return succeed(nil, nil)
@@ -102,22 +102,23 @@ func (b *Broker) askProducer(h *half) {
 	if len(clients) == 0 {
 		return // this attempt does not count: producers register only a second after their start
 	}
-	m := h.copies[0].message()
+	m := *h.copies[0]
 	m.properties = m.properties.with(propChecks, decimal(int64(asked)))
-	checkRequest := b.checkRequest(b.appendHalf(h, m))
+	request := checkRequest(*b.appendHalf(h, m))
 	ids := slices.Sorted(maps.Keys(clients))
 	producer := clients[ids[asked%len(ids)]]
-	b.work.Go(func() { producer.send(checkRequest) })
+	b.work.Go(func() { producer.send(request) })
 }
 
-func (b *Broker) checkRequest(e *entry) *remoting.Command {
-	m := e.message()
+// checkRequest returns the request that asks a producer about a stored half message.
+func checkRequest(m message) *remoting.Command {
 	m.moveBack()
+	id := m.properties.get(propUniqueKey)
 	return &remoting.Command{
-		Code: checkTransaction, Language: "GO", Version: version, Flag: remoting.IsOneWay, Body: m.encode(),
+		Code: checkTransaction, Language: "GO", Version: version, Flag: remoting.IsOneWay, Body: m.appendTo(nil),
 		ExtFields: map[string]string{
-			"commitLogOffset": decimal(e.logOffset), "tranStateTableOffset": decimal(e.queueOffset),
-			"msgId": e.unique, "transactionId": e.unique, "offsetMsgId": b.log.id(e), "bname": brokerName,
+			"commitLogOffset": decimal(m.logOffset), "tranStateTableOffset": decimal(m.queueOffset),
+			"msgId": id, "transactionId": id, "offsetMsgId": m.offsetID(), "bname": brokerName,
 		},
 	}
 }
