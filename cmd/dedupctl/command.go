@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -83,11 +84,6 @@ func messageEnv(claim dedup.Running, m message) []string {
 
 // inheritedEnv returns the environment without the DEDUP_ variables, some of which are secrets.
 func inheritedEnv(env []string) []string {
-	kept := make([]string, 0, len(env))
-	for _, v := range env {
-		if !strings.HasPrefix(v, "DEDUP_") {
-			kept = append(kept, v)
-		}
-	}
-	return kept[:len(kept):len(kept)] // no spare capacity, so concurrent appends each get a copy
+	kept := slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, "DEDUP_") })
+	return slices.Clip(kept) // no spare capacity, so concurrent appends each get a copy
 }

@@ -60,22 +60,15 @@ func demoStore(ctx context.Context, where string) (store.Store, func() error, er
 		return records, func() error { return nil }, err
 	}
 	if file, ok := strings.CutPrefix(where, "sqlite:"); ok && file != "" {
-		return demoSQLite(ctx, file)
+		// The busy timeout must fit the demo's short lease.
+		records, err := sqlitestore.Open(ctx, file, sqlitestore.Options{Table: "dedup_demo", BusyTimeout: demo.Lease / 4})
+		return records, func() error { return records.Close() }, err
 	}
 	if o, err := redis.ParseURL(where); err == nil {
 		return demoRedis(ctx, o)
 	}
 	// Do not repeat the flag's value: it may contain a password.
 	return nil, nil, usageError("demo: --store wants " + demoStores)
-}
-
-// demoSQLite opens a SQLite store with a busy timeout that fits the demo's short lease.
-func demoSQLite(ctx context.Context, file string) (store.Store, func() error, error) {
-	records, err := sqlitestore.Open(ctx, file, sqlitestore.Options{Table: "dedup_demo", BusyTimeout: demo.Lease / 4})
-	if err != nil {
-		return nil, nil, err
-	}
-	return records, records.Close, nil
 }
 
 // demoRedis opens a Redis store with timeouts that fit the demo's short lease.

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,7 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -76,75 +72,21 @@ func (op *operator) openKafka(records store.Store) error {
 	return nil
 }
 
-// sendKafka sends the test messages of "dedupctl produce" to Kafka.
-func (t *tool) sendKafka(ctx context.Context, c config.Config, fl produceFlags) error {
-	if fl.tag != "" {
-		return usageError("produce: Kafka has no tags: leave --tag out")
-	}
+// kafkaSender connects to Kafka for "dedupctl produce".
+func kafkaSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
 	p, err := kafkaClient(c)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	defer p.Close()
 	if err := p.Ping(ctx); err != nil {
-		return fmt.Errorf("kafka.brokers: none answers: %w", err)
+		p.Close()
+		return nil, nil, fmt.Errorf("kafka.brokers: none answers: %w", err)
 	}
-	first, err := fl.record(c, fl.keyOf(1))
-	if err != nil {
-		return err
-	}
-	_, err = kafkaKey(c, first)
-	t.warnOfMissingKey(c, fl.topic, err)
-	return t.sendAll(fl, func(key string) error {
-		r, err := fl.record(c, key)
-		if err != nil {
-			return err
-		}
-		err = p.ProduceSync(ctx, r).FirstErr()
+	return func(m testMessage) error {
+		err := p.ProduceSync(ctx, m.forKafka()).FirstErr()
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return errors.New("the topic does not exist; create it first, for example with kafka-topics.sh --create")
 		}
 		return err
-	})
-}
-
-// record builds a Kafka test record. The business key becomes the record's key, and also the header NAME if the
-// topic is configured with "key: property:NAME".
-func (fl produceFlags) record(c config.Config, key string) (*kgo.Record, error) {
-	body, err := fl.bodyFor(key)
-	r := &kgo.Record{Topic: fl.topic, Key: []byte(key), Value: body}
-	if name, ok := strings.CutPrefix(keyExpression(c, fl.topic), "property:"); ok {
-		r.Headers = headers(map[string]string{name: key})
-	}
-	return r, err
-}
-
-func headers(properties map[string]string) (all []kgo.RecordHeader) {
-	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		all = append(all, kgo.RecordHeader{Key: name, Value: []byte(properties[name])})
-	}
-	return all
-}
-
-// kafkaKey returns the key that the configured consumers would compute for a Kafka record, or an error that says why
-// the record has no business key.
-func kafkaKey(c config.Config, r *kgo.Record) (store.Key, error) {
-	expr := keyExpression(c, r.Topic)
-	if !isBusinessKey(expr) {
-		return store.Key{}, errNoKey(r.Topic)
-	}
-	find, err := key.Parse(expr, nil)
-	if err != nil {
-		return store.Key{}, err
-	}
-	id, err := find(&key.Message{
-		Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: kafkalistener.Record{Record: r},
-	})
-	if err != nil {
-		return store.Key{}, errKeyFailed(r.Topic, expr, err)
-	}
-	if id == "" {
-		return store.Key{}, errKeyMissing(r.Topic, expr)
-	}
-	return store.Key{Application: c.Application, Topic: r.Topic, ID: id}, nil
+	}, func() error { p.Close(); return nil }, nil
 }

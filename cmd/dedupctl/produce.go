@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -87,94 +86,82 @@ func (t *tool) read(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// send sends the test messages to RocketMQ or Kafka.
-func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err error) {
-	if text := unknownTopicWarning(c, fl.topic); text != "" {
-		t.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
-	}
-	if c.UsesKafka() {
-		return t.sendKafka(ctx, c, fl)
-	}
+// sender sends one test message to a broker.
+type sender func(testMessage) error
+
+// rocketMQSender connects to RocketMQ for "dedupctl produce".
+func rocketMQSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
 	if err := open.NameServers(ctx, c); err != nil {
-		return err
+		return nil, nil, err
 	}
 	p, err := open.Producer(c)
 	if err == nil {
 		err = p.Start()
 	}
 	if err != nil {
-		return fmt.Errorf("producer: %w", err)
+		return nil, nil, fmt.Errorf("producer: %w", err)
 	}
-	defer func() { err = errors.Join(err, p.Shutdown()) }()
-	first, err := fl.message(c, fl.keyOf(1))
+	return func(m testMessage) error {
+		_, err := p.SendSync(ctx, m.forRocketMQ(c))
+		return err
+	}, p.Shutdown, nil
+}
+
+// send sends the test messages and their duplicates. It prints how many were sent, also after an error.
+func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err error) {
+	if text := unknownTopicWarning(c, fl.topic); text != "" {
+		t.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
+	}
+	connect := rocketMQSender
+	if c.UsesKafka() {
+		if fl.tag != "" {
+			return usageError("produce: Kafka has no tags: leave --tag out")
+		}
+		connect = kafkaSender
+	}
+	send, stop, err := connect(ctx, c)
 	if err != nil {
 		return err
 	}
-	_, err = keyOf(c, fl.topic, first)
-	t.warnOfMissingKey(c, fl.topic, err)
-	return t.sendAll(fl, func(key string) error {
-		m, err := fl.message(c, key)
-		if err == nil {
-			_, err = p.SendSync(ctx, m)
-		}
-		return err
-	})
-}
-
-// sendAll sends the test messages and their duplicates through one, and prints the counts, even after an error.
-func (t *tool) sendAll(fl produceFlags, one func(key string) error) (err error) {
+	defer func() { err = errors.Join(err, stop()) }()
+	if _, err := fl.message(c, 1).key(c); err != nil && isBusinessKey(keyExpression(c, fl.topic)) {
+		t.log.Warn("dedupctl: " + err.Error() + "; see --body")
+	}
 	distinct, resent := 0, 0
 	defer func() { fmt.Fprintf(t.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
-	send := func(i int, sent *int) bool {
-		if err = one(fl.keyOf(i)); err != nil {
-			err = fmt.Errorf("send %s to %s: %w", fl.keyOf(i), fl.topic, err)
-			return false
+	for distinct < max(fl.count, 1) || resent < distinct*fl.resend/100 {
+		number, sent := distinct+1, &distinct
+		if resent < distinct*fl.resend/100 { // a duplicate of the last message is due
+			number, sent = distinct, &resent
+		}
+		m := fl.message(c, number)
+		if err := send(m); err != nil {
+			return fmt.Errorf("send %s to %s: %w", m.keys, fl.topic, err)
 		}
 		*sent++
-		return true
-	}
-	for i := 1; i <= max(fl.count, 1); i++ {
-		again := i*fl.resend/100 > (i-1)*fl.resend/100 // spreads the duplicates evenly, without randomness
-		if !send(i, &distinct) || again && !send(i, &resent) {
-			return err
-		}
 	}
 	return nil
 }
 
-func (fl produceFlags) keyOf(i int) string {
-	if fl.count == 0 {
-		return fl.key
-	}
-	return fmt.Sprintf("%s-%d", fl.key, i)
-}
-
-// message builds a RocketMQ test message. The business key goes into KEYS, and also into the property NAME if the
-// topic is configured with "key: property:NAME".
-func (fl produceFlags) message(c config.Config, key string) (*primitive.Message, error) {
-	body, err := fl.bodyFor(key)
-	if err != nil {
-		return nil, err
-	}
-	m := open.Message(c, fl.topic, body)
-	m.WithKeys([]string{key})
-	if fl.tag != "" {
-		m.WithTag(fl.tag)
+// message builds the test message with the given number, from 1. The business key goes into KEYS or the key of the
+// Kafka record, and also into the property NAME if the topic is configured with "key: property:NAME".
+func (fl produceFlags) message(c config.Config, number int) testMessage {
+	m := testMessage{topic: fl.topic, tag: fl.tag, keys: fl.key}
+	if fl.count > 0 {
+		m.keys = fmt.Sprintf("%s-%d", fl.key, number)
 	}
 	if name, ok := strings.CutPrefix(keyExpression(c, fl.topic), "property:"); ok {
-		m.WithProperty(name, key)
+		m.properties = map[string]string{name: m.keys}
 	}
-	return m, nil
-}
-
-func (fl produceFlags) bodyFor(key string) ([]byte, error) {
 	switch {
 	case fl.file != "":
-		return fl.content, nil
+		m.body = fl.content
 	case fl.body != "":
-		return []byte(strings.ReplaceAll(fl.body, placeholder, key)), nil
+		m.body = []byte(strings.ReplaceAll(fl.body, placeholder, m.keys))
+	default:
+		m.body, _ = json.Marshal(map[string]string{"key": m.keys}) // strings always encode
 	}
-	return json.Marshal(map[string]string{"key": key})
+	return m
 }
 
 // keyExpression returns where a topic's business key is configured to be, such as "json:order.no", or "" if unset.
@@ -195,13 +182,6 @@ func unknownTopicWarning(c config.Config, topic string) string {
 	}
 	return fmt.Sprintf("topic %s is not in the configuration: its consumers take %s only",
 		topic, strings.Join(names, ", "))
-}
-
-// warnOfMissingKey logs err, the reason why a test message has no business key, if its topic needs one.
-func (t *tool) warnOfMissingKey(c config.Config, topic string, err error) {
-	if err != nil && isBusinessKey(keyExpression(c, topic)) {
-		t.log.Warn("dedupctl: " + err.Error() + "; see --body")
-	}
 }
 
 func topicNames(c config.Config) (names []string) {

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// testMessage is a message that "produce" sends or that "config test-key" examines, for either broker.
+type testMessage struct {
+	topic, tag string
+	keys       string            // KEYS, or the key of a Kafka record
+	properties map[string]string // in Kafka, the headers
+	body       []byte
+}
+
+func (m testMessage) forRocketMQ(c config.Config) *primitive.Message {
+	out := open.Message(c, m.topic, m.body)
+	for name, value := range m.properties {
+		out.WithProperty(name, value)
+	}
+	return out.WithKeys([]string{m.keys}).WithTag(m.tag) // the client does not set an empty value
+}
+
+func (m testMessage) forKafka() *kgo.Record {
+	r := &kgo.Record{Topic: m.topic, Key: []byte(m.keys), Value: m.body}
+	for _, name := range slices.Sorted(maps.Keys(m.properties)) {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(m.properties[name])})
+	}
+	return r
+}
+
+// key returns the key that the configured consumers would compute for the message, or an error that says why the
+// message has no business key.
+func (m testMessage) key(c config.Config) (store.Key, error) {
+	expr := keyExpression(c, m.topic)
+	if !isBusinessKey(expr) {
+		return store.Key{}, fmt.Errorf("no business key: a message that the producer sends again runs again: "+
+			"give topic %s a key in the configuration, such as key: json:order.no", m.topic)
+	}
+	find := m.rocketMQKey
+	if c.UsesKafka() {
+		find = m.kafkaKey
+	}
+	k, found, err := find(c)
+	switch {
+	case err != nil && (c.UsesKafka() || errors.Is(err, listener.ErrKey)):
+		err = fmt.Errorf("no business key: correct the key of topic %s, %s, or the message: %w", m.topic, expr, err)
+	case err == nil && !found:
+		err = fmt.Errorf("no business key: %s finds nothing in the message: correct the key of topic %s, or the message",
+			expr, m.topic)
+	}
+	return k, err
+}
+
+func (m testMessage) rocketMQKey(c config.Config) (_ store.Key, found bool, _ error) {
+	sent, arrived := m.forRocketMQ(c), &primitive.MessageExt{MsgId: "(not sent)", OffsetMsgId: "(not sent)"}
+	arrived.Topic, arrived.Body = sent.Topic, sent.Body
+	arrived.WithProperties(sent.GetProperties())
+	d, err := open.Delivery(c, arrived)
+	return d.Key, !d.Fallback, err
+}
+
+func (m testMessage) kafkaKey(c config.Config) (_ store.Key, found bool, _ error) {
+	find, err := key.Parse(keyExpression(c, m.topic), nil)
+	if err != nil {
+		return store.Key{}, false, err
+	}
+	id, err := find(&key.Message{
+		Topic: m.topic, Keys: m.keys, WholeKeys: true, Body: m.body, Source: kafkalistener.Record{Record: m.forKafka()},
+	})
+	return store.Key{Application: c.Application, Topic: m.topic, ID: id}, id != "", err
+}
+
+// isBusinessKey reports whether a topic's "key" setting selects a business key rather than the message ID.
+func isBusinessKey(expression string) bool {
+	return expression != "" && expression != "default" && expression != "message_id"
+}
