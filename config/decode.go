@@ -1,10 +1,8 @@
 package config
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"regexp"
 	"slices"
@@ -49,6 +47,7 @@ func decode(tree map[string]any, c *Config, r *report) error {
 		d.WeaklyTypedInput = false
 		d.DecodeHook = mapstructure.DecodeHookFuncValue(convert)
 	})
+	c.fillDerived(v, topics)
 	return reportMismatches(err, r)
 }
 
@@ -169,46 +168,23 @@ func toDuration(raw any) (any, error) {
 }
 
 func toInt(raw any) (any, error) {
-	switch n := raw.(type) {
-	case int:
+	_, isFloat := raw.(float64) // 3.0 would be printed as 3
+	if n, err := strconv.Atoi(fmt.Sprint(raw)); err == nil && !isFloat {
 		return n, nil
-	case int64:
-		if n == int64(int(n)) {
-			return int(n), nil
-		}
-	case uint64:
-		if n <= math.MaxInt {
-			return int(n), nil
-		}
-	case json.Number:
-		if i, err := strconv.Atoi(n.String()); err == nil {
-			return i, nil
-		}
-	case string:
-		if i, err := strconv.Atoi(n); err == nil {
-			return i, nil
-		}
 	}
 	return nil, &mismatch{shown(raw), "want a whole number"}
 }
 
 func toFloat(raw any) (any, error) {
-	if _, isBool := raw.(bool); !isBool {
-		if n, err := strconv.ParseFloat(fmt.Sprint(raw), 64); err == nil {
-			return n, nil
-		}
+	if n, err := strconv.ParseFloat(fmt.Sprint(raw), 64); err == nil {
+		return n, nil
 	}
 	return nil, &mismatch{shown(raw), "want a number such as 0.1"}
 }
 
 func toBool(raw any) (any, error) {
-	switch b := raw.(type) {
-	case bool:
-		return b, nil
-	case string:
-		if b == "true" || b == "false" {
-			return b == "true", nil
-		}
+	if text := fmt.Sprint(raw); text == "true" || text == "false" {
+		return text == "true", nil
 	}
 	return nil, &mismatch{shown(raw), "want true or false"}
 }

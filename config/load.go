@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/viper"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
@@ -77,7 +79,6 @@ func readConfig(file string, part func(tree map[string]any) map[string]any) (Con
 	if err := decode(known, &c, r); err != nil {
 		return unreadable(err)
 	}
-	c.fillDerived(known)
 	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
 	return c, r, nil
 }
@@ -108,12 +109,13 @@ func withoutPath(err error) error {
 	return err
 }
 
-// fillDerived sets the defaults that depend on other keys, or on whether a key is present in the file.
-func (c *Config) fillDerived(tree map[string]any) {
+// fillDerived sets the defaults that depend on other keys, or on whether a key is set at all. The
+// list topics is the section of that name, as it was parsed.
+func (c *Config) fillDerived(v *viper.Viper, topics []any) {
 	if c.Application == "" {
 		c.Application = c.Group()
 	}
-	if c.Store.Redis.JavaCompatible && !isSet(tree, "store.redis.prefix") {
+	if c.Store.Redis.JavaCompatible && !v.IsSet("store.redis.prefix") {
 		c.Store.Redis.Prefix = "" // the Java library's records have no prefix
 	}
 	if m := &c.Store.MySQL; c.Store.Uses("mysql") && m.Table == "" {
@@ -125,7 +127,6 @@ func (c *Config) fillDerived(tree map[string]any) {
 	if c.RocketMQ.MaxReconsumeTimes == -1 { // as in the RocketMQ client, -1 means the default
 		c.RocketMQ.MaxReconsumeTimes = Default().RocketMQ.MaxReconsumeTimes
 	}
-	topics, _ := tree["topics"].([]any)
 	for i := range c.Topics {
 		t := &c.Topics[i]
 		raw, _ := topics[i].(map[string]any)
@@ -136,19 +137,6 @@ func (c *Config) fillDerived(tree map[string]any) {
 			t.BusyWait = off
 		}
 	}
-}
-
-// isSet reports whether the environment or the parsed file has a value for the key at path.
-func isSet(tree map[string]any, path string) bool {
-	if os.Getenv(envName(path)) != "" {
-		return true
-	}
-	names := strings.Split(path, ".")
-	last := len(names) - 1
-	for _, name := range names[:last] {
-		tree, _ = tree[name].(map[string]any)
-	}
-	return tree[names[last]] != nil
 }
 
 // maxSecret is the size limit of a file that holds a secret, in bytes.

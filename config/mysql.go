@@ -57,9 +57,7 @@ func (c MySQL) check(r *report) {
 		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
 	}
 	r.between(path+".retries", c.Retries, 0, 100)
-	if c.Skew < time.Millisecond || c.Skew > time.Hour {
-		r.wrong(path+".skew", short(c.Skew), "want 1ms to 1h")
-	}
+	r.within(path+".skew", c.Skew, time.Millisecond, time.Hour)
 }
 
 func (c MySQL) checkFields(r *report) {

@@ -32,7 +32,5 @@ func (c SQLite) check(r *report) {
 		r.wrong(path+".table", shown(c.Table), "want a letter or _, then up to 63 letters, digits and _, and not sqlite_…")
 	}
 	r.oneOf(path+".synchronous", c.Synchronous, "full", "normal")
-	if c.BusyTimeout < time.Millisecond || c.BusyTimeout > time.Hour {
-		r.wrong(path+".busy_timeout", short(c.BusyTimeout), "want 1ms to 1h")
-	}
+	r.within(path+".busy_timeout", c.BusyTimeout, time.Millisecond, time.Hour)
 }

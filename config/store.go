@@ -1,5 +1,7 @@
 package config
 
+import "slices"
+
 // Uses reports whether s, or one of its layers, is a store of this type.
 func (s Store) Uses(kind string) bool {
 	if s.Type == "layered" {
@@ -56,26 +58,21 @@ func (s Store) checkDefaultType(r *report) {
 	}
 }
 
-// usedSection is a key that the user has set, and the store type that the key belongs to.
-type usedSection struct{ key, storeType string }
+// storeSection is a key that shows whether the user has filled in the section of a store type.
+type storeSection struct {
+	key, storeType string
+	used           bool
+}
 
 // usedSections returns the store sections that the user has filled in.
-func (s Store) usedSections() (list []usedSection) {
-	for _, section := range []struct {
-		usedSection
-		given bool
-	}{
-		{usedSection{"store.layered", "layered"}, s.Layered != Default().Store.Layered},
-		{usedSection{"store.redis.addrs", "redis"}, len(s.Redis.Addrs) > 0},
-		{usedSection{"store.mysql.dsn", "mysql"}, s.MySQL.DSN != ""},
-		{usedSection{"store.mysql.address", "mysql"}, s.MySQL.Address != ""},
-		{usedSection{"store.sqlite.file", "sqlite"}, s.SQLite.File != ""},
-	} {
-		if section.given {
-			list = append(list, section.usedSection)
-		}
-	}
-	return list
+func (s Store) usedSections() []storeSection {
+	return slices.DeleteFunc([]storeSection{
+		{"store.layered", "layered", s.Layered != Default().Store.Layered},
+		{"store.redis.addrs", "redis", len(s.Redis.Addrs) > 0},
+		{"store.mysql.dsn", "mysql", s.MySQL.DSN != ""},
+		{"store.mysql.address", "mysql", s.MySQL.Address != ""},
+		{"store.sqlite.file", "sqlite", s.SQLite.File != ""},
+	}, func(section storeSection) bool { return !section.used })
 }
 
 // warn warns of store settings that work but are probably not intended.

@@ -18,9 +18,7 @@ type Sweep struct {
 
 func (s Sweep) check(r *report) {
 	const path = "store.sweep"
-	if s.Every < time.Millisecond || s.Every > settings.MaxSweepEvery {
-		r.wrong(path+".every", short(s.Every), "want 1ms to %s", short(settings.MaxSweepEvery))
-	}
+	r.within(path+".every", s.Every, time.Millisecond, settings.MaxSweepEvery)
 	r.between(path+".batch", s.Batch, 1, settings.MaxSweepBatch)
 	if !(s.Share >= settings.MinSweepShare && s.Share <= 1) { // refuses NaN, too
 		r.wrong(path+".share", fmt.Sprint(s.Share), "want %v to 1", settings.MinSweepShare)

@@ -34,18 +34,13 @@ func (t TLS) check(path string, r *report) {
 		r.warn(path+".insecure", "the server is not verified: an attacker on the network can read everything, also the "+
 			"password; name the server's authority in ca_file instead")
 	}
-	if _, err := t.Config(); err != nil {
-		var place *tlsError
-		errors.As(err, &place)
-		value := ""
-		if place.value != "" {
-			value = shown(place.value)
-		}
-		r.wrong(path+"."+place.key, value, "%v", place.err)
+	_, err := t.Config()
+	if p, ok := errors.AsType[Problem](err); ok {
+		r.wrong(join(path, p.Field), p.Value, "%s", p.Text)
 	}
 }
 
-// Config reads the files and returns the TLS settings, or nil if TLS is not enabled.
+// Config reads the files and returns the TLS settings, or nil if TLS is not enabled. Its error is a [Problem].
 func (t TLS) Config() (*tls.Config, error) {
 	if !t.Enabled {
 		return nil, nil
@@ -58,39 +53,31 @@ func (t TLS) Config() (*tls.Config, error) {
 			err = errors.New("no certificate in it")
 		}
 		if err != nil {
-			return nil, &tlsError{"ca_file", t.CAFile, err}
+			return nil, fileProblem("ca_file", t.CAFile, err)
 		}
 	}
 	if t.CertFile == "" && t.KeyFile == "" {
 		return c, nil
 	}
-	pair, err := t.pair()
-	c.Certificates = []tls.Certificate{pair}
-	return c, err
-}
-
-func (t TLS) pair() (pair tls.Certificate, err error) {
 	var pems [2][]byte
-	for i, part := range []tlsError{{key: "cert_file", value: t.CertFile}, {key: "key_file", value: t.KeyFile}} {
-		if part.value == "" {
-			part.err = errors.New("missing; set both cert_file and key_file, or neither")
-		} else {
-			pems[i], part.err = readFile(part.value, maxFile)
+	for i, part := range []struct{ key, file string }{{"cert_file", t.CertFile}, {"key_file", t.KeyFile}} {
+		if part.file == "" {
+			return nil, Problem{Field: part.key, Text: "missing; set both cert_file and key_file, or neither"}
 		}
-		if part.err != nil {
-			return pair, &part
+		pem, err := readFile(part.file, maxFile)
+		if err != nil {
+			return nil, fileProblem(part.key, part.file, err)
 		}
+		pems[i] = pem
 	}
-	if pair, err = tls.X509KeyPair(pems[0], pems[1]); err != nil {
-		return pair, &tlsError{"cert_file", t.CertFile, err}
+	pair, err := tls.X509KeyPair(pems[0], pems[1])
+	if err != nil {
+		return nil, fileProblem("cert_file", t.CertFile, err)
 	}
-	return pair, nil
+	c.Certificates = []tls.Certificate{pair}
+	return c, nil
 }
 
-type tlsError struct {
-	key, value string
-	err        error
+func fileProblem(key, file string, err error) Problem {
+	return Problem{Field: key, Value: shown(file), Text: err.Error()}
 }
-
-func (e *tlsError) Error() string { return "config: tls: " + e.key + ": " + e.err.Error() }
-func (e *tlsError) Unwrap() error { return e.err }

@@ -98,9 +98,7 @@ func (m RocketMQ) checkDelays(r *report) {
 		if i > 0 && r.valid(at) && d <= m.DelayLevels[i-1] {
 			r.wrong(at, short(d), "want more than the previous level, %s", short(m.DelayLevels[i-1]))
 		}
-	}
-	for i := range m.DelayLevels {
-		if !r.valid(fmt.Sprintf("%s[%d]", field, i)) {
+		if !r.valid(at) {
 			r.bad[field] = true
 		}
 	}
@@ -216,8 +214,12 @@ func (p Policy) check(path string, r *report) {
 }
 
 func (r *report) atLeast(field string, d, least time.Duration) {
-	if d < least || d > store.MaxDuration {
-		r.wrong(field, short(d), "want %s to %s", short(least), short(store.MaxDuration))
+	r.within(field, d, least, store.MaxDuration)
+}
+
+func (r *report) within(field string, d, least, most time.Duration) {
+	if d < least || d > most {
+		r.wrong(field, short(d), "want %s to %s", short(least), short(most))
 	}
 }
 

@@ -1,6 +1,7 @@
 package open
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -97,10 +98,7 @@ func Subscribe(c config.Config, l *listener.DedupConcurrentListener, p listener.
 
 // Selector returns the selector for the tags of t.
 func Selector(t config.Topic) consumer.MessageSelector {
-	if t.Tags == "" {
-		return consumer.MessageSelector{Type: consumer.TAG, Expression: "*"}
-	}
-	return consumer.MessageSelector{Type: consumer.TAG, Expression: t.Tags}
+	return consumer.MessageSelector{Type: consumer.TAG, Expression: cmp.Or(t.Tags, "*")}
 }
 
 // NameServers returns nil if a name server of c answers; see [rmqadmin.CheckNameServers].

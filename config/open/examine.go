@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
@@ -108,21 +109,18 @@ func examineMaster(ctx context.Context, master *redis.Client) ([]admin.Finding, 
 }
 
 func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
-	options, err := driverOptions(c)
-	if err != nil {
-		return startFindings("mysql", err)
-	}
-	db, s, err := newMySQL(options, c)
+	var address string // from the DSN, if there is one
+	db, s, err := newMySQL(c, func(o *mysql.Config) { address = o.Addr })
 	if err != nil {
 		return startFindings("mysql", err)
 	}
 	defer db.Close()
 	c.Migrate = false
-	all := startFindings("mysql", startMySQL(ctx, db, s, options, c))
+	all := startFindings("mysql", startMySQL(ctx, db, s, c))
 	if db.PingContext(ctx) != nil {
 		return all
 	}
-	return append(all, checkClock(options.Addr, func() (time.Time, error) {
+	return append(all, checkClock(address, func() (time.Time, error) {
 		var seconds float64
 		err := db.QueryRowContext(ctx, "SELECT UNIX_TIMESTAMP(NOW(3))").Scan(&seconds)
 		return time.UnixMilli(int64(seconds * 1000)), err

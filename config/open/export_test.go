@@ -17,8 +17,8 @@ var (
 func RedisLog(l *slog.Logger) interface {
 	Printf(ctx context.Context, format string, v ...any)
 } {
-	return &redisLog{clientLog{log: l}}
+	return newClientLog(l)
 }
 
 // MySQLLog is what the driver of MySQL logs to.
-func MySQLLog(l *slog.Logger) interface{ Print(v ...any) } { return &mysqlLog{clientLog{log: l}} }
+func MySQLLog(l *slog.Logger) interface{ Print(v ...any) } { return newClientLog(l) }

@@ -22,8 +22,8 @@ func LogTo(l *slog.Logger) {
 		l = slog.Default()
 	}
 	listener.LogTo(l)
-	redis.SetLogger(&redisLog{clientLog{log: l}})
-	_ = mysql.SetLogger(&mysqlLog{clientLog{log: l}}) // fails only for a nil logger
+	redis.SetLogger(newClientLog(l))
+	_ = mysql.SetLogger(newClientLog(l)) // fails only for a nil logger
 }
 
 // repeatEvery is the shortest time between two log lines about the same failure. While a server is down, go-redis
@@ -35,7 +35,7 @@ type clientLog struct {
 	log *slog.Logger
 
 	mu    sync.Mutex
-	kinds map[string]*failure // guarded by mu
+	kinds map[string]failure // guarded by mu
 }
 
 type failure struct {
@@ -43,48 +43,32 @@ type failure struct {
 	suppressed int // lines left out since the last one was shown
 }
 
-type redisLog struct{ clientLog }
+func newClientLog(l *slog.Logger) *clientLog { return &clientLog{log: l, kinds: map[string]failure{}} }
 
 // Printf implements the logger of go-redis.
-func (l *redisLog) Printf(ctx context.Context, format string, v ...any) {
+func (l *clientLog) Printf(ctx context.Context, format string, v ...any) {
 	l.warn(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
 }
 
-type mysqlLog struct{ clientLog }
-
 // Print implements the logger of the MySQL driver. The first argument, a source position, identifies repeats.
-func (l *mysqlLog) Print(v ...any) {
+func (l *clientLog) Print(v ...any) {
 	l.warn(context.Background(), fmt.Sprint(v[:min(1, len(v))]...), "mysql client: "+fmt.Sprint(v...))
 }
 
 // warn logs a line, unless a line of the same kind was logged within the last ten seconds.
 func (l *clientLog) warn(ctx context.Context, kind, text string) {
-	suppressed, ok := l.allow(kind)
-	if !ok {
+	l.mu.Lock()
+	last := l.kinds[kind]
+	if time.Since(last.shown) < repeatEvery {
+		l.kinds[kind] = failure{last.shown, last.suppressed + 1}
+		l.mu.Unlock()
 		return
 	}
+	l.kinds[kind] = failure{shown: time.Now()}
+	l.mu.Unlock()
 	var attrs []any
-	if suppressed > 0 {
-		attrs = append(attrs, "suppressed", suppressed)
+	if last.suppressed > 0 {
+		attrs = append(attrs, "suppressed", last.suppressed)
 	}
 	l.log.WarnContext(ctx, text, attrs...)
-}
-
-// allow reports whether a line of this kind may be logged now, and how many were suppressed since the last one.
-func (l *clientLog) allow(kind string) (suppressed int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	f := l.kinds[kind]
-	if f != nil && time.Since(f.shown) < repeatEvery {
-		f.suppressed++
-		return 0, false
-	}
-	if f != nil {
-		suppressed = f.suppressed
-	}
-	if l.kinds == nil {
-		l.kinds = map[string]*failure{}
-	}
-	l.kinds[kind] = &failure{shown: time.Now()}
-	return suppressed, true
 }

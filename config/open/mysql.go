@@ -20,15 +20,11 @@ import (
 )
 
 func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
-	options, err := driverOptions(c.Store.MySQL)
+	db, s, err := newMySQL(c.Store.MySQL)
 	if err != nil {
 		return nil, nil, err
 	}
-	db, s, err := newMySQL(options, c.Store.MySQL)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := startMySQL(ctx, db, s, options, c.Store.MySQL); err != nil {
+	if err := startMySQL(ctx, db, s, c.Store.MySQL); err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}
 	return s, func() error {
@@ -39,8 +35,16 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 	}, nil
 }
 
-// newMySQL returns a connection pool and a store that uses the pool. It does not connect yet.
-func newMySQL(options *mysql.Config, c config.MySQL) (*sql.DB, *mysqlstore.Store, error) {
+// newMySQL returns a connection pool and a store that uses the pool. It does not connect yet. The
+// optional functions change the driver's options.
+func newMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlstore.Store, error) {
+	options, err := driverOptions(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, change := range changes {
+		change(options)
+	}
 	connector, err := mysql.NewConnector(options)
 	if err != nil {
 		return nil, nil, refusedDSN(err)
@@ -72,14 +76,12 @@ func storeOptions(c config.MySQL) mysqlstore.Options {
 }
 
 // startMySQL connects, migrates the table if store.mysql.migrate is set, and checks the server and the table.
-func startMySQL(
-	ctx context.Context, db *sql.DB, s *mysqlstore.Store, options *mysql.Config, c config.MySQL,
-) error {
+func startMySQL(ctx context.Context, db *sql.DB, s *mysqlstore.Store, c config.MySQL) error {
 	first, cancel := withStartTimeout(ctx)
 	defer cancel()
 	err := db.PingContext(first)
 	if err == nil && c.Migrate {
-		err = migrate(ctx, options, c)
+		err = migrate(ctx, c)
 	}
 	if err == nil {
 		check, cancel := withStartTimeout(ctx)
@@ -91,10 +93,8 @@ func startMySQL(
 
 // migrate creates or updates the table. It uses its own connection pool without a read timeout, because altering a
 // large table, or waiting for another instance to do so, can take long.
-func migrate(ctx context.Context, options *mysql.Config, c config.MySQL) error {
-	noTimeout := options.Clone()
-	noTimeout.ReadTimeout = 0
-	db, s, err := newMySQL(noTimeout, c)
+func migrate(ctx context.Context, c config.MySQL) error {
+	db, s, err := newMySQL(c, func(o *mysql.Config) { o.ReadTimeout = 0 })
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func Producer(c config.Config) (rocketmq.Producer, error) {
 	options := []producer.Option{
 		producer.WithGroupName(m.Group),
 		producer.WithNsResolver(resolver.New(m.NameServers)),
-		producer.WithInstanceName(unique("dedup-producer-")),
+		producer.WithInstanceName("dedup-producer-" + store.NewOwner().String()[:16]),
 		producer.WithCredentials(credentials(m)),
 		producer.WithRetry(2),
 	}
@@ -47,5 +47,3 @@ func Message(c config.Config, topic string, body []byte) *primitive.Message {
 func credentials(m config.RocketMQ) primitive.Credentials {
 	return primitive.Credentials{AccessKey: m.AccessKey, SecretKey: m.SecretKey.Reveal()}
 }
-
-func unique(prefix string) string { return prefix + store.NewOwner().String()[:16] }

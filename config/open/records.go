@@ -46,11 +46,7 @@ func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() erro
 }
 
 func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() error, error) {
-	options, err := driverOptions(c)
-	if err != nil {
-		return nil, nil, err
-	}
-	db, s, err := newMySQL(options, c)
+	db, s, err := newMySQL(c)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -71,11 +71,7 @@ func CheckStore(c config.Config) error {
 		_ = client.Close() // it has no connection
 	}
 	if c.Store.Uses("mysql") {
-		options, err := driverOptions(c.Store.MySQL)
-		if err != nil {
-			return err
-		}
-		db, _, err := newMySQL(options, c.Store.MySQL)
+		db, _, err := newMySQL(c.Store.MySQL)
 		if err != nil {
 			return err
 		}
