@@ -60,7 +60,7 @@ func (m *member) callback() (listener.Callback, error) {
 // charge is the demo's business logic. It does not charge the orders that are running when the consumer crashes.
 func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 	for _, msg := range msgs {
-		var body body
+		var body struct{ Order struct{ No string } }
 		if err := json.Unmarshal(msg.Body, &body); err != nil {
 			return consumer.ConsumeRetryLater, err
 		}

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -16,14 +15,6 @@ import (
 
 // sendTime is the time over which the producer spreads its messages.
 const sendTime = 2 * time.Second
-
-type body struct {
-	Order order `json:"order"`
-}
-
-type order struct {
-	No string `json:"no"`
-}
 
 // plan returns the order numbers in the sequence in which they are sent. Duplicates repeat one of the latest fifty
 // orders.
@@ -56,26 +47,16 @@ func (s *simulation) produce(ctx context.Context) error {
 	pace := time.NewTicker(sendTime / time.Duration(len(s.plan)))
 	defer pace.Stop()
 	for _, no := range s.plan {
-		if err := s.send(ctx, p, no); err != nil {
-			return err
+		m := primitive.NewMessage(s.name, fmt.Appendf(nil, `{"order":{"no":%q}}`, no))
+		if _, err := p.SendSync(ctx, m); err != nil {
+			return fmt.Errorf("send %s: %w", no, err)
 		}
+		s.ledger.send()
 		select {
 		case <-pace.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	return nil
-}
-
-func (s *simulation) send(ctx context.Context, p rocketmq.Producer, no string) error {
-	text, err := json.Marshal(body{order{no}})
-	if err != nil {
-		return err
-	}
-	if _, err := p.SendSync(ctx, primitive.NewMessage(s.name, text)); err != nil {
-		return fmt.Errorf("send %s: %w", no, err)
-	}
-	s.ledger.send()
 	return nil
 }

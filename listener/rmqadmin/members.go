@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
-
-var _ admin.Broker = (*Broker)(nil)
 
 // CheckGroup returns an error if all brokers say that no member of the group would get a replayed message of topic.
 func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {

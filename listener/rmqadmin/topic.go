@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -73,8 +74,11 @@ func ensureTopic(ctx context.Context, topic string, queues int, nameServers []st
 	if len(nameServers) == 0 {
 		return errors.New("rmqadmin: topic " + topic + ": no name servers")
 	}
-	ctx, cancel := rmq.WithDefaultTimeout(ctx)
-	defer cancel()
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+	}
 	if err := ensure(ctx, o.client(nameServers), topic, queues, o); err != nil {
 		return fmt.Errorf("rmqadmin: topic %s: %w", topic, err)
 	}

@@ -105,14 +105,3 @@ func covers(route remoting.Route, masters map[string]string) bool {
 	}
 	return true
 }
-
-// defaultTimeout limits the broker requests that set up a topic if the caller has set no deadline.
-const defaultTimeout = 30 * time.Second
-
-// WithDefaultTimeout returns a context that ends after 30 seconds, unless ctx already has a deadline.
-func WithDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, defaultTimeout)
-}
