@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,10 +30,7 @@ const pollInterval = 250 * time.Millisecond
 func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
-		select {
-		case <-time.After(min(pollInterval, time.Until(end))):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, min(pollInterval, time.Until(end)))
 		sent = slices.DeleteFunc(sent, func(s *keyChange) bool {
 			if ctx.Err() != nil || time.Since(end) > callTimeout || !a.pollRun(ctx, s) {
 				return false

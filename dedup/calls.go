@@ -5,9 +5,9 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,7 +25,7 @@ func notSent(reason string) error {
 // claimWithRetries claims the attempt's key, and retries after store errors as long as the state machine allows.
 func (g *Guard) claimWithRetries(ctx context.Context, a *attempt) {
 	for a.action.Kind == protocol.Claim {
-		pause(ctx, a.action.After)
+		sleep.For(ctx, a.action.After)
 		if !g.answerLocally(ctx, a) {
 			g.claim(ctx, []*attempt{a})
 		}
@@ -123,7 +123,7 @@ func (g *Guard) settleWithRetries(ctx context.Context, r *run) {
 	began := g.now()
 	ctx = context.WithoutCancel(ctx)
 	for r.action.Kind != protocol.End && r.action.Kind != protocol.WriteBack {
-		pause(ctx, r.action.After)
+		sleep.For(ctx, r.action.After)
 		g.settle(ctx, []*run{r})
 	}
 	r.settleTime += g.now() - began
@@ -191,17 +191,4 @@ func (g *Guard) skipShadow(runs []*run) (others []*run) {
 		}
 	}
 	return others
-}
-
-// pause sleeps for the given time, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

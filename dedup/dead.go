@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -33,7 +34,7 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	}
 	err := writeDeadMark(ctx, g.store, claim)
 	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
-		pause(ctx, markPause)
+		sleep.For(ctx, markPause)
 		err = writeDeadMark(ctx, g.store, claim)
 	}
 	if err != nil {

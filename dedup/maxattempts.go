@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -84,7 +85,7 @@ func (g *Guard) checkAndCount(ctx context.Context, r *run, aborted error, hasTur
 	r.started = g.now()
 	r.action, _ = r.step(protocol.Input{Kind: protocol.Begin, Now: r.started, Aborted: cmp.Or(aborted, ctx.Err())})
 	for r.action.Kind == protocol.CountRun {
-		pause(&r.ctx, r.action.After)
+		sleep.For(&r.ctx, r.action.After)
 		g.countRun(ctx, r, hasTurn)
 	}
 }

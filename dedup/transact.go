@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -59,7 +60,7 @@ func (g *Guard) DoTx(
 func (g *Guard) tryTx(ctx context.Context, a *attempt, handler func(context.Context, *sql.Tx) error) *attempt {
 	r := &run{attempt: *a, tx: &transaction{handler: handler}}
 	for r.action.Kind == protocol.Claim {
-		pause(ctx, r.action.After)
+		sleep.For(ctx, r.action.After)
 		g.transact(ctx, r)
 	}
 	if r.action.Kind == protocol.WaitForStore {

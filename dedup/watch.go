@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -122,7 +123,7 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 				slog.Any("error", err), slog.String("class", class.String()))
 			wait = watchRetry
 		}
-		pause(ctx, wait)
+		sleep.For(ctx, wait)
 	}
 	g.watching.Store(false)
 	g.sendReport(context.WithoutCancel(ctx))

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
 // refresh is how often the overview page is updated.
@@ -50,10 +52,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 					leave()
 				}
 				mu.Unlock()
-				select {
-				case <-time.After(refresh):
-				case <-ctx.Done():
-				}
+				sleep.For(ctx, refresh)
 			}
 		})
 	}

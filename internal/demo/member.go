@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -64,9 +65,7 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 		if err := json.Unmarshal(msg.Body, &body); err != nil {
 			return consumer.ConsumeRetryLater, err
 		}
-		select {
-		case <-time.After(chargeTime):
-		case <-ctx.Done(): // the claim was lost, so another consumer may be charging the order
+		if !sleep.For(ctx, chargeTime) { // the claim was lost, so another consumer may be charging the order
 			return consumer.ConsumeRetryLater, nil
 		}
 		if m.crashed.Load() {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
 var _ admin.Broker = (*Broker)(nil)
@@ -33,9 +34,7 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 		return err
 	}
 	for end := time.Now().Add(subscribeTimeout); waiting && time.Now().Before(end); {
-		select {
-		case <-time.After(longPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, longPause) {
 			return ctx.Err()
 		}
 		waiting, err = b.checkMembers(ctx, topic)

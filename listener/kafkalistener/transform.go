@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
 // Transform reads records, and publishes the ones that it makes of them, each once: Kafka commits
@@ -108,10 +109,7 @@ func (t Transform) transact(ctx context.Context, s *session, tx *kgo.GroupTransa
 	}
 	if err == nil && failed != nil && ctx.Err() == nil {
 		t.Logger.Warn("dedup: a transform failed and is tried again", "consumerGroup", t.Group, "error", failed)
-		select {
-		case <-time.After(transformPause):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, transformPause)
 	}
 	return err // if a rebalance has aborted the transaction, the records come again
 }

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // Manager is a Bloom filter that maintains itself: it reads from the store which keys are done, and makes a new

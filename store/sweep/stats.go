@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // firstRetryDelay is the delay after the first failed step. It doubles with each further failure.

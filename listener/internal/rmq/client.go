@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
@@ -61,9 +62,7 @@ func (c Client) AwaitRoute(ctx context.Context, topic string, masters map[string
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return fmt.Errorf("created, but the name servers do not know it yet: %w", errors.Join(ctx.Err(), err))
 		}
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 const (

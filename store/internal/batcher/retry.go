@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
 // Backoff sleeps before a retry. The delay is minDelay after try 0, doubles with each try up to
@@ -13,14 +15,7 @@ func Backoff(ctx context.Context, try int, minDelay, maxDelay time.Duration) boo
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	timer := time.NewTimer(d/2 + rand.N(d/2+1))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, d/2+rand.N(d/2+1))
 }
 
 // Filter returns a new slice with the calls for which keep returns true, or nil if there are none.

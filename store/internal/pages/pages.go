@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sleep"
 )
 
 // pageTimeout is the time allowed for reading one page of key hashes from the store.

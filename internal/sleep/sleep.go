@@ -1,4 +1,4 @@
-// Package sleep has the pauses of background loops.
+// Package sleep has pauses that end early with a context.
 package sleep
 
 import (
@@ -9,6 +9,9 @@ import (
 
 // For waits for d, or until ctx ends. It returns false if ctx has ended.
 func For(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
