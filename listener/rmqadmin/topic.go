@@ -16,12 +16,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// Options says how topics are created. The zero value creates them on every master
-// broker that the name servers know, without TLS and credentials.
+// Options say how to reach RocketMQ. The zero value uses no TLS and no credentials.
 type Options struct {
-	Brokers     []string              // host:port of the master brokers; empty: ask the name servers
-	Like        []string              // ask only for the brokers that hold one of these topics
-	Namespace   string                // the consumer's, put in front of group, topic and Like
+	Namespace   string                // the consumer's, put in front of group and topic
 	Credentials primitive.Credentials // of an account that may create topics, where access control is on
 	TLS         *tls.Config           // nil: no TLS
 }
@@ -79,18 +76,18 @@ func ensureTopic(ctx context.Context, topic string, queues int, nameServers []st
 		ctx, cancel = context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 	}
-	if err := ensure(ctx, o.client(nameServers), topic, queues, o); err != nil {
+	if err := ensure(ctx, o.client(nameServers), topic, queues); err != nil {
 		return fmt.Errorf("rmqadmin: topic %s: %w", topic, err)
 	}
 	return nil
 }
 
-func ensure(ctx context.Context, c rmq.Client, topic string, queues int, o Options) error {
-	masters, err := findMasters(ctx, c, o)
+func ensure(ctx context.Context, c rmq.Client, topic string, queues int) error {
+	masters, err := findMasters(ctx, c)
 	if err != nil {
 		return err
 	}
-	if len(o.Brokers) == 0 && c.CheckRoute(ctx, topic, masters) == nil {
+	if c.CheckRoute(ctx, topic, masters) == nil {
 		return nil // the topic exists, so no administrator rights are needed
 	}
 	if err := createOnMasters(ctx, c, topic, queues, masters); err != nil {
@@ -99,20 +96,17 @@ func ensure(ctx context.Context, c rmq.Client, topic string, queues int, o Optio
 	return c.AwaitRoute(ctx, topic, masters)
 }
 
-// findMasters returns the addresses of the master brokers on which a topic is to be created, by broker name. Brokers
-// that the options give by address have that address as their name.
-func findMasters(ctx context.Context, c rmq.Client, o Options) (map[string]string, error) {
-	found := map[string]string{}
-	for _, addr := range o.Brokers {
-		found[addr] = addr
-	}
-	if len(found) > 0 {
-		return found, nil
-	}
-	brokers, err := listBrokers(ctx, c, o)
+// findMasters returns the addresses of all master brokers that the name servers know, by broker name.
+func findMasters(ctx context.Context, c rmq.Client) (map[string]string, error) {
+	body, err := c.AskNameServer(ctx, remoting.GetCluster, nil)
 	if err != nil {
 		return nil, err
 	}
+	brokers, err := remoting.ParseCluster(body)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]string{}
 	for _, b := range brokers {
 		if b.Master() != "" {
 			found[b.Name] = b.Master()
@@ -122,26 +116,6 @@ func findMasters(ctx context.Context, c rmq.Client, o Options) (map[string]strin
 		return nil, errors.New("the name servers know no master broker")
 	}
 	return found, nil
-}
-
-func listBrokers(ctx context.Context, c rmq.Client, o Options) ([]remoting.Broker, error) {
-	if len(o.Like) == 0 {
-		body, err := c.AskNameServer(ctx, remoting.GetCluster, nil)
-		if err != nil {
-			return nil, err
-		}
-		cluster, err := remoting.ParseCluster(body)
-		return slices.Collect(maps.Values(cluster)), err
-	}
-	var all []remoting.Broker
-	for _, topic := range o.Like {
-		route, err := c.Route(ctx, o.named(topic))
-		if err != nil {
-			return nil, fmt.Errorf("brokers of %s: %w", topic, err)
-		}
-		all = append(all, route.Brokers...)
-	}
-	return all, nil
 }
 
 // createOnMasters creates a topic on each master that lacks it. It checks first, because creating an existing topic

@@ -188,36 +188,6 @@ func TestTopicThatExistsIsLeftAsItIs(t *testing.T) {
 	}
 }
 
-func TestTopicIsCreatedOnlyWhereItsModelIs(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, "a", "b")
-	c.topics["b"]["orders"] = "8/8"
-	o := rmqadmin.Options{Like: []string{"orders"}}
-	if err := rmqadmin.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o); err != nil {
-		t.Fatal(err)
-	}
-	c.have(t, "a", "refunds", "")
-	c.have(t, "b", "refunds", "3/3")
-
-	o.Like = []string{"nowhere"}
-	err := rmqadmin.CreateTopic(t.Context(), "refunds", 3, []string{c.nameServer}, o)
-	if err == nil || !strings.Contains(err.Error(), "brokers of nowhere: name server "+c.nameServer+": code 17") {
-		t.Errorf("got %v, want the model reported as missing", err)
-	}
-}
-
-func TestTopicIsCreatedOnTheGivenBrokers(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, "a", "b")
-	c.topics["b"]["orders"] = "8/8" // a route alone does not prove that a has it
-	o := rmqadmin.Options{Brokers: []string{c.brokers["a"], c.brokers["b"]}}
-	if err := rmqadmin.CreateTopic(t.Context(), "orders", 2, []string{c.nameServer}, o); err != nil {
-		t.Fatal(err)
-	}
-	c.have(t, "a", "orders", "2/2")
-	c.have(t, "b", "orders", "8/8")
-}
-
 func TestRefusalOfABrokerIsReported(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
@@ -260,24 +230,6 @@ func (c *cluster) has(broker, topic string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.topics[broker][topic] != ""
-}
-
-func TestTopicThatNoNameServerConfirmsIsAnError(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, "a")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	mute := serve(t, func(net.Conn) {
-		if c.has("a", "%RETRY%g") {
-			cancel()
-		}
-	})
-	o := rmqadmin.Options{Brokers: []string{c.brokers["a"]}}
-	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{mute}, o)
-	if err == nil || !strings.Contains(err.Error(), "name server "+mute+": ") {
-		t.Errorf("got %v, want the name server that does not answer", err)
-	}
-	c.have(t, "a", "%RETRY%g", "1/1")
 }
 
 func TestOneNameServerIsEnough(t *testing.T) {
@@ -336,15 +288,13 @@ func TestTopicsOnARealBroker(t *testing.T) {
 	if err := rmqadmin.CreateTopic(ctx, name, 5, servers, rmqadmin.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{Like: []string{name}}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	for topic, want := range map[string]int{name: 5, "%RETRY%" + name: 1} {
-		brokers := wantQueues(ctx, t, servers[0], topic, want)
-		for _, o := range []rmqadmin.Options{{Like: []string{name}}, {Brokers: brokers}} {
-			if err := rmqadmin.CreateTopic(ctx, topic, 3, servers, o); err != nil {
-				t.Fatal(err)
-			}
+		wantQueues(ctx, t, servers[0], topic, want)
+		if err := rmqadmin.CreateTopic(ctx, topic, 3, servers, rmqadmin.Options{}); err != nil {
+			t.Fatal(err)
 		}
 		wantQueues(ctx, t, servers[0], topic, want)
 	}
@@ -354,8 +304,7 @@ func TestTopicsOnARealBroker(t *testing.T) {
 	}
 }
 
-// wantQueues returns the addresses of the brokers that have topic.
-func wantQueues(ctx context.Context, t *testing.T, nameServer, topic string, want int) (addresses []string) {
+func wantQueues(ctx context.Context, t *testing.T, nameServer, topic string, want int) {
 	t.Helper()
 	body, err := remoting.Caller{}.Call(ctx, nameServer, 105, map[string]string{"topic": topic})
 	if err != nil {
@@ -370,8 +319,5 @@ func wantQueues(ctx context.Context, t *testing.T, nameServer, topic string, wan
 			t.Errorf("%s: got %+v, want %d queues", topic, q, want)
 		}
 	}
-	for _, b := range route.Brokers {
-		addresses = append(addresses, b.Master())
-	}
-	return addresses
+
 }

@@ -92,12 +92,10 @@ func (c Client) CheckRoute(ctx context.Context, topic string, masters map[string
 	return nil
 }
 
-// covers reports whether a route has readable queues on all the given masters. A master that is known only by its
-// address may be registered under another address, so any broker matches it.
+// covers reports whether a route has readable queues on all the given masters.
 func covers(route remoting.Route, masters map[string]string) bool {
-	for name, addr := range masters {
-		given := name == addr
-		has := func(q remoting.Queues) bool { return q.Read > 0 && (given || q.Broker == name) }
+	for name := range masters {
+		has := func(q remoting.Queues) bool { return q.Read > 0 && q.Broker == name }
 		if !slices.ContainsFunc(route.Queues, has) {
 			return false
 		}
