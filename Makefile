@@ -17,8 +17,7 @@ tidy:
 	scripts/tidy.sh
 
 generate:
-	go run ./scripts/gate api -write
-	go run ./scripts/gate pages -write
+	go run ./scripts/gate -write
 
 cross:
 	GOOS=darwin go vet work

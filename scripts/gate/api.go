@@ -31,7 +31,7 @@ func checkAPI(dir string) ([]string, error) {
 	}
 	var findings []string
 	if string(listed) != formatAPI(api) {
-		findings = append(findings, apiFile+" is not up to date: go run ./scripts/gate api -write")
+		findings = append(findings, apiFile+" is not up to date: go run ./scripts/gate -write")
 	}
 	if len(api) > maxPackages {
 		findings = append(findings, fmt.Sprintf("%d importable packages, want %d at most", len(api), maxPackages))
@@ -93,7 +93,7 @@ func countNames(api map[string]map[string]bool) (n int) {
 func formatAPI(api map[string]map[string]bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %d importable packages, %d exported top-level names.\n", len(api), countNames(api))
-	b.WriteString("# Written by: go run ./scripts/gate api -write\n")
+	b.WriteString("# Written by: go run ./scripts/gate -write\n")
 	for _, folder := range slices.Sorted(maps.Keys(api)) {
 		fmt.Fprintf(&b, "\npackage %s\n", folder)
 		for _, name := range slices.Sorted(maps.Keys(api[folder])) {

@@ -46,7 +46,7 @@ func TestTheListOfExportedNamesIsThatOfTheCode(t *testing.T) {
 		"cmd/main.go":     "package main\n\nvar InMain int\n",
 		apiFile:           "",
 	})
-	want := []string{"api.txt is not up to date: go run ./scripts/gate api -write"}
+	want := []string{"api.txt is not up to date: go run ./scripts/gate -write"}
 	if got := findings(t, checkAPI, dir); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -75,16 +75,6 @@ func TestTooManyPackagesAndNamesAreReported(t *testing.T) {
 	want := []string{"27 importable packages, want 26 at most", "459 exported top-level names, want 440 at most"}
 	if got := findings(t, checkAPI, dir); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestRunAnswersWrongArgumentsWithUsage(t *testing.T) {
-	t.Parallel()
-	for _, args := range [][]string{{"names"}, {"links", "-write"}, {"api", "write"}} {
-		var out, errs strings.Builder
-		if code := run(args, &out, &errs); code != 2 || !strings.HasPrefix(errs.String(), "usage:") {
-			t.Errorf("run(%q) = %d, %q; want 2 and the usage", args, code, errs.String())
-		}
 	}
 }
 
@@ -165,7 +155,7 @@ func TestTheTableOfSettingsIsThatOfTheCode(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, settingsPage), []byte(begin+end), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := findings(t, checkPages, dir); !slices.Contains(got, settingsPage+" is not up to date: go run ./scripts/gate pages -write") {
+	if got := findings(t, checkPages, dir); !slices.Contains(got, settingsPage+" is not up to date: go run ./scripts/gate -write") {
 		t.Errorf("got %q, want the page that is out of date", got)
 	}
 }

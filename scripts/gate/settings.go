@@ -37,7 +37,7 @@ func checkSettings(dir string, pages map[string]string) (findings []string, err 
 	now, err := settingsPages(dir, pages)
 	for page, text := range now {
 		if text != pages[page] {
-			findings = append(findings, page+" is not up to date: go run ./scripts/gate pages -write")
+			findings = append(findings, page+" is not up to date: go run ./scripts/gate -write")
 		}
 	}
 	for _, row := range chineseRow.FindAllStringSubmatch(now[settingsTwin], -1) {
