@@ -2,13 +2,10 @@ package demo
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // ledgerFile saves the charges in a file, so that a killed demo can be resumed. Each line is "charged ORDER",
@@ -69,24 +66,4 @@ func (f *ledgerFile) String() string {
 		}
 	}
 	return fmt.Sprintf("%d orders were charged and recorded before, %d charged only", len(f.recorded), open)
-}
-
-// ledgerStore wraps a store and appends a "recorded" line to the ledger file for each completed order.
-type ledgerStore struct {
-	store.Store
-	file *ledgerFile
-}
-
-// Unwrap returns the wrapped store.
-func (n ledgerStore) Unwrap() store.Store { return n.Store }
-
-// Settle calls the wrapped store and then logs each completed order. A failed write to the file fails that
-// settlement, so the engine retries it.
-func (n ledgerStore) Settle(ctx context.Context, settlements []store.Settlement) {
-	n.Store.Settle(ctx, settlements)
-	for i := range settlements {
-		if s := &settlements[i]; s.End == store.Complete && s.Err == nil {
-			s.Err = n.file.write(recorded, s.Key.ID)
-		}
-	}
 }

@@ -5,11 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 func TestALedgerFileTellsTheNextProcessWhatWasRecorded(t *testing.T) {
@@ -22,14 +20,9 @@ func TestALedgerFileTellsTheNextProcessWhatWasRecorded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	records, err := memstore.New(memstore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := store.Key{Application: "demo", Topic: "orders", ID: "A"}
-	if _, err := single.Of(ledgerStore{records, first}).Complete(t.Context(), key, store.NewOwner(), time.Hour); err != nil {
-		t.Fatal(err)
-	}
+	m := member{simulation: &simulation{ledger: l}}
+	m.Observe(t.Context(), dedup.Event{Key: store.Key{ID: "A"}, Result: dedup.Result{Outcome: dedup.Ran}})
+	m.Observe(t.Context(), dedup.Event{Key: store.Key{ID: "B"}, Result: dedup.Result{Outcome: dedup.Ran, Unrecorded: true}})
 
 	second := openTestLedger(t, path)
 	if got, want := second.String(), "1 orders were charged and recorded before, 1 charged only"; got != want {

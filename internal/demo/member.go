@@ -122,8 +122,11 @@ func (m *member) countAcks(cb listener.Callback) listener.Callback {
 	}
 }
 
-// Observe counts the outcomes of deliveries.
+// Observe counts the outcomes of deliveries, and notes in the ledger file which orders the store has recorded.
 func (m *member) Observe(_ context.Context, e dedup.Event) {
+	if m.ledger.file != nil && e.Outcome == dedup.Ran && !e.Unrecorded {
+		_ = m.ledger.file.write(recorded, e.Key.ID) // Without this line, a resumed demo counts the order as charged only.
+	}
 	if !m.crashed.Load() {
 		m.ledger.observe(e.Outcome)
 	}

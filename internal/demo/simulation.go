@@ -31,9 +31,6 @@ type simulation struct {
 func newSimulation(
 	s Settings, b *broker, name string, records store.Store, l *ledgerFile, progress io.Writer,
 ) *simulation {
-	if l != nil {
-		records = ledgerStore{records, l}
-	}
 	plan := s.plan()
 	return &simulation{
 		settings: s, broker: b, name: name, records: records,
