@@ -66,7 +66,6 @@ func (c *runContext) cancellable() context.Context {
 	return c.inner
 }
 
-// Deadline returns the deadline of the caller's context.
 func (c *runContext) Deadline() (time.Time, bool) { return c.parent.Deadline() }
 
 // Done is closed when the caller's context or the claim has ended.

@@ -102,7 +102,6 @@ type behindMemory struct {
 	retention time.Duration
 }
 
-// Unwrap returns the database, for store.As.
 func (b behindMemory) Unwrap() store.Store { return b.Index }
 
 // Forget removes the record from the database. It then returns an error that says to restart the consumers.

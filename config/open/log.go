@@ -45,7 +45,6 @@ type failure struct {
 
 func newClientLog(l *slog.Logger) *clientLog { return &clientLog{log: l, kinds: map[string]failure{}} }
 
-// Printf implements the logger of go-redis.
 func (l *clientLog) Printf(ctx context.Context, format string, v ...any) {
 	l.warn(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
 }

@@ -52,8 +52,10 @@ type Consumer[M any] struct {
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
-	logged     onceSet
 	running    atomic.Bool
+
+	logged      sync.Map // the pairs of text and topic that were logged
+	loggedCount atomic.Int64
 
 	handlerContext context.Context
 	cancelHandlers context.CancelCauseFunc

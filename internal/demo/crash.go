@@ -17,10 +17,8 @@ type crashableStore struct {
 
 var errCrashed = errors.New("the consumer has crashed")
 
-// Unwrap returns the wrapped store.
 func (s crashableStore) Unwrap() store.Store { return s.Store }
 
-// Claim calls the wrapped store, or fails after the crash.
 func (s crashableStore) Claim(ctx context.Context, claims []store.Claim) {
 	if !s.crashed.Load() {
 		s.Store.Claim(ctx, claims)
@@ -42,7 +40,6 @@ func (s crashableStore) Settle(ctx context.Context, settlements []store.Settleme
 	}
 }
 
-// Renew calls the wrapped store, or fails after the crash.
 func (s crashableStore) Renew(ctx context.Context, renewals []store.Renewal) {
 	if !s.crashed.Load() {
 		s.Store.Renew(ctx, renewals)

@@ -186,10 +186,8 @@ func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, register bool)
 	return nil
 }
 
-// Unwrap returns the store, for [store.As].
 func (s *keyStore) Unwrap() store.Store { return s.Store }
 
-// Claim implements [store.Store].
 func (s *keyStore) Claim(ctx context.Context, claims []store.Claim) {
 	callUnlessRefused(ctx, claims, s.Store.Claim, func(c *store.Claim) (*error, error) {
 		return &c.Err, s.admit(ctx, c.Key.Topic)
@@ -237,7 +235,6 @@ type keyTransactor struct {
 	transactor store.Transactor
 }
 
-// Transact implements [store.Transactor].
 func (s keyTransactor) Transact(
 	ctx context.Context, r store.TxRequest, do func(context.Context, *sql.Tx, int) error,
 ) (store.ClaimResult, error) {

@@ -59,5 +59,4 @@ func (f *failure) Error() string {
 	return b.String()
 }
 
-// Unwrap returns Err.
 func (f *failure) Unwrap() error { return f.Err }

@@ -178,7 +178,6 @@ type redactedError struct {
 // Error returns the error number and the redacted message.
 func (r redactedError) Error() string { return r.text }
 
-// Unwrap returns the server's error with its full message.
 func (r redactedError) Unwrap() error { return r.MySQLError }
 
 func redacted(err error) error {

@@ -122,10 +122,8 @@ func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.T
 	return watchedTx{tx, c, w}, nil
 }
 
-// IsValid reports whether the connection may be used again.
 func (c *watchedConn) IsValid() bool { return !c.txLeftOpen && c.fullConn.IsValid() }
 
-// ExecContext executes a statement.
 func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	if err := c.checkUsable(); err != nil {
 		return nil, err
@@ -135,7 +133,6 @@ func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driv
 	return result, c.observe(err)
 }
 
-// QueryContext executes a query.
 func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	if err := c.checkUsable(); err != nil {
 		return nil, err
@@ -145,7 +142,6 @@ func (c *watchedConn) QueryContext(ctx context.Context, query string, args []dri
 	return c.watchRows(rows, err)
 }
 
-// PrepareContext prepares a statement.
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	if err := c.checkUsable(); err != nil {
 		return nil, err
@@ -203,7 +199,6 @@ func (t watchedTx) Commit() error {
 	})
 }
 
-// Rollback rolls the transaction back.
 func (t watchedTx) Rollback() error { return t.end("ROLLBACK", t.Tx.Rollback) }
 
 func (t watchedTx) end(statement string, otherwise func() error) error {

@@ -20,7 +20,6 @@ type watchedStmt struct {
 	mayHideErrors bool
 }
 
-// ExecContext executes the statement.
 func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
 	if err := s.conn.checkUsable(); err != nil {
 		return nil, err
@@ -30,7 +29,6 @@ func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) 
 	return result, s.conn.observe(err)
 }
 
-// QueryContext executes the query.
 func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
 	if err := s.conn.checkUsable(); err != nil {
 		return nil, err
@@ -70,10 +68,8 @@ func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error
 	return rows, nil
 }
 
-// Next reads a row.
 func (r *watchedRows) Next(into []driver.Value) error { return r.conn.observe(r.fullRows.Next(into)) }
 
-// NextResultSet goes to the next result.
 func (r *watchedRows) NextResultSet() error { return r.conn.observe(r.fullRows.NextResultSet()) }
 
 // Close discards the remaining rows, which can also fail.

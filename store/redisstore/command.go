@@ -14,7 +14,6 @@ import (
 // which is safe because a redirected command has not run.
 type noRetry struct{ redis.Cmder }
 
-// NoRetry tells go-redis not to retry the command.
 func (noRetry) NoRetry() bool { return true }
 
 // textCmd is a command with a string reply. It embeds its arguments to save an allocation.
@@ -29,7 +28,6 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 	return cmd
 }
 
-// NoRetry tells go-redis not to retry the command.
 func (*textCmd) NoRetry() bool { return true }
 
 // rawCmd is a command whose reply is usually nil. It parses the reply itself, because go-redis is slow at turning
@@ -46,7 +44,6 @@ func newRawCmd(ctx context.Context, args ...any) *rawCmd {
 	return cmd
 }
 
-// NoRetry tells go-redis not to retry the command.
 func (*rawCmd) NoRetry() bool { return true }
 
 // Result parses the raw reply and returns it as [redis.StringCmd.Result] would.

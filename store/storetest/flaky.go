@@ -17,7 +17,6 @@ type flaky struct {
 	f *Faults
 }
 
-// Unwrap returns the store inside.
 func (y *flaky) Unwrap() store.Store { return y.Store }
 
 func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {

@@ -118,7 +118,6 @@ func describe(history []porcupine.Operation) string {
 	return b.String()
 }
 
-// String is the call in words.
 func (c call) String() string {
 	if c.op == Release {
 		return fmt.Sprintf("%s by owner ID %d (ran %v)", c.op, c.owner, c.ran)
@@ -126,7 +125,6 @@ func (c call) String() string {
 	return fmt.Sprintf("%s by owner ID %d", c.op, c.owner)
 }
 
-// String is the answer in words.
 func (a answer) String() string {
 	switch {
 	case a.lost:
