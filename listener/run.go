@@ -53,7 +53,7 @@ func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsum
 			return nil
 		case <-ctx.Done():
 		}
-		drain, cancel := context.WithTimeout(context.Background(), l.core.DrainTimeout())
+		drain, cancel := context.WithTimeout(context.Background(), l.core.Options.DrainTimeout)
 		defer cancel()
 		if err := l.Shutdown(drain, c); !errors.Is(err, errShutDown) {
 			return err

@@ -65,11 +65,9 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	if b.Distinct, err = b.fill(ctx, b.Topic, b.Messages, b.DuplicatePercent); err != nil {
 		return err
 	}
-	if b.Warmup != "" {
-		defer b.removeTopic(b.Warmup)
-		if _, err = b.fill(ctx, b.Warmup, b.warmup().Messages, 0); err != nil {
-			return err
-		}
+	defer b.removeTopic(b.Warmup)
+	if _, err = b.fill(ctx, b.Warmup, b.warmup().Messages, 0); err != nil {
+		return err
 	}
 	runRounds(b.Candidates, b.Reps, func(c *candidate) {
 		if reason := b.runOnce(ctx, c); reason != nil {

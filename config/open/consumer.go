@@ -1,7 +1,6 @@
 package open
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -89,16 +88,11 @@ func consumerOptions(c config.Config) []consumer.Option {
 // it before p starts.
 func Subscribe(c config.Config, l *listener.DedupConcurrentListener, p listener.Subscriber, h listener.Handler) error {
 	for _, t := range c.Topics {
-		if err := l.Subscribe(p, t.Name, Selector(t), h); err != nil {
+		if err := l.Subscribe(p, t.Name, consumer.MessageSelector{Expression: t.Tags}, h); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// Selector returns the selector for the tags of t.
-func Selector(t config.Topic) consumer.MessageSelector {
-	return consumer.MessageSelector{Type: consumer.TAG, Expression: cmp.Or(t.Tags, "*")}
 }
 
 // NameServers returns nil if a name server of c answers; see [rmqadmin.CheckNameServers].

@@ -150,16 +150,6 @@ func TestTheClaimDelayIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
 	}
 }
 
-func TestTagsBecomeSelectors(t *testing.T) {
-	t.Parallel()
-	for tags, want := range map[string]string{"": "*", "paid || refunded": "paid || refunded"} {
-		got := open.Selector(config.Topic{Tags: tags})
-		if got.Type != consumer.TAG || got.Expression != want {
-			t.Errorf("%q: got %+v, want the tags %q", tags, got, want)
-		}
-	}
-}
-
 func TestAVerifierMustBelongToATopic(t *testing.T) {
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})

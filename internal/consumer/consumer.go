@@ -12,7 +12,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -39,16 +38,16 @@ type Broker[M any] struct {
 
 // Consumer runs the handlers of one consumer group once per business key. It is safe for concurrent use.
 type Consumer[M any] struct {
-	Guard  *dedup.Guard
-	Health *health.Reporter
-	Log    *slog.Logger
+	Options Options // with the defaults filled in
+	Guard   *dedup.Guard
+	Health  *health.Reporter
+	Log     *slog.Logger
 
 	broker     Broker[M]
-	options    Options
 	store      store.Store
 	sweeper    *sweep.Loop // nil if the store needs none or NoSweep is set
-	rules      map[string]*rule
-	fallback   *rule // for topics that are not in rules
+	rules      map[string]*Topic
+	fallback   *Topic // for topics that are not in rules
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
@@ -61,18 +60,15 @@ type Consumer[M any] struct {
 	cancelHandlers context.CancelCauseFunc
 }
 
-// rule has the settings of one topic, with all defaults filled in.
-type rule = Topic
-
 // New returns a consumer, and logs settings that are probably mistakes. The options must have passed
 // [Options.Validate]. The store is not contacted.
 func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
-	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*rule{}}
+	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*Topic{}}
 	for _, warning := range o.warnings(s) {
 		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
 	}
 	o = o.withDefaults(s, b.DefaultKey)
-	c.options, c.fallback = o, c.newRule(o, Topic{})
+	c.Options, c.fallback = o, c.newRule(o, Topic{})
 	for _, t := range o.Topics {
 		c.rules[t.Name] = c.newRule(o, t)
 	}
@@ -93,13 +89,7 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	return c, nil
 }
 
-// Application returns the first part of every key, with the namespace if that belongs to it.
-func (c *Consumer[M]) Application() string { return c.options.Application }
-
-// DrainTimeout returns Options.DrainTimeout, or its default.
-func (c *Consumer[M]) DrainTimeout() time.Duration { return c.options.DrainTimeout }
-
-func (c *Consumer[M]) newRule(o Options, t Topic) *rule {
+func (c *Consumer[M]) newRule(o Options, t Topic) *Topic {
 	if t.Key == nil {
 		t.Key = o.Key
 	}
@@ -108,7 +98,7 @@ func (c *Consumer[M]) newRule(o Options, t Topic) *rule {
 	return &t
 }
 
-func (c *Consumer[M]) ruleOf(topic string) *rule {
+func (c *Consumer[M]) ruleOf(topic string) *Topic {
 	if r := c.rules[topic]; r != nil {
 		return r
 	}

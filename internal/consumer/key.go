@@ -39,8 +39,8 @@ func (c *Consumer[M]) Delivery(source M) (dedup.Delivery, error) {
 }
 
 // fillDelivery computes the key of a message, and returns an error if the message must not run.
-func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *rule) error {
-	d.Key = store.Key{Application: c.options.Application, Topic: m.Topic}
+func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) error {
+	d.Key = store.Key{Application: c.Options.Application, Topic: m.Topic}
 	if !r.KeyWithoutTag {
 		d.Key.Tag = m.Fields.Tag
 	}
@@ -61,7 +61,7 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *rule) error
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID.
-func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *rule, err error) error {
+func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err error) error {
 	if err == nil && r.MissingKey == key.MissingDefault || r.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
 		if d.Key.ID, err = c.broker.DefaultKey(&m.Fields); err == nil {
@@ -87,7 +87,7 @@ func (c *Consumer[M]) messageID(m *Message) string {
 	return place
 }
 
-func keyExpression(r *rule) string {
+func keyExpression(r *Topic) string {
 	expression, _ := r.Key.Expression() // Validate has checked it.
 	return cmp.Or(expression, "its key function")
 }

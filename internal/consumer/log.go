@@ -16,7 +16,7 @@ func (c *Consumer[M]) firstTime(text, topic string) bool {
 
 func (c *Consumer[M]) warnOnce(m *Message, text string) {
 	if c.firstTime(text, m.Topic) {
-		c.Log.Warn("dedup: "+text, "consumerGroup", c.options.Group, "topic", m.Topic, "msgId", c.messageID(m))
+		c.Log.Warn("dedup: "+text, "consumerGroup", c.Options.Group, "topic", m.Topic, "msgId", c.messageID(m))
 	}
 }
 
@@ -27,7 +27,7 @@ func (c *Consumer[M]) Refuse(items []*Item[M], err error) {
 		it.Delivery.Err = err
 		if topic := it.message.Topic; c.firstTime(err.Error(), topic) {
 			c.Log.Error("dedup: every message will be sent back",
-				"consumerGroup", c.options.Group, "topic", topic, "error", err)
+				"consumerGroup", c.Options.Group, "topic", topic, "error", err)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer stop()
-	if !c.options.NoWatch {
+	if !c.Options.NoWatch {
 		tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
 	}
 	if c.sweeper != nil {
@@ -54,7 +54,7 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 
 // Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
 func (c *Consumer[M]) Watch(ctx context.Context) error {
-	return c.Guard.Watch(ctx, c.options.Application)
+	return c.Guard.Watch(ctx, c.Options.Application)
 }
 
 // HandlerContext returns the parent context for handlers. It ends when Drain runs out of time.

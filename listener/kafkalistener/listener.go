@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,7 +87,7 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 	switch {
 	case l.started.Load():
 		return fmt.Errorf("kafkalistener: subscribe to %s: Run was called before", topic)
-	case !topicPattern.MatchString(topic) || topic == l.options.RetryTopic || topic == l.options.DeadLetterTopic:
+	case !settings.KafkaTopic.MatchString(topic) || topic == l.options.RetryTopic || topic == l.options.DeadLetterTopic:
 		return fmt.Errorf("kafkalistener: subscribe to %q: want a topic of letters, digits and . _ - that is neither "+
 			"Options.RetryTopic nor DeadLetterTopic", topic)
 	case slices.Contains(l.consumer.Topics(), topic):

@@ -136,14 +136,6 @@ func (o Options) ownTopics() []string {
 	return []string{o.DeadLetterTopic}
 }
 
-// topicPattern matches the topic names that Kafka allows.
-var topicPattern = settings.KafkaTopic
-
-const (
-	maxParallel = settings.MaxKafkaParallel
-	maxWindow   = settings.MaxKafkaWindow
-)
-
 // validate reports every invalid Kafka-specific option, and retention times that are too short for the retry delays.
 func (o Options) validate() error {
 	var errs []error
@@ -153,11 +145,13 @@ func (o Options) validate() error {
 	if o.Order > OrderNone {
 		refuse("Options.Order is %v, want OrderKey, OrderPartition or OrderNone", o.Order)
 	}
-	if o.Parallel < 1 || o.Parallel > maxParallel {
-		refuse("Options.Parallel is %d, want 1 to %d, or 0 for %d", o.Parallel, maxParallel, settings.KafkaParallel)
+	if o.Parallel < 1 || o.Parallel > settings.MaxKafkaParallel {
+		refuse("Options.Parallel is %d, want 1 to %d, or 0 for %d",
+			o.Parallel, settings.MaxKafkaParallel, settings.KafkaParallel)
 	}
-	if o.Window < 1 || o.Window > maxWindow {
-		refuse("Options.Window is %d, want 1 to %d, or 0 for %d", o.Window, maxWindow, settings.KafkaWindow)
+	if o.Window < 1 || o.Window > settings.MaxKafkaWindow {
+		refuse("Options.Window is %d, want 1 to %d, or 0 for %d",
+			o.Window, settings.MaxKafkaWindow, settings.KafkaWindow)
 	}
 	for i, d := range o.Retries {
 		if d < 0 {
@@ -167,7 +161,7 @@ func (o Options) validate() error {
 	for _, t := range []struct{ field, name string }{
 		{"RetryTopic", o.RetryTopic}, {"DeadLetterTopic", o.DeadLetterTopic},
 	} {
-		if !topicPattern.MatchString(t.name) {
+		if !settings.KafkaTopic.MatchString(t.name) {
 			refuse("Options.%s is %q, want 1 to 249 of letters, digits and . _ -", t.field, t.name)
 		}
 	}

@@ -189,7 +189,7 @@ func (r *run) commit(client *kgo.Client) {
 
 // drain waits for the running handlers, and then for the store to record their successes.
 func (r *run) drain() error {
-	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.DrainTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.Options.DrainTimeout)
 	defer cancel()
 	err := r.consumer.Drain(ctx, r.scheduler.runningCount, r.scheduler.close()...)
 	ctx, cancel = context.WithTimeout(context.Background(), commitTime)

@@ -34,7 +34,7 @@ func EnsureRetryTopic(ctx context.Context, group string, nameServers []string, o
 	if group == "" {
 		return errors.New("rmqadmin: retry topic: the group is empty")
 	}
-	return ensureTopic(ctx, rmq.RetryPrefix+o.named(group), 1, nameServers, o)
+	return ensureTopic(ctx, rmq.RetryPrefix+rmq.InNamespace(o.Namespace, group), 1, nameServers, o)
 }
 
 // CreateTopic creates a topic on every broker that lacks it, with that many queues on each.
@@ -43,7 +43,7 @@ func CreateTopic(ctx context.Context, topic string, queues int, nameServers []st
 	if topic == "" || queues < 1 {
 		return fmt.Errorf("rmqadmin: topic %q with %d queues: want a name and at least one queue", topic, queues)
 	}
-	return ensureTopic(ctx, o.named(topic), queues, nameServers, o)
+	return ensureTopic(ctx, rmq.InNamespace(o.Namespace, topic), queues, nameServers, o)
 }
 
 // CheckNameServers returns nil as soon as one of nameServers answers. Otherwise the error
@@ -51,9 +51,6 @@ func CreateTopic(ctx context.Context, topic string, queues int, nameServers []st
 // o, only TLS and Credentials count. It waits three seconds for each server, or until ctx
 // ends.
 func CheckNameServers(ctx context.Context, nameServers []string, o Options) error {
-	if len(nameServers) == 0 {
-		return errors.New("rmqadmin: no name servers")
-	}
 	_, err := o.client(nameServers).AskNameServer(ctx, remoting.GetCluster, nil)
 	if err != nil && !rmq.HasCode(err, remoting.NotSupported) { // a proxy does not list the brokers
 		return fmt.Errorf("rmqadmin: no answer: %w", err)
@@ -65,12 +62,7 @@ func (o Options) client(nameServers []string) rmq.Client {
 	return rmq.NewClient(remoting.Caller{Credentials: o.Credentials, TLS: o.TLS}, func() []string { return nameServers })
 }
 
-func (o Options) named(resource string) string { return rmq.InNamespace(o.Namespace, resource) }
-
 func ensureTopic(ctx context.Context, topic string, queues int, nameServers []string, o Options) error {
-	if len(nameServers) == 0 {
-		return errors.New("rmqadmin: topic " + topic + ": no name servers")
-	}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 30*time.Second)

@@ -257,7 +257,7 @@ func TestNameServersThatDoNotAnswerAreNamed(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1:1: ") || !strings.Contains(err.Error(), "127.0.0.1:2: ") {
 		t.Errorf("got %v, want both name servers", err)
 	}
-	if err := check(); err == nil || !strings.Contains(err.Error(), "no name servers") {
+	if err := check(); err == nil || !strings.Contains(err.Error(), "no name server is known") {
 		t.Errorf("got %v, want an error about the empty list", err)
 	}
 }
@@ -268,7 +268,7 @@ func TestCreationRefusesWhatCannotWork(t *testing.T) {
 	servers, o := []string{c.nameServer}, rmqadmin.Options{}
 	for want, err := range map[string]error{
 		"the group is empty":           rmqadmin.EnsureRetryTopic(t.Context(), "", servers, o),
-		"no name servers":              rmqadmin.EnsureRetryTopic(t.Context(), "g", nil, o),
+		"no name server is known":      rmqadmin.EnsureRetryTopic(t.Context(), "g", nil, o),
 		"want a name":                  rmqadmin.CreateTopic(t.Context(), "", 1, servers, o),
 		"want a name and at least one": rmqadmin.CreateTopic(t.Context(), "t", 0, servers, o),
 		"no master broker":             rmqadmin.EnsureRetryTopic(t.Context(), "g", servers, o),

@@ -26,7 +26,7 @@ func tree(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-func findings(t *testing.T, c check, dir string) []string {
+func findings(t *testing.T, c func(string) ([]string, error), dir string) []string {
 	t.Helper()
 	found, err := c(dir)
 	if err != nil {

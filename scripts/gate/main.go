@@ -16,9 +16,6 @@ import (
 	"os"
 )
 
-// A check examines the repository in dir and returns one line for each finding.
-type check func(dir string) ([]string, error)
-
 func main() {
 	write := flag.Bool("write", false, "regenerate api.txt and the tables of settings first")
 	flag.Parse()
@@ -26,7 +23,7 @@ func main() {
 	if *write {
 		errs = append(errs, writeAPI("."), writeSettings("."))
 	}
-	for _, check := range []check{checkAPI, checkLinks, checkPages} {
+	for _, check := range []func(dir string) ([]string, error){checkAPI, checkLinks, checkPages} {
 		findings, err := check(".")
 		errs = append(errs, err)
 		for _, finding := range findings {
