@@ -2,6 +2,7 @@ package rmqtest_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -91,7 +92,8 @@ func produce(t *testing.T, b *rmqtest.Broker, n int) {
 func clientsOf(deliveries []rmqtest.Delivery) map[string]int {
 	counts := map[string]int{}
 	for _, d := range deliveries {
-		counts[d.Instance()]++
+		_, instance, _ := strings.Cut(d.Client, "@")
+		counts[instance]++
 	}
 	return counts
 }

@@ -23,12 +23,6 @@ type Delivery struct {
 	At             time.Time
 }
 
-// Instance returns the instance name of the client.
-func (d Delivery) Instance() string {
-	_, instance, _ := strings.Cut(d.Client, "@")
-	return instance
-}
-
 const deliveriesKept = 1 << 16
 
 func (b *Broker) recordDeliveries(p *pull, found []*message) {
