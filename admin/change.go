@@ -177,8 +177,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	return changes, nil
 }
 
-// applyAll applies the action to the keys at Change.Rate until ctx ends. It returns the keys whose messages were
-// resent, so that the caller can wait for their handlers, and passes the results of the other keys to finish.
+// applyAll applies an operator's change to the keys, at its rate, until ctx ends. It returns the keys whose messages
+// were resent, so that the caller can wait for their handlers, and reports the other keys to a callback.
 func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, finish func(Result)) (sent []*keyChange) {
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()

@@ -46,7 +46,7 @@ func (s *isolation) enter(ctx context.Context, r *run, draining <-chan struct{})
 	}
 }
 
-// leave lets the next handler suspected of crashing the process start, if r was the one allowed to run.
+// leave ends the turn of a handler that is suspected of crashing the process. Such handlers run one at a time.
 func (s *isolation) leave(r *run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

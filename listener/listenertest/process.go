@@ -51,8 +51,7 @@ func (p *process) expireClaims() {
 	}
 }
 
-// deliver passes messages to the callback of this process. If the process crashes meanwhile, its answer is
-// discarded.
+// deliver passes messages to the callback of a simulated process. A simulated crash meanwhile discards the answer.
 func (p *process) deliver(msgs []*primitive.MessageExt) Answer {
 	t := &delivery{process: p, msgs: msgs}
 	p.run.mu.Lock()

@@ -166,8 +166,8 @@ func (s *Store) monitorPrefix() string {
 	return s.options.Prefix
 }
 
-// heartbeatPrefix returns the prefix of an application's heartbeat keys. Unlike a record's name it has no
-// colon between the braces.
+// heartbeatPrefix returns the prefix of an application's heartbeat keys in Redis. It cannot collide with the key of
+// a record.
 func (s *Store) heartbeatPrefix(tag, application string) string {
 	escaped := strings.TrimRight(store.Key{Application: application}.String(), ":")
 	return s.monitorPrefix() + "{" + tag + "}" + escaped + ":"

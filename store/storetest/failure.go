@@ -167,7 +167,8 @@ func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k stor
 	}
 }
 
-// everyBatchFails sends calls with several keys, and expects a retryable error for each key.
+// everyBatchFails claims, settles and renews several keys at once on a store that cannot answer, and expects a
+// retryable error for each key.
 func (x *tester) everyBatchFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
 	claims := []store.Claim{x.request(k, store.NewOwner()), x.request(k, t)}
 	s.Claim(ctx, claims)
