@@ -63,18 +63,21 @@ func (c *crowd) handler(ctx context.Context, r *rand.Rand, keys []store.Key) (er
 	c.enter(ctx, keys)
 	defer func() { c.leave(ctx, keys, err) }()
 	err = errBoom // stays when the handler panics or ends its goroutine
-	switch r.IntN(10) {
+	c.mu.Lock()   // The handlers of one batch may run concurrently, and share r.
+	behavior, share := r.IntN(10), r.Float64()
+	c.mu.Unlock()
+	switch behavior {
 	case 0:
 		panic("boom")
 	case 1:
 		runtime.Goexit()
 	case 2, 3:
-		time.Sleep(time.Duration(r.IntN(int(30 * time.Second)))) // whatever its context says
+		time.Sleep(time.Duration(share * float64(30*time.Second))) // whatever its context says
 		return nil
 	case 4, 5:
 		return errBoom
 	}
-	err = holdFor(time.Duration(r.IntN(int(5 * time.Second))))(ctx)
+	err = holdFor(time.Duration(share * float64(5*time.Second)))(ctx)
 	return err
 }
 
