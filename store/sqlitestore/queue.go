@@ -29,8 +29,8 @@ type writeQueue struct {
 
 func newWriteQueue(w *writer, busyTimeout time.Duration) *writeQueue {
 	q := &writeQueue{writer: w, busyTimeout: busyTimeout}
-	// There is only one write connection, so these limits never allow a second batch, even beside a slow one.
-	limits := batcher.Limits{MaxInFlight: 1, MaxSlow: 1, FullSize: 1, SlowAfter: time.Second, MinTimeout: time.Second}
+	// There is only one write connection, so these limits never allow a second batch.
+	limits := batcher.Limits{MaxInFlight: 1, MaxSlow: 1, FullSize: 1, MinTimeout: time.Second}
 	q.batcher = batcher.New[struct{}](limits, &q.background, nil, q.send)
 	return q
 }

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// Limits control when a Batcher sends a batch. All fields are required.
+// Limits control when a Batcher sends a batch. All fields but SlowAfter are required.
 type Limits struct {
 	MaxInFlight int           // most batches in flight at once, not counting slow ones
 	FullSize    int           // a batch of this many calls does not wait for earlier batches to finish
-	SlowAfter   time.Duration // a batch in flight for longer counts as slow and no longer delays new batches
+	SlowAfter   time.Duration // a batch in flight for longer is slow and no longer delays new ones; 0: never
 	MaxSlow     int           // no new batch is sent while this many slow batches are in flight
 	MinTimeout  time.Duration // a shared batch gets at least this much time, whatever its callers' deadlines
 }
@@ -193,7 +193,9 @@ func (q *Batcher[K, C]) markSent(now time.Time) {
 			q.byKey[q.keyOf(c)] = b
 		}
 	}
-	q.setTimer(now.Add(q.limits.SlowAfter))
+	if q.limits.SlowAfter > 0 {
+		q.setTimer(now.Add(q.limits.SlowAfter))
+	}
 }
 
 // runShared sends a batch with a context of its own, so that no single caller can cancel the batch.
