@@ -42,9 +42,6 @@ func newAssignment() *assignment {
 // assign records the queues of a topic that a rebalance gives to this consumer. It returns them without the queues
 // whose offsets are being reset, so that the client stops consuming those.
 func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.MessageQueue {
-	if len(all) == 0 {
-		return own
-	}
 	topic := all[0].Topic
 	a.mu.Lock()
 	defer a.mu.Unlock()

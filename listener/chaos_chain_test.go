@@ -66,6 +66,7 @@ func rescueChain(t *testing.T, s *testEnv) *countingProducer {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.awaitGivenUpTopic()
 	p := &countingProducer{Producer: s.producer}
 	leave, err := s.deployment.joinRescue(records, p, "rescue")
 	if err != nil {

@@ -9,10 +9,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	rmqproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -33,6 +35,7 @@ func TestTxMsgThatTheBrokerHasGivenUpIsRescued(t *testing.T) {
 // rescues adds a consumer of what the broker has given up.
 func (c *chain) rescues() {
 	c.t.Helper()
+	c.awaitGivenUpTopic()
 	c.createGroup(c.Group + "-rescue")
 	stop, err := c.deployment.joinRescue(c.records, &flakyProducer{Producer: c.testEnv.producer}, "rescues")
 	if err != nil {
@@ -43,6 +46,44 @@ func (c *chain) rescues() {
 			c.t.Error(err)
 		}
 	})
+}
+
+// awaitGivenUpTopic makes a fresh broker create its topic for given-up messages, by sending a half message whose
+// transaction never ends. The client cannot subscribe to that topic before, and nobody else may create it.
+func (s *testEnv) awaitGivenUpTopic() {
+	s.t.Helper()
+	exists := func() bool {
+		_, err := remoting.Caller{}.Call(s.t.Context(), s.NameServer, remoting.GetRoute, map[string]string{"topic": txmsg.GivenUpTopic})
+		return err == nil
+	}
+	if exists() {
+		return
+	}
+	name := s.Group + "-undecided"
+	p, err := rocketmq.NewTransactionProducer(undecided{},
+		rmqproducer.WithNameServer([]string{s.NameServer}), rmqproducer.WithGroupName(name), rmqproducer.WithInstanceName(name))
+	if err == nil {
+		err = p.Start()
+	}
+	if err == nil {
+		_, err = p.SendMessageInTransaction(s.t.Context(), primitive.NewMessage(s.Topic, []byte("undecided")))
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	eventually(s.t, "the broker gives up a half message", exists)
+	_ = p.Shutdown() // It always returns nil.
+}
+
+// undecided never tells the broker how a transaction has ended.
+type undecided struct{}
+
+func (undecided) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
+	return primitive.UnknownState
+}
+
+func (undecided) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	return primitive.UnknownState
 }
 
 // flakyProducer is a producer that fails at first.

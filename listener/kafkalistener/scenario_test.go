@@ -133,6 +133,7 @@ func trimmedUnderConsumer(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("before", 3)...)
+	f.Await("the commit, from which a reset is measured", func() bool { return d.committed() == 3 })
 	producer := d.client(kgo.TransactionalID(d.group + "-producer"))
 	f.Must(producer.BeginTransaction())
 	f.Must(producer.ProduceSync(f.Context(), d.record(orders, brokertest.Order("open"))).FirstErr())
