@@ -79,11 +79,11 @@ func (s *testEnv) awaitGivenUpTopic() {
 type undecided struct{}
 
 func (undecided) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
-	return primitive.UnknownState
+	return primitive.UnkonwnState
 }
 
 func (undecided) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
-	return primitive.UnknownState
+	return primitive.UnkonwnState
 }
 
 // flakyProducer is a producer that fails at first.

@@ -2,7 +2,7 @@
 # Runs the checks that need no server, on Linux or macOS. It prints the time of every step and exits 1 if any failed.
 #
 #   scripts/check.sh        the linters, then the short tests
-#   scripts/check.sh lint   only the linters; CI uses this, because scripts/test.sh runs every test afterwards
+#   scripts/check.sh lint   only the linters; CI uses this, because scripts/test.sh runs every test
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
