@@ -46,7 +46,7 @@ consume() {
 consume -redis "$DEDUP_TEST_REDIS" >"$work/redis" <<'END'
 -callbacks 1
 -work 1ms -rate 5000
--work 1ms -rate 5000 -claim-delay 1ms
+-work 1ms -rate 5000 -linger 1ms
 -work 1ms -rate 5000 -batch 32
 -batch 1
 -batch 32

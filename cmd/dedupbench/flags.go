@@ -52,7 +52,7 @@ func parse(args []string, log io.Writer) (settings, error) {
 	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
 	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
-	f.DurationVar(&s.Linger, "claim-delay", 0,
+	f.DurationVar(&s.Linger, "linger", 0,
 		"`time` that a claim of ours may wait for others (default 200µs; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
@@ -120,7 +120,7 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
-	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-claim-delay is %v, want up to 100ms", s.Linger)
+	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-linger is %v, want up to 100ms", s.Linger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)

@@ -57,7 +57,7 @@ func (s *settings) table(out io.Writer) {
 		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
 }
 
-// describeLoad returns the table cell for the handler's duration, the message rate and the -claim-delay flag.
+// describeLoad returns the table cell for the handler's duration, the message rate and the -linger flag.
 func (s *settings) describeLoad() string {
 	text := "no-op"
 	if s.Work > 0 {
