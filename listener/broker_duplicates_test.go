@@ -78,7 +78,7 @@ func TestBrokerAnInFlightDuplicateWaitsInTheRetryTopicAndIsSkipped(t *testing.T)
 func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testing.T) {
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
-		s.ClientConsumer = true // NewPushConsumer would refuse it
+		s.ClientConsumer = true // ConsumerOptions would refuse it
 		audit := s.Group + "-audit"
 		s.createGroup(audit)
 		s.join(listener.Options{}, succeed)
@@ -114,7 +114,7 @@ func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
 func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnvIn(t, on, "tenantA", 1)
-		s.ClientConsumer = true // NewPushConsumer would refuse it
+		s.ClientConsumer = true // ConsumerOptions would refuse it
 		s.send("order")
 		told := s.deployment.Namespace
 		s.deployment.Namespace = ""
