@@ -226,12 +226,6 @@ func TestCreationEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func (c *cluster) has(broker, topic string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.topics[broker][topic] != ""
-}
-
 func TestOneNameServerIsEnough(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a")
