@@ -81,13 +81,13 @@ func settingsPages(dir string, pages map[string]string) (map[string]string, erro
 		key, value, meaning := row[1], row[2], row[3]+lineBreak.ReplaceAllString(row[4], " ")
 		if key == "key" {
 			page.WriteString("| key | default | meaning |\n|---|---|---|\n")
-			twin.WriteString("| 键 | 默认值 | 含义 |\n|---|---|---|\n")
+			twin.WriteString("| 配置项 | 默认值 | 含义 |\n|---|---|---|\n")
 			continue
 		}
 		if parts := strings.SplitN(key, ".", 3); strings.Join(parts[:len(parts)-1], ".") != section {
 			section = strings.Join(parts[:len(parts)-1], ".")
 			fmt.Fprintf(&page, "\n## %s\n\n| key | default | meaning |\n|---|---|---|\n", section)
-			fmt.Fprintf(&twin, "\n## %s\n\n| 键 | 默认值 | 含义 |\n|---|---|---|\n", section)
+			fmt.Fprintf(&twin, "\n## %s\n\n| 配置项 | 默认值 | 含义 |\n|---|---|---|\n", section)
 		}
 		code, word := "`"+value+"`", words[value]
 		if word != "" {
