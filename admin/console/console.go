@@ -44,12 +44,14 @@ type console struct {
 	stats   *cache[admin.Stats]
 	survey  *cache[admin.Survey]
 	census  *cache[admin.Census]
+	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
 }
 
 // Limits of one request.
 const (
-	maxInput    = 8 << 10 // bytes of a query or a form
+	maxQuery    = 8 << 10 // bytes
+	maxForm     = 1 << 20 // bytes; enough for maxShown keys of the greatest length
 	readTimeout = time.Minute
 )
 
@@ -72,8 +74,9 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
 	mux.Handle("GET /storage", c.page("storage", c.storage))
 	mux.Handle("GET /find", c.page("find", c.queued(c.find)))
-	mux.Handle("GET /keys", c.page("keys", c.queued(c.keys)))
+	mux.Handle("GET /keys", c.page("keys", c.keys))
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
+	mux.Handle("POST /confirm", c.page("confirm", c.queued(c.confirm))) // a selection is too long for a URL
 	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
 	return withSecurityHeaders(http.NewCrossOriginProtection().Handler(mux))
 }
@@ -87,8 +90,8 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		r.Body = http.MaxBytesReader(w, r.Body, maxInput)
-		if len(r.URL.RawQuery) > maxInput || r.ParseForm() != nil {
+		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		if len(r.URL.RawQuery) > maxQuery || r.ParseForm() != nil {
 			http.Error(w, "The request is too long or damaged.", http.StatusBadRequest)
 			return
 		}
@@ -101,6 +104,7 @@ type view struct {
 	request *http.Request
 	admin   *admin.Admin
 
+	Page          string // the name of the template
 	Language      language
 	Application   string
 	Configuration string
@@ -112,7 +116,8 @@ type view struct {
 	Survey  admin.Survey
 	Census  admin.Census
 	Entries []admin.Entry
-	More    bool // more keys match than Entries holds
+	List    list
+	Tabs    []tab
 	Change  change
 }
 
@@ -152,6 +157,7 @@ func (c *console) page(name string, fill func(*view) error) http.Handler {
 		if err := fill(v); err != nil {
 			v.Err, name, status = err, "error", statusOf(err)
 		}
+		v.Page = name
 		text, err := c.render(name, v)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -181,17 +187,22 @@ func statusOf(err error) int {
 	return http.StatusBadGateway
 }
 
-// queued lets at most four requests query the store at once, so that visitors cannot slow down the consumers.
+// queued makes fill wait for its turn.
 func (c *console) queued(fill func(context.Context, *view) error) func(*view) error {
 	return func(v *view) error {
-		ctx, cancel := context.WithTimeout(v.request.Context(), readTimeout)
-		defer cancel()
-		select {
-		case c.slots <- struct{}{}:
-			defer func() { <-c.slots }()
-			return fill(ctx, v)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		return c.inTurn(v.request.Context(), func(ctx context.Context) error { return fill(ctx, v) })
+	}
+}
+
+// inTurn lets at most four requests query the store at once, so that visitors cannot slow down the consumers.
+func (c *console) inTurn(ctx context.Context, query func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	select {
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
+		return query(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

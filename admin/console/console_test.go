@@ -96,7 +96,7 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 		s := newSite(t, hostile)
 		for path, wants := range map[string][2]string{
 			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "死信"},
-			"/storage": {"dead<dd>1", "死信<dd>1"},
+			"/storage": {"dead</span><dd>1", "死信</span><dd>1"},
 			"/change":  {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
 		} {
 			for i, language := range []string{"en-GB", "zh-CN"} {

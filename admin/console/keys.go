@@ -5,14 +5,12 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// maxShown is how many keys a page lists.
-const maxShown = 500
 
 // find handles the search box, which takes a whole key as the log prints it, or only a business ID.
 func (c *console) find(ctx context.Context, v *view) (err error) {
@@ -34,20 +32,21 @@ func (c *console) one(ctx context.Context, name string) ([]admin.Entry, error) {
 	return []admin.Entry{e}, err
 }
 
-func (v *view) selection() admin.Selection {
-	f := v.Form
-	return admin.Selection{Status: admin.Status(f.Get("status")), Topic: f.Get("topic"), Error: f.Get("error")}
-}
-
-func (c *console) keys(ctx context.Context, v *view) error {
-	for e, err := range c.admin.List(ctx, v.selection()) {
-		v.More = len(v.Entries) == maxShown
-		if err != nil || v.More {
-			return err
-		}
-		v.Entries = append(v.Entries, e)
+// several returns the entries of the selected rows, each once.
+func (c *console) several(ctx context.Context, names []string) (entries []admin.Entry, _ error) {
+	if len(names) == 0 || len(names) > maxShown {
+		return nil, fmt.Errorf("%w: %d keys are selected, want 1 to %d", store.ErrInvalid, len(names), maxShown)
 	}
-	return nil
+	for _, name := range names {
+		found, err := c.one(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key == found[0].Key }) {
+			entries = append(entries, found[0])
+		}
+	}
+	return entries, nil
 }
 
 var (
@@ -59,11 +58,12 @@ var (
 type change struct {
 	Action      admin.Action
 	Count, Made int
+	Refused     int            // how many of Count are in a status that does not allow the action
 	Seen        string         // a digest of the records that the visitor confirms
 	Failed      []admin.Result // at most maxShown
 }
 
-// choose returns the entries that a change form selects: one key, or all dead keys with one class of error.
+// choose returns the entries that a change form selects: the keys that it names, or all dead keys with one class of error.
 func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
 	if v.Who == "" {
 		return nil, errReadOnly
@@ -75,7 +75,7 @@ func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, e
 	if class := v.Form.Get("error"); class != "" {
 		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Dead, Error: class})
 	} else {
-		entries, err = c.one(ctx, v.Form.Get("key"))
+		entries, err = c.several(ctx, v.Form["key"])
 	}
 	seen := sha256.New()
 	for _, e := range entries {
@@ -87,9 +87,17 @@ func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, e
 
 func (c *console) confirm(ctx context.Context, v *view) error {
 	entries, err := c.choose(ctx, v)
-	v.Entries, v.More = entries[:min(len(entries), maxShown)], len(entries) > maxShown
+	v.Entries = entries[:min(len(entries), maxShown)]
+	for _, e := range entries {
+		if !v.Allows(e.Status) {
+			v.Change.Refused++
+		}
+	}
 	return err
 }
+
+// Allows reports whether the action of the change applies to a key in this status.
+func (v *view) Allows(s admin.Status) bool { return slices.Contains(v.Actions(s), v.Change.Action) }
 
 // change applies an action, such as a replay, that the visitor has confirmed. It refuses if the records have changed
 // since the confirmation page was shown, which also catches a form that is submitted twice.
@@ -108,6 +116,7 @@ func (c *console) change(ctx context.Context, v *view) error {
 		return err
 	}
 	defer c.survey.expire()
+	defer c.lists.expire()
 	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) {
 		if r.Err == nil {
 			v.Change.Made++

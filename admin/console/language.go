@@ -44,6 +44,7 @@ func (l language) funcs() template.FuncMap {
 		"full":      func(ratio float64) bool { return ratio >= settings.FilterAlarm },
 		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
 		"statuses":  admin.Statuses,
+		"splitKey":  splitKey,
 	}
 }
 
@@ -98,31 +99,40 @@ func number(n any) string {
 	return text
 }
 
+// splitKey returns the name of a key in two parts: up to its last colon, and the business key.
+func splitKey(name string) [2]string {
+	at := strings.LastIndexByte(name, ':') + 1
+	return [2]string{name[:at], name[at:]}
+}
+
 var buttons = map[admin.Action]string{
 	admin.Replay: "Run again", admin.Release: "Release", admin.MarkDone: "Mark as done", admin.Forget: "Forget",
 }
 
 var words = map[string]string{
 	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录",
-	"absent": "没有记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
+	"absent": "无记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
 
-	admin.Absent.NextDelivery():  "会执行",
-	admin.Running.NextDelivery(): "会等到这次处理结束",
-	admin.Done.NextDelivery():    "会被跳过",
-	admin.Dead.NextDelivery():    "不会自己再来，因为消息已进入死信队列：请重新执行或重发",
-	admin.Corrupt.NextDelivery(): "不会执行，除非你删除这条记录",
+	admin.Absent.NextDelivery():  "会正常消费",
+	admin.Running.NextDelivery(): "会等待本次消费结束",
+	admin.Done.NextDelivery():    "会被去重，不再执行",
+	admin.Dead.NextDelivery():    "不会自动投递：消息已进入死信队列，请重新执行或让生产者重发",
+	admin.Corrupt.NextDelivery(): "不会执行，需要先删除这条记录",
 
-	admin.CachedDone.NextDelivery():        "会被跳过，因为缓存仍认为这个键已完成：请再次删除记录或重新执行",
-	admin.CachedUnreachable.NextDelivery(): "可能被跳过：这个键未完成，但缓存没有响应",
-	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被跳过",
+	admin.CachedDone.NextDelivery():        "会被去重：缓存中该幂等键仍是已完成，请再次删除记录或重新执行",
+	admin.CachedUnreachable.NextDelivery(): "可能被去重：该幂等键未完成，但缓存无响应",
+	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被去重",
 
-	admin.Forget.Effect():   "记录会被删除。即使业务已经完成，下一条消息也会执行。",
-	admin.Release.Effect():  "下一条消息可以立即执行。仍在运行的处理函数会被取消，但两者可能短暂重叠。",
-	admin.MarkDone.Effect(): "这些键会被视为已完成。即使业务从未执行，它们的消息也会被跳过。",
-	admin.Replay.Effect():   "消息会重新发给这个消费者组并执行，即使业务已经完成。",
+	admin.Forget.Effect():   "去重记录会被删除。即使业务已经处理过，下一条消息也会再次执行。",
+	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消，但两者可能短暂并发。",
+	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。",
+	admin.Replay.Effect():   "消息会经 Broker 重新投递给本消费者组。即使业务已经处理过，也会再次执行。",
+
+	"it is done already": "已经是已完成状态",
+	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",
 
 	admin.ErrNotRun.Error():  "已发送，尚未执行",
-	errReadOnly.Error():      "你只有查看权限",
-	errStale.Error():         "这些键在你查看之后发生了变化，因此没有做任何修改，请重新查看",
-	admin.ErrChanged.Error(): "它的记录刚刚发生了变化，请重新查看",
+	errReadOnly.Error():      "你只有只读权限",
+	errStale.Error():         "这些幂等键的状态已经变化，本次未做任何修改，请刷新后重试",
+	admin.ErrChanged.Error(): "记录已经变化，请刷新后重试",
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
-// refresh is how often the overview page is updated.
+// refresh is how often the overview and the list of keys are updated.
 const refresh = 2 * time.Second
 
 func (c *console) home(v *view) error {
@@ -26,14 +26,14 @@ func (c *console) storage(v *view) (err error) {
 	return err
 }
 
-// update is one server-sent event: the parts of the overview page to replace.
+// update is one server-sent event: the parts of the page to replace.
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element
 	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed
 }
 
-// events streams updates of the overview page until the visitor leaves. Counts and key lists are sent independently,
-// because listing keys is slow in a large store.
+// events streams updates of the overview, or of the list of keys, until the visitor leaves. The overview's counts and
+// keys are sent independently, because listing keys is slow in a large store.
 func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from buffering the stream
@@ -41,7 +41,11 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	defer leave()
 	var mu sync.Mutex // guards w
 	var streams sync.WaitGroup
-	for _, next := range []func(context.Context, *view) update{c.counts, c.openKeys} {
+	sources := []func(context.Context, *view) update{c.counts, c.openKeys}
+	if r.Form.Get("page") == "keys" {
+		sources = []func(context.Context, *view) update{c.listedKeys}
+	}
+	for _, next := range sources {
 		v := c.view(r)
 		streams.Go(func() {
 			for ctx.Err() == nil {
@@ -77,6 +81,14 @@ func (c *console) counts(ctx context.Context, v *view) update {
 func (c *console) openKeys(ctx context.Context, v *view) update {
 	v.Survey, v.Err = c.survey.get(ctx)
 	return c.parts(v, "running", "dead")
+}
+
+func (c *console) listedKeys(ctx context.Context, v *view) update {
+	v.Err = c.fillList(ctx, v)
+	if v.Err != nil {
+		return c.parts(v, "failure")
+	}
+	return c.parts(v, "failure", "list")
 }
 
 func (c *console) parts(v *view, names ...string) update {

@@ -1,45 +1,45 @@
-// Keeps the overview up to date. The server renders and escapes all HTML.
+// Keeps the overview and the list of keys up to date, and handles the selection of rows. The server renders and
+// escapes all HTML.
 'use strict';
 
 const byId = id => document.getElementById(id);
-const colour = name => () => getComputedStyle(document.documentElement).getPropertyValue('--' + name);
+const source = document.currentScript.dataset.events;
 
-const box = byId('chart');
-const labels = box.dataset.labels.split(',');
-const size = () => ({width: box.clientWidth, height: 180});
-const axis = {stroke: colour('soft'), grid: {stroke: colour('line'), width: 1}, ticks: {show: false}};
-const compact = new Intl.NumberFormat(document.documentElement.lang, {notation: 'compact'});
-const chart = new uPlot({
-  ...size(),
-  cursor: {drag: {x: false}, y: false},
-  scales: {y: {range: (_, least, most) => [0, Math.max(most * 1.1, 10)]}},
-  axes: [
-    {...axis, size: 24, space: 70, values: '{HH}:{mm}', grid: {show: false}},
-    {...axis, size: 44, values: (_, all) => all.map(compact.format)},
-  ],
-  series: [
-    {label: labels[0], value: '{HH}:{mm}'},
-    ...['ran', 'prevented', 'deferred', 'failed'].map((name, i) =>
-      ({label: labels[i + 1], stroke: colour(name), width: 2, points: {show: false}})),
-  ],
-}, labels.map(() => []), box);
-new ResizeObserver(() => chart.setSize(size())).observe(box);
-
-// replace keeps the focus on the same link, and leaves a part alone while its text is selected.
+// replace keeps the focus on the same link or checkbox. It leaves a part alone while its text or its rows are selected,
+// so that a visitor acts on the rows that they saw.
 function replace(part, html) {
-  const selection = getSelection();
-  if (part.shown === html || !selection.isCollapsed && part.contains(selection.anchorNode)) return;
-  const focused = part.contains(document.activeElement) && document.activeElement.href;
+  const text = getSelection();
+  if (part.shown === html || part.querySelector(':checked') || !text.isCollapsed && part.contains(text.anchorNode)) return;
+  const identity = element => element.href ?? element.value;
+  const focused = part.contains(document.activeElement) && identity(document.activeElement);
   part.innerHTML = part.shown = html;
-  [...part.querySelectorAll('a')].find(a => a.href === focused)?.focus({preventScroll: true});
+  [...part.querySelectorAll('a, input')].find(element => identity(element) === focused)?.focus({preventScroll: true});
 }
+
+// showSelection counts the selected rows, and offers the actions that apply to at least one of them.
+function showSelection(event) {
+  const all = byId('all');
+  if (!all) return;
+  const rows = [...all.form.querySelectorAll('[name=key]')];
+  if (event.target === all) rows.forEach(row => row.checked = all.checked);
+  const selected = rows.filter(row => row.checked);
+  all.checked = selected.length === rows.length;
+  all.indeterminate = selected.length > 0 && !all.checked;
+  byId('selected').textContent = selected.length;
+  for (const button of all.form.querySelectorAll('[name=action]')) {
+    button.disabled = !selected.some(row => row.dataset.actions.split(' ').includes(button.value));
+  }
+}
+addEventListener('change', showSelection);
+addEventListener('reset', event => setTimeout(showSelection, 0, event)); // the event comes before the form is cleared
+addEventListener('pageshow', showSelection); // the Back button restores checkboxes
 
 // A hidden tab costs the store nothing.
 let events;
 function connect() {
   events?.close();
   if (document.hidden) return;
-  events = new EventSource('events?lang=' + document.documentElement.lang);
+  events = new EventSource(source);
   events.onerror = () => {
     byId('offline').hidden = false;
     if (events.readyState === EventSource.CLOSED) setTimeout(connect, 5000);
@@ -48,8 +48,9 @@ function connect() {
     const update = JSON.parse(message.data);
     byId('offline').hidden = true;
     for (const [id, html] of Object.entries(update.parts)) replace(byId(id), html);
-    if (update.chart) chart.setData(update.chart);
+    if (update.chart) document.dispatchEvent(new CustomEvent('chart', {detail: update.chart}));
   };
 }
 document.addEventListener('visibilitychange', connect);
-connect();
+addEventListener('pageshow', connect);
+addEventListener('pagehide', () => events?.close());

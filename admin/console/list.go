@@ -1,0 +1,160 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+)
+
+// Limits of a list of keys.
+const (
+	maxShown   = 200              // rows on a page, and therefore keys in a selection
+	maxCounted = 100_000          // keys that are read to sort and count them
+	maxReading = 45 * time.Second // less than readTimeout, so that a part of a huge store can still be shown
+	maxLists   = 32               // different queries that are cached
+)
+
+// byUrgency has the statuses that need a decision first.
+var byUrgency = []admin.Status{admin.Dead, admin.Corrupt, admin.Retrying, admin.Running, admin.Done}
+
+// listQuery says which keys a list has, and in which order.
+type listQuery struct {
+	admin.Selection
+	sort string // "oldest" or "newest"; anything else sorts by urgency
+}
+
+// compare orders two rows. The default order does not use the age, so that rows keep their places between updates.
+func (q listQuery) compare(a, b admin.Entry) int {
+	first := slices.Index(byUrgency, a.Status) - slices.Index(byUrgency, b.Status)
+	switch q.sort {
+	case "oldest":
+		first = cmp.Compare(b.Age, a.Age)
+	case "newest":
+		first = cmp.Compare(a.Age, b.Age)
+	}
+	return cmp.Or(first, cmp.Compare(a.Key.Application, b.Key.Application), cmp.Compare(a.Key.Topic, b.Key.Topic),
+		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))
+}
+
+// list is the answer to a listQuery. Visitors share it, so it must not be changed.
+type list struct {
+	Began   time.Time
+	Entries []admin.Entry // the first maxShown
+	Counts  map[admin.Status]int
+	Total   int
+	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
+}
+
+// readList counts the keys that match q and keeps the first of them in its order.
+func readList(ctx context.Context, a *admin.Admin, q listQuery) (list, error) {
+	l, seen := list{Began: time.Now(), Counts: map[admin.Status]int{}}, map[string]bool{}
+	reading, cancel := context.WithTimeout(ctx, maxReading)
+	defer cancel()
+	for e, err := range a.List(reading, q.Selection) {
+		if err != nil && (reading.Err() == nil || ctx.Err() != nil) {
+			return list{}, err
+		}
+		if err != nil || len(seen) == maxCounted {
+			l.Partial = true
+			break
+		}
+		name := e.Key.String()
+		if seen[name] { // Redis can return a key twice
+			continue
+		}
+		seen[name] = true
+		l.Counts[e.Status]++
+		if at, _ := slices.BinarySearchFunc(l.Entries, e, q.compare); at < maxShown {
+			l.Entries = slices.Insert(l.Entries, at, e)[:min(len(seen), maxShown)]
+		}
+	}
+	l.Total = len(seen)
+	return l, nil
+}
+
+// listCaches has a cache for each recent query.
+type listCaches struct {
+	mu      sync.Mutex // guards byQuery
+	byQuery map[listQuery]*cache[list]
+}
+
+func (l *listCaches) expire() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.byQuery = nil
+}
+
+func (c *console) listCache(q listQuery) *cache[list] {
+	c.lists.mu.Lock()
+	defer c.lists.mu.Unlock()
+	if cached := c.lists.byQuery[q]; cached != nil {
+		return cached
+	}
+	if c.lists.byQuery == nil || len(c.lists.byQuery) == maxLists {
+		c.lists.byQuery = map[listQuery]*cache[list]{}
+	}
+	c.lists.byQuery[q] = newCache(func(ctx context.Context) (l list, err error) {
+		err = c.inTurn(ctx, func(ctx context.Context) error {
+			l, err = readList(ctx, c.admin, q)
+			return err
+		})
+		return l, err
+	})
+	return c.lists.byQuery[q]
+}
+
+// tab is a link to the keys in one status, with their number.
+type tab struct {
+	Status  admin.Status // "" for all
+	Count   int
+	Partial bool // there may be more than Count
+	Current bool
+}
+
+func (c *console) keys(v *view) error { return c.fillList(v.request.Context(), v) }
+
+// fillList gives the view the list that its form asks for. The counts of the other tabs come from the list of all
+// statuses.
+func (c *console) fillList(ctx context.Context, v *view) (err error) {
+	status := admin.Status(v.Form.Get("status"))
+	q := listQuery{
+		admin.Selection{Status: status, Topic: v.Form.Get("topic"), Error: v.Form.Get("error")}, v.Form.Get("sort"),
+	}
+	if v.List, err = c.listCache(q).get(ctx); err != nil {
+		return err
+	}
+	all := v.List
+	if status != "" {
+		q.Status = ""
+		all, err = c.listCache(q).get(ctx)
+	}
+	v.Entries, v.Tabs = v.List.Entries, nil
+	for _, s := range append([]admin.Status{""}, byUrgency...) {
+		from := all
+		if s == status {
+			from = v.List
+		}
+		t := tab{Status: s, Count: from.Counts[s], Partial: from.Partial, Current: s == status}
+		if s == "" {
+			t.Count = from.Total
+		}
+		v.Tabs = append(v.Tabs, t)
+	}
+	return err
+}
+
+// ListActions returns the actions that the visitor may apply to at least one of the listed keys.
+func (v *view) ListActions() (actions []admin.Action) {
+	for _, s := range byUrgency {
+		for _, action := range v.Actions(s) {
+			if v.List.Counts[s] > 0 && !slices.Contains(actions, action) {
+				actions = append(actions, action)
+			}
+		}
+	}
+	return actions
+}
