@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -94,7 +95,7 @@ func (a *Admin) evict(ctx context.Context, e Entry) error {
 		return store.ErrNoRecord
 	}
 	err := l.Evict(ctx, e.Key)
-	if failed, ok := errors.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
+	if failed, ok := backport.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
 		return fmt.Errorf("%w: %w", errCache, cmp.Or(errors.Unwrap(failed.Err), err))
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -120,7 +121,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	finish := func(r Result) {
 		mu.Lock()
 		defer mu.Unlock()
-		_, failed := errors.AsType[*store.Error](r.Err)
+		_, failed := backport.AsType[*store.Error](r.Err)
 		if failed || errors.Is(r.Err, errUnsent) || errors.Is(r.Err, errCache) || errors.Is(r.Err, errUnaudited) {
 			stop(r.Err)
 		}
@@ -183,7 +184,7 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
 	slots := make(chan struct{}, maxParallel)
-	var begun sync.WaitGroup
+	var begun backport.WaitGroup
 	for i := range changes {
 		s := &changes[i]
 		if s.Err != nil || c.DryRun {

@@ -30,8 +30,8 @@ func decode(tree map[string]any, c *Config, r *report) error {
 		}
 	}
 	v := viper.New()
-	if err := v.MergeConfigMap(tree); err != nil {
-		return err
+	for key, value := range tree {
+		v.SetDefault(key, value) // for viper, the environment overrides a default
 	}
 	for path := range schema().leaves("") {
 		if err := v.BindEnv(path, envName(path)); err != nil {
@@ -41,12 +41,16 @@ func decode(tree map[string]any, c *Config, r *report) error {
 			v.Set(path, zero{})
 		}
 	}
-	err := v.Unmarshal(c, func(d *mapstructure.DecoderConfig) {
-		d.TagName, d.SquashTagOption, d.Squash = "yaml", "inline", true
-		d.MatchName = func(key, field string) bool { return key == field }
-		d.WeaklyTypedInput = false
-		d.DecodeHook = mapstructure.DecodeHookFuncValue(convert)
+	// Viper's Unmarshal is not used, because its decoder comes from different modules in different versions of viper.
+	decoder, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
+		Result: c, TagName: "yaml", SquashTagOption: "inline", Squash: true,
+		MatchName:  func(key, field string) bool { return key == field },
+		DecodeHook: mapstructure.DecodeHookFuncValue(convert),
 	})
+	if err != nil {
+		return err
+	}
+	err = decoder.Decode(v.AllSettings())
 	c.fillDerived(v, topics)
 	return reportMismatches(err, r)
 }

@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 )
 
 // TLS is the section for an encrypted connection.
@@ -35,7 +37,7 @@ func (t TLS) check(path string, r *report) {
 			"password; name the server's authority in ca_file instead")
 	}
 	_, err := t.Config()
-	if p, ok := errors.AsType[Problem](err); ok {
+	if p, ok := backport.AsType[Problem](err); ok {
 		r.wrong(join(path, p.Field), p.Value, "%s", p.Text)
 	}
 }

@@ -3,8 +3,8 @@ package dedup
 import (
 	"context"
 	"slices"
-	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -139,7 +139,7 @@ func (b *batch) deliverMixed(ctx context.Context, indices []int) {
 			each = append(each, i)
 		}
 	}
-	var groups sync.WaitGroup
+	var groups backport.WaitGroup
 	defer groups.Wait()
 	if len(transactions) > 0 {
 		groups.Go(func() { inParallel(transactions, b.Parallel, func(i int) { b.deliverOne(ctx, i) }) })
@@ -176,7 +176,7 @@ func inParallel[T any](items []T, limit int, do func(T)) {
 	if len(items) == 0 {
 		return
 	}
-	var calls sync.WaitGroup
+	var calls backport.WaitGroup
 	slots := make(chan struct{}, limit)
 	for _, item := range items {
 		slots <- struct{}{}

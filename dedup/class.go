@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 )
 
 type classedError struct {
@@ -34,10 +36,10 @@ func WithClass(class string, err error) error {
 // ClassOf returns the class of err: the one given to [WithClass], else "panic", "timeout" or "cancelled",
 // else the Go type of its cause, or "error". It never has the text of err. ClassOf(nil) is "".
 func ClassOf(err error) string {
-	if classed, ok := errors.AsType[*classedError](err); ok {
+	if classed, ok := backport.AsType[*classedError](err); ok {
 		return classed.class
 	}
-	switch _, panicked := errors.AsType[*PanicError](err); {
+	switch _, panicked := backport.AsType[*PanicError](err); {
 	case err == nil:
 		return ""
 	case panicked:

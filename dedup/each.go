@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
@@ -37,7 +38,7 @@ func (b *batch) runEach(ctx context.Context, runs []*run) {
 	} else {
 		w.submit(runs, b.Parallel)
 	}
-	var background sync.WaitGroup
+	var background backport.WaitGroup
 	defer background.Wait() // even if the store panics, the caller may reuse its deliveries afterwards
 	if len(waiting) > 0 {
 		background.Go(func() {

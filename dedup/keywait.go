@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/breaker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -97,7 +97,7 @@ func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices
 	if !slices.ContainsFunc(indices, func(i int) bool { return b.results[i].Outcome == 0 }) {
 		return
 	}
-	var waiting sync.WaitGroup
+	var waiting backport.WaitGroup
 	slots := make(chan struct{}, limit)
 	for _, i := range indices {
 		if b.results[i].Outcome != 0 {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -81,7 +82,7 @@ func (e *Event) outageKind() (lineKind, bool) {
 	case errors.Is(e.Err, protocol.ErrTooLate):
 		return lineKind{deliveryDeferred, store.MaybeApplied}, true
 	}
-	if failed, ok := errors.AsType[*store.Error](e.Err); ok {
+	if failed, ok := backport.AsType[*store.Error](e.Err); ok {
 		return lineKind{deliveryDeferred, failed.Class}, true
 	}
 	return lineKind{}, false
@@ -118,7 +119,7 @@ func (e *Event) attrs() []slog.Attr {
 	if (e.Dead() || errors.Is(e.Err, ErrCorrupt)) && e.Key.ID != "" {
 		attrs = append(attrs, replayRemedy(e.Key))
 	}
-	if p, ok := errors.AsType[*PanicError](e.Err); ok {
+	if p, ok := backport.AsType[*PanicError](e.Err); ok {
 		attrs = append(attrs, slog.String("stack", string(p.Stack)))
 	}
 	return attrs

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -118,7 +119,7 @@ func mark[Mark any](err error) error {
 }
 
 func hasMark[Mark any](err error) bool {
-	_, ok := errors.AsType[*marked[Mark]](err)
+	_, ok := backport.AsType[*marked[Mark]](err)
 	return ok
 }
 

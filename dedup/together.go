@@ -2,8 +2,8 @@ package dedup
 
 import (
 	"context"
-	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
 
@@ -33,7 +33,7 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 			ended = append(ended, r)
 		}
 	}
-	var finishing sync.WaitGroup
+	var finishing backport.WaitGroup
 	defer finishing.Wait() // even if the store panics, the caller may reuse its deliveries afterwards
 	finishing.Go(func() { b.finish(ctx, ended) })
 	if len(granted) > 0 {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -41,7 +41,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	}
 	c, _ := primitive.GetConcurrentlyCtx(ctx)
 	requested := c != nil && c.DelayLevelWhenNextConsume < 0 // The handler has asked for the dead-letter queue.
-	var marking sync.WaitGroup
+	var marking backport.WaitGroup
 	defer marking.Wait()
 	for _, it := range items {
 		noRetry := it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -64,7 +65,7 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 // corrections again, because the RocketMQ client overwrites them with its cached offsets when it shuts down.
 func (m *monitor) start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
+	var running backport.WaitGroup
 	running.Go(func() {
 		ticker := time.NewTicker(monitorInterval)
 		defer ticker.Stop()

@@ -78,7 +78,32 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
 	mux.Handle("POST /confirm", c.page("confirm", c.queued(c.confirm))) // a selection is too long for a URL
 	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
-	return withSecurityHeaders(http.NewCrossOriginProtection().Handler(mux))
+	return withSecurityHeaders(refuseOtherSites(mux))
+}
+
+// refuseOtherSites prevents cross-site request forgery: it refuses a change that a browser sends for another site.
+func refuseOtherSites(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead && fromOtherSite(r) {
+			http.Error(w, "The request comes from another site.", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// fromOtherSite follows the rules of http.CrossOriginProtection, which needs Go 1.25. Browsers send Sec-Fetch-Site
+// only over HTTPS and to localhost. A request without that header and without Origin does not come from a browser.
+func fromOtherSite(r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
+		return site != "same-origin" && site != "none"
+	}
+	origin := r.Header.Get("Origin")
+	if origin == "" {
+		return false
+	}
+	u, err := url.Parse(origin)
+	return err != nil || u.Host != r.Host
 }
 
 // withSecurityHeaders limits the size of requests, and tells browsers to run only our scripts and never to show the

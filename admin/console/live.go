@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
@@ -40,7 +41,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	ctx, leave := context.WithCancel(r.Context())
 	defer leave()
 	var mu sync.Mutex // guards w
-	var streams sync.WaitGroup
+	var streams backport.WaitGroup
 	sources := []func(context.Context, *view) update{c.counts, c.openKeys}
 	if r.Form.Get("page") == "keys" {
 		sources = []func(context.Context, *view) update{c.listedKeys}

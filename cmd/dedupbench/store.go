@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -73,7 +75,11 @@ func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
 		// The driver's error is not returned, because it can contain the password.
 		return nil, errors.New("-mysql: want host:port, or user:password@tcp(host:port)/database")
 	}
-	cfg.InterpolateParams, cfg.DialFunc = true, calls.dial
+	network, counted := cfg.Net, fmt.Sprintf("counted-%p", calls) // the driver finds a dialer by the network's name
+	mysql.RegisterDialContext(counted, func(ctx context.Context, address string) (net.Conn, error) {
+		return calls.dial(ctx, network, address)
+	})
+	cfg.InterpolateParams, cfg.Net = true, counted
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, err

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
@@ -121,7 +121,7 @@ func (b behindMemory) Cache() report.Cache {
 // inBackground calls run in a goroutine, and returns a function that cancels it and waits for it.
 func inBackground(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
+	var running backport.WaitGroup
 	running.Go(func() { _ = run(ctx) }) // It fails only if it is running already.
 	return func() {
 		cancel()

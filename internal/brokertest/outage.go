@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -51,7 +52,7 @@ func recordComesFirst(f *Fixture) {
 	c := f.Consume()
 	ids := f.SendOrders("unrecorded", 1)
 	f.AwaitGauge(c, "pending_writes", 1)
-	var stopping sync.WaitGroup
+	var stopping backport.WaitGroup
 	stopping.Go(func() { _ = c.Stop() }) // the fixture checks the error
 	f.AwaitLog("unrecorded=true")
 	records.down.Store(false)

@@ -3,8 +3,8 @@ package brokertest
 import (
 	"errors"
 	"strings"
-	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 )
 
@@ -52,7 +52,7 @@ func firstStart(f *Fixture) {
 
 func concurrentFirstStarts(f *Fixture) {
 	old := createOldTopic(f)
-	var starts sync.WaitGroup
+	var starts backport.WaitGroup
 	errs := make([]error, 3)
 	for i := range errs {
 		starts.Go(func() { _, errs[i] = f.TryConsume() })

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -98,7 +98,7 @@ func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], paral
 	for _, it := range items {
 		groups[it.batchHandler()] = append(groups[it.batchHandler()], it)
 	}
-	var running sync.WaitGroup
+	var running backport.WaitGroup
 	defer running.Wait()
 	for _, group := range groups {
 		running.Go(func() { c.deliver(ctx, group, dedup.BatchOptions{Parallel: parallel}) })

@@ -3,10 +3,10 @@ package consumer
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,7 +29,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 		return fmt.Errorf("%s: run: %w", c.broker.Name, err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var tasks sync.WaitGroup
+	var tasks backport.WaitGroup
 	defer tasks.Wait()
 	defer stop()
 	if !c.Options.NoWatch {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -45,7 +45,7 @@ func (s *simulation) run(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	running, cancel := context.WithCancelCause(ctx)
-	var producer sync.WaitGroup
+	var producer backport.WaitGroup
 	producer.Go(func() {
 		if err := s.produce(running); err != nil {
 			cancel(err)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -116,7 +117,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(cancelled, e.Cancelled)
 	count(keyless, e.Fallback || e.Key.ID == "")
 	if e.Err != nil {
-		_, ofStore := errors.AsType[*store.Error](e.Err)
+		_, ofStore := backport.AsType[*store.Error](e.Err)
 		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
 		count(dead, e.Dead() || errors.Is(e.Err, dedup.ErrExhausted))
 	}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 )
 
 // Proxy sits between clients and one TCP server. Its methods cause faults while it runs;
@@ -21,7 +23,7 @@ type Proxy struct {
 	addr   string
 	target string
 	done   chan struct{} // closed when the test ends
-	wg     sync.WaitGroup
+	wg     backport.WaitGroup
 
 	mu     sync.Mutex // guards all below
 	listen net.Listener

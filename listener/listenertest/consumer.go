@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -77,7 +78,7 @@ func (c *Consumer) Deliver(msgs ...*primitive.MessageExt) Answer {
 // in the order of msgs.
 func (c *Consumer) DeliverAtOnce(msgs ...*primitive.MessageExt) []Answer {
 	answers := make([]Answer, len(msgs))
-	var wg sync.WaitGroup
+	var wg backport.WaitGroup
 	for i, m := range msgs {
 		wg.Go(func() { answers[i] = c.Deliver(m) })
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 )
 
 // Broker is a running name server and broker. Its methods may be called by any
@@ -18,8 +20,8 @@ type Broker struct {
 	faults    faults
 
 	closing sync.Once
-	done    chan struct{}  // closed by Close
-	work    sync.WaitGroup // every goroutine of the broker
+	done    chan struct{}      // closed by Close
+	work    backport.WaitGroup // every goroutine of the broker
 
 	mu        sync.Mutex // guards everything below
 	conns     map[*conn]bool

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -137,7 +138,7 @@ type transaction struct {
 	stored  chan error    // gets one value for each message: nil once the broker has stored it
 	ended   chan struct{} // closed when the database transaction has ended
 	outcome dedup.TxEnd   // valid once ended is closed
-	senders sync.WaitGroup
+	senders backport.WaitGroup
 }
 
 // send sends the messages as half messages, and waits until the broker has stored or refused each of them.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
@@ -160,7 +161,7 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 // cancellation, cause adds the error that made the previous try fail.
 func cause(err, earlier error) error {
 	shown := redacted(err)
-	if in, ok := errors.AsType[statementError](err); ok {
+	if in, ok := backport.AsType[statementError](err); ok {
 		shown = fmt.Errorf("%w, in: %s", shown, in.statement)
 	}
 	if earlier != nil && neterr.IsContext(err) {
@@ -190,7 +191,7 @@ func redacted(err error) error {
 }
 
 func errorNumber(err error) uint16 {
-	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok {
+	if serverErr, ok := backport.AsType[*mysql.MySQLError](err); ok {
 		return serverErr.Number
 	}
 	return 0

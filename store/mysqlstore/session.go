@@ -3,10 +3,11 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 )
 
 // A change to a global variable or to init_connect affects new connections of the pool. With some values a
@@ -38,7 +39,7 @@ func disableChainingIfNeeded(ctx context.Context, tx *sql.Tx, err error) {
 // statements signal that with a BIGINT overflow, whose message contains "~". MariaDB in the mode
 // SIMULTANEOUS_ASSIGNMENT instead rejects them for assigning a column twice.
 func isBadSession(err error) bool {
-	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
+	serverErr, ok := backport.AsType[*mysql.MySQLError](err)
 	return ok && (serverErr.Number == erAssignedTwice ||
 		serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~"))
 }

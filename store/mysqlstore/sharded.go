@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -236,7 +236,7 @@ func inParallel(shards []int, work func(shard int)) {
 		work(shards[0])
 		return
 	}
-	var all sync.WaitGroup
+	var all backport.WaitGroup
 	for _, i := range shards {
 		all.Go(func() { work(i) })
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
@@ -93,7 +94,7 @@ func errorCode(err error) string {
 // serverError returns the text of err if err is an error reply from Redis. It strips the script name and line
 // number that Redis 6.2 puts before an error raised inside a script.
 func serverError(err error) (text string, ok bool) {
-	e, ok := errors.AsType[redis.Error](err)
+	e, ok := backport.AsType[redis.Error](err)
 	if !ok {
 		return "", false
 	}

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	contract "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -30,7 +30,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 	}
 	shards, err := s.shards(ctx)
 	replies, errs := make([][]store.HeartbeatReply, len(shards)), make([]error, len(shards))
-	var wg sync.WaitGroup
+	var wg backport.WaitGroup
 	for i, part := range shards {
 		wg.Go(func() { replies[i], errs[i] = s.heartbeat(ctx, part, p) })
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
@@ -70,7 +71,7 @@ func isConnectionError(err error) bool {
 	case "READONLY", "MASTERDOWN", "LOADING", "NOAUTH":
 		return true
 	}
-	timeout, ok := errors.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
+	timeout, ok := backport.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
 	return ok && timeout.Timeout() && !neterr.IsNotSent(err) && !neterr.IsOp(err, "dial")
 }
 

@@ -1,8 +1,7 @@
 package storetest
 
 import (
-	"sync"
-
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -93,7 +92,7 @@ func (x *tester) raceBesideForget(k store.Key) {
 	if x.err != nil {
 		return
 	}
-	var forgetting sync.WaitGroup
+	var forgetting backport.WaitGroup
 	var err error
 	forgetting.Go(func() { err = x.store.(store.Inspector).Forget(x.ctx, k) })
 	x.wait(x.maxPause() / 100) // give the Forget a head start

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -88,7 +89,7 @@ func (h *history) record() []porcupine.Operation {
 	for i := range h.keys {
 		h.keys[i] = h.x.key(fmt.Sprintf("history %d.%d", h.seed, i))
 	}
-	var clients sync.WaitGroup
+	var clients backport.WaitGroup
 	for id := range historyClients {
 		clients.Go(func() {
 			c := &client{history: h, id: id, random: rand.New(rand.NewPCG(h.seed, uint64(id+1)))}

@@ -2,8 +2,8 @@ package storetest
 
 import (
 	"slices"
-	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -59,7 +59,7 @@ func (x *tester) race(keys ...store.Key) {
 	var (
 		batches [contenders][]store.Claim
 		start   = make(chan struct{})
-		ended   sync.WaitGroup
+		ended   backport.WaitGroup
 	)
 	for i := range batches {
 		for j := range keys { // each batch starts at a different key

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
@@ -22,7 +21,7 @@ type Harness struct {
 
 	// FakeTime runs each case in a testing/synctest bubble, which is much faster.
 	// Set it if your store uses the process's clock and does no I/O. Otherwise cases
-	// run in parallel, in real time.
+	// run in parallel, in real time. FakeTime needs Go 1.25; with Go 1.24 every case fails.
 	FakeTime bool
 
 	// Unit is the shortest duration that the store measures reliably. Default 50 ms,
@@ -118,7 +117,7 @@ func (c Case) Check(t *testing.T, h Harness) error {
 		return c.check(t, h)
 	}
 	var err error
-	synctest.Test(t, func(t *testing.T) { err = c.check(t, h) })
+	withFakeTime(t, func(t *testing.T) { err = c.check(t, h) })
 	return err
 }
 

@@ -2,9 +2,9 @@ package storetest
 
 import (
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -140,7 +140,7 @@ func (x *tester) raceBesideSweeps() {
 		x.complete(x.numbered(i), a, x.h.Unit, store.Completed)
 	}
 	x.wait(2 * x.h.Unit)
-	var sweeps sync.WaitGroup
+	var sweeps backport.WaitGroup
 	stop := make(chan struct{})
 	for range 2 {
 		sweeps.Go(func() { x.keepSweeping(stop) })

@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"sync"
 	"sync/atomic"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -67,7 +67,7 @@ var transactCases = []Case{{
 	needs: needTransactor,
 	run: func(x *tester) {
 		k := x.key("order")
-		var all sync.WaitGroup
+		var all backport.WaitGroup
 		var committed atomic.Int32
 		for range contenders {
 			all.Go(func() {

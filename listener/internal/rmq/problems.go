@@ -2,10 +2,10 @@ package rmq
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -112,7 +112,7 @@ func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 
 // IsRefused reports whether a server has answered with an error, as opposed to not answering.
 func IsRefused(err error) bool {
-	_, ok := errors.AsType[*remoting.CodeError](err)
+	_, ok := backport.AsType[*remoting.CodeError](err)
 	return ok
 }
 
@@ -130,6 +130,6 @@ func IsTopicMissing(err error) bool { return HasCode(err, remoting.TopicNotExist
 
 // HasCode reports whether a server has answered with this error code.
 func HasCode(err error, code int) bool {
-	answer, ok := errors.AsType[*remoting.CodeError](err)
+	answer, ok := backport.AsType[*remoting.CodeError](err)
 	return ok && answer.Code == code
 }

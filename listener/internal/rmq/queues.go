@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -166,7 +167,7 @@ func (g GroupClient) pull(
 	if err != nil && strings.Contains(err.Error(), "OFFSET_RESET") { // reported once after a manual reset
 		answer, err = g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
 	}
-	if empty, ok := errors.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
+	if empty, ok := backport.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
 		answer, err = &remoting.Command{ExtFields: empty.Fields}, nil
 	}
 	if err != nil {
@@ -202,7 +203,7 @@ func (g GroupClient) CheckFilter(ctx context.Context, topic string, selector con
 // queue would swallow an operator's pending offset reset, which the broker reports only once.
 func (g GroupClient) checkPull(ctx context.Context, s QueueSet) error {
 	_, _, err := g.pull(ctx, s, markerQueue, 0, 1, consumer.MessageSelector{})
-	if refusal, ok := errors.AsType[*remoting.CodeError](err); ok && strings.Contains(refusal.Remark, "is illegal") {
+	if refusal, ok := backport.AsType[*remoting.CodeError](err); ok && strings.Contains(refusal.Remark, "is illegal") {
 		return nil
 	}
 	return err
