@@ -1,3 +1,5 @@
+//go:build go1.26
+
 // Package docs_test holds the Go code of these pages, so that it is compiled. The gate
 // looks for each block of a page in the Go files of the repository.
 package docs_test

@@ -1,3 +1,5 @@
+//go:build go1.26
+
 // Package rocketmqtest runs the scenarios of package brokertest with the RocketMQ listener, on brokers with
 // access control that create neither topics nor groups. Consumers have the least rights of docs/brokers.md.
 package rocketmqtest
