@@ -21,9 +21,31 @@ func (s *Store) newBatcher() *cmdBatcher {
 	limits := batcher.Limits{
 		MaxInFlight: 2, FullSize: 16,
 		SlowAfter: 20 * time.Millisecond, MaxSlow: 8, // A slow connection must not block the others.
-		MinTimeout: s.settings.read,
+		MinTimeout: s.settings.timeout,
 	}
-	return batcher.New[string](limits, &s.background, nil, s.execute)
+	return batcher.New[string](limits, &s.background, nil, s.executeBatch)
+}
+
+// backgroundCmd is a command in a batcher of a Store that runs its round trips in goroutines.
+type backgroundCmd struct {
+	redis.Cmder
+	gaveUp error // not nil if the Store stopped waiting for the reply; the command must then not be read
+}
+
+// executeBatch sends one batch of a batcher.
+func (s *Store) executeBatch(ctx context.Context, batch []redis.Cmder) {
+	if !s.settings.background {
+		_ = s.execute(ctx, batch) // Only a round trip in the background returns an error.
+		return
+	}
+	cmds := make([]redis.Cmder, len(batch))
+	for i, cmd := range batch {
+		cmds[i] = cmd.(*backgroundCmd).Cmder
+	}
+	err := s.execute(ctx, cmds)
+	for _, cmd := range batch {
+		cmd.(*backgroundCmd).gaveUp = err
+	}
 }
 
 // serverBatchers holds one batcher for each server, so that an unresponsive cluster master delays only its own keys.
@@ -40,7 +62,7 @@ func (s *Store) batcherFor(ctx context.Context, name string) *cmdBatcher {
 	if !ok {
 		return s.batchers.fallback
 	}
-	node, err := cluster.MasterForKey(ctx, name)
+	node, err := s.masterFor(ctx, cluster, name)
 	if err != nil {
 		return s.batchers.fallback // Sending the call will report the same error.
 	}

@@ -57,10 +57,19 @@ func BenchmarkClaimOfADoneKey(b *testing.B) {
 
 // each measures do with one caller and with many at once.
 func each(b *testing.B, do func(*testing.B, *caller)) {
-	client := connect(b, testserver.Shared(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = 64 })
-	s := open(b, client)
-	for name, callers := range map[string]int{"1 caller": 1, "64 callers": 64} {
-		b.Run(name, func(b *testing.B) {
+	addr := testserver.Shared(b, "DEDUP_TEST_REDIS")
+	tuned := open(b, connect(b, addr, func(o *redis.Options) { o.PoolSize = 64 }))
+	plain := open(b, connect(b, addr, defaults))
+	for _, c := range []struct {
+		name    string
+		store   opened
+		callers int
+	}{
+		{"1 caller", tuned, 1}, {"64 callers", tuned, 64},
+		{"1 caller, default client", plain, 1}, {"64 callers, default client", plain, 64},
+	} {
+		s, callers := c.store, c.callers
+		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			var all sync.WaitGroup
 			var done atomic.Int64

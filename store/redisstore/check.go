@@ -60,8 +60,18 @@ func (s *Store) Inspect(ctx context.Context) ([]*Problem, error) {
 	return slices.Concat(problems, scripts, fast), errors.Join(errServers, errScripts, errFast)
 }
 
-// inspectServers reads INFO from every master and returns the problems in the servers' settings.
+// inspectServers returns the problems in the settings of every master.
 func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
+	var problems []*Problem
+	var errInfo error
+	if err := s.await(ctx, func() { problems, errInfo = s.inspectInfo(ctx) }); err != nil {
+		return nil, storeError("info", err)
+	}
+	return problems, errInfo
+}
+
+// inspectInfo reads INFO from every master and returns the problems that it shows.
+func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
 	var mu sync.Mutex // guards all
 	var all []*Problem
 	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {

@@ -17,6 +17,20 @@ func TestContract(t *testing.T) {
 	contract(t, shared(t), func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, nil) })
 }
 
+func TestContractWithADefaultClient(t *testing.T) {
+	t.Parallel()
+	join := func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, defaults) }
+	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS")), join)
+}
+
+func TestContractWithADefaultClusterClient(t *testing.T) {
+	t.Parallel()
+	join := func(t testing.TB, addrs string) redis.UniversalClient {
+		return connectCluster(t, addrs, func(o *redis.ClusterOptions) { *o = redis.ClusterOptions{Addrs: o.Addrs} })
+	}
+	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
+}
+
 func TestContractOnACluster(t *testing.T) {
 	t.Parallel()
 	join := func(t testing.TB, addrs string) redis.UniversalClient { return connectCluster(t, addrs, nil) }

@@ -4,13 +4,26 @@
 //
 // Start with [New]. You make the client, and you close it:
 //
-//	client := redis.NewClient(redisstore.ClientOptions("127.0.0.1:6379"))
+//	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"})
 //	records, err := redisstore.New(client, redisstore.Options{})
 //
-// Clients for Sentinel and for a cluster work, too. Give them the same
-// ContextTimeoutEnabled and ReadTimeout as [ClientOptions] does, or New returns an
-// error. A ring does not work, nor does a cluster client that reads from replicas.
 // Then call [Store.Check] to test the server; [Store.Inspect] adds advice.
+//
+// # Clients
+//
+// Pass the client that your service already has: a plain, Sentinel or cluster client of
+// go-redis v9. The Store does not change its options. New refuses a ring, a cluster
+// client that reads from replicas, and a client that would wait for a silent server forever.
+//
+// With default options, go-redis ignores the deadline of a context. The Store then runs
+// each round trip in a goroutine, and stops waiting at the deadline or after a timeout that
+// fits all tries into a third of [Options].MinLease: 2 s by default. "ReadTimeout" below means
+// that timeout. A round trip that was given up sends nothing more, but keeps its goroutine and
+// connection until the client's own timeout; [Store.Wait] waits for it.
+//
+// The goroutine costs a few microseconds. You save them with the options of [ClientOptions]:
+// ContextTimeoutEnabled, and a ReadTimeout that, multiplied by MaxRetries + 1 (for a cluster,
+// MaxRedirects + 1), is less than a third of MinLease.
 //
 // # Promises
 //

@@ -12,23 +12,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-// The client needs two options that go-redis does not set by itself; New says
-// which. It connects to nothing.
+// The client that a service already has is enough. New connects to nothing.
 func ExampleNew() {
 	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"})
 	defer client.Close()
-	if _, err := redisstore.New(client, redisstore.Options{}); err != nil {
-		fmt.Println(err)
-	}
-
-	client = redis.NewClient(redisstore.ClientOptions("127.0.0.1:6379"))
-	defer client.Close()
 	_, err := redisstore.New(client, redisstore.Options{Prefix: "orders:"})
 	fmt.Println(err)
-	// Output:
-	// redisstore: client option ContextTimeoutEnabled is false, so calls would outlast their deadline; set it to true
-	// client option ReadTimeout × (MaxRetries + 1) is 5s × 4, want less than MinLease 30s / 3; set ReadTimeout to 1s
-	// <nil>
+	// Output: <nil>
 }
 
 // Consumers in Java and in Go share one record per message.

@@ -145,11 +145,11 @@ func (s *Store) probeFastPath(ctx context.Context) error {
 		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...),
 		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...), // GET might read a replica.
 	}
-	pipe := s.client.Pipeline()
-	for _, cmd := range cmds {
-		_ = pipe.Process(ctx, noRetry{cmd}) // Queuing cannot fail.
+	err := s.send(ctx, s.client, noRetry{cmds[0]}, noRetry{cmds[1]}, noRetry{cmds[2]}, noRetry{cmds[3]})
+	if err != nil {
+		s.fastPath.Store(fastPathUnknown)
+		return storeError("check: fast path", err)
 	}
-	_, _ = pipe.Exec(ctx) // Each command holds its own error.
 	for i, want := range []string{"", first, first, done} {
 		previous, err := cmds[i].Result()
 		class, _ := classify(err)

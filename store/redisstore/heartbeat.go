@@ -47,7 +47,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 type shard struct {
 	tag    string
 	server string
-	client interface{ Pipeline() redis.Pipeliner }
+	client processor
 }
 
 // slotStride is the distance between the hash slots that are looked up to find the masters of a cluster.
@@ -64,7 +64,7 @@ func (s *Store) shards(ctx context.Context) ([]shard, error) {
 	seen := map[string]bool{}
 	for at := 0; at < slotCount; at += slotStride {
 		tag := slotNumbers()[at]
-		node, err := cluster.MasterForKey(ctx, tag)
+		node, err := s.masterFor(ctx, cluster, tag)
 		if err != nil {
 			return shards, storeError("heartbeat", err)
 		}
@@ -76,25 +76,34 @@ func (s *Store) shards(ctx context.Context) ([]shard, error) {
 	return shards, nil
 }
 
-// heartbeat sends the heartbeat to one shard, in one round trip.
+// heartbeat sends the heartbeat to one shard.
 func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	q := s.newHeartbeatCmds(ctx, at.tag, p)
-	pipe := at.client.Pipeline()
-	for _, cmd := range q.all() {
-		_ = pipe.Process(ctx, noRetry{cmd}) // Queuing cannot fail.
-	}
-	_, _ = pipe.Exec(ctx) // Each command holds its own error.
-	for _, cmd := range q.all() {
-		if errorCode(cmd.Err()) == "ASK" {
-			_ = s.client.Process(ctx, noRetry{cmd}) // The key has moved with its slot; the cluster client follows ASK.
-		}
-	}
-	b, err := q.reply(at)
+	b, err := s.sendHeartbeat(ctx, at, s.newHeartbeatCmds(ctx, at.tag, p))
 	if err != nil {
 		s.closeIdleConns(at.tag, err)
 		return nil, storeError("heartbeat of "+at.server, err)
 	}
 	return []store.HeartbeatReply{*b}, nil
+}
+
+// sendHeartbeat sends the commands of a heartbeat, normally in one round trip.
+func (s *Store) sendHeartbeat(ctx context.Context, at shard, q heartbeatCmds) (*store.HeartbeatReply, error) {
+	cmds := q.all()
+	for i, cmd := range cmds {
+		cmds[i] = noRetry{cmd}
+	}
+	if err := s.send(ctx, at.client, cmds...); err != nil {
+		return nil, err
+	}
+	for _, cmd := range cmds {
+		if errorCode(cmd.Err()) != "ASK" {
+			continue
+		}
+		if err := s.send(ctx, s.client, cmd); err != nil { // The key has moved; the cluster client follows ASK.
+			return nil, err
+		}
+	}
+	return q.reply(at)
 }
 
 // heartbeatCmds holds the Redis commands of one heartbeat to one shard. INFO is sent twice, because Redis 6.2

@@ -76,7 +76,7 @@ func cleanServer(ctx context.Context, client *redis.Client) error {
 // prefix keeps what one run of these tests writes apart from everything else.
 var prefix = "redisstore-test-" + store.NewOwner().String() + ":"
 
-// connect returns a client as the package comment recommends it, changed by
+// connect returns a client that ends calls at their deadline, changed by
 // change if that is not nil.
 func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Client {
 	t.Helper()
@@ -88,6 +88,9 @@ func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Clie
 	t.Cleanup(func() { client.Close() })
 	return client
 }
+
+// defaults, as the argument of connect, leaves every option but the address to go-redis.
+func defaults(o *redis.Options) { *o = redis.Options{Addr: o.Addr} }
 
 // shared returns a client of the test server.
 func shared(t testing.TB) *redis.Client {

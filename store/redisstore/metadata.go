@@ -18,11 +18,11 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 	if err := rule.ValidateMetadata(items); err != nil {
 		return fmt.Errorf("redisstore: put metadata: %w", err)
 	}
-	pipe := s.client.Pipeline()
-	for _, n := range items {
-		pipe.Eval(ctx, putMetadataLua, []string{s.metadataKey(n.Group)}, n.Name, n.Text, n.Retention.Milliseconds())
+	cmds := make([]*redis.Cmd, len(items))
+	for i, n := range items {
+		cmds[i] = s.metadataCmd(ctx, putMetadataLua, n.Group, n.Name, n.Text, n.Retention.Milliseconds())
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
+	if err := s.sendAll(ctx, cmds); err != nil {
 		s.closeIdleConns(s.metadataKey(items[0].Group), err)
 		return storeError("put metadata", err)
 	}
@@ -31,15 +31,15 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 
 // GetMetadata reads the metadata of the groups in one round trip. The Redis user needs the right to HGETALL.
 func (s *Store) GetMetadata(ctx context.Context, groups []string) (items []store.Metadata, _ error) {
-	pipe, replyLen := s.client.Pipeline(), make([]*redis.Cmd, len(groups))
+	cmds := make([]*redis.Cmd, len(groups))
 	for i, group := range groups {
-		replyLen[i] = pipe.Eval(ctx, getMetadataLua, []string{s.metadataKey(group)})
+		cmds[i] = s.metadataCmd(ctx, getMetadataLua, group)
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
+	if err := s.sendAll(ctx, cmds); err != nil {
 		s.closeIdleConns(s.metadataKey(groups[0]), err)
 		return nil, storeError("get metadata", err)
 	}
-	for i, answer := range replyLen {
+	for i, answer := range cmds {
 		fields, err := answer.StringSlice()
 		if err != nil {
 			return nil, storeError("get metadata", err)
@@ -50,6 +50,26 @@ func (s *Store) GetMetadata(ctx context.Context, groups []string) (items []store
 		}
 	}
 	return items, nil
+}
+
+// metadataCmd returns the command that runs a script on the metadata of a group.
+func (s *Store) metadataCmd(ctx context.Context, script, group string, args ...any) *redis.Cmd {
+	cmd := redis.NewCmd(ctx, append([]any{"eval", script, 1, s.metadataKey(group)}, args...)...)
+	cmd.SetFirstKeyPos(3)
+	return cmd
+}
+
+// sendAll sends the commands in one round trip and returns the first error.
+func (s *Store) sendAll(ctx context.Context, cmds []*redis.Cmd) error {
+	all := make([]redis.Cmder, len(cmds))
+	for i, cmd := range cmds {
+		all[i] = cmd
+	}
+	err := s.send(ctx, s.client, all...)
+	for i := 0; err == nil && i < len(cmds); i++ {
+		err = cmds[i].Err()
+	}
+	return err
 }
 
 func (s *Store) metadataKey(group string) string {

@@ -19,9 +19,9 @@ type Options struct {
 	// do not share records. Letters, digits and _ . : / - only. Default "dedup:".
 	Prefix string
 
-	// MinLease is the shortest lease that your policies set. New returns an error if
-	// the client may wait longer than a third of it for one answer, because leases
-	// are renewed that often. Claims with a shorter lease still work. Default 30 s.
+	// MinLease is the shortest lease that your policies set. Leases are renewed
+	// after a third of their time, so the Store fits all tries of a call into a third
+	// of MinLease. Claims with a shorter lease still work. Default 30 s.
 	MinLease time.Duration
 
 	// AllowEviction makes Check accept a server that removes records when its
@@ -35,8 +35,9 @@ type Options struct {
 	NoPipelining bool
 }
 
-// ClientOptions returns client options for the server at address, host:port, that
-// [New] accepts. Add what your server needs, such as Username, Password and TLSConfig.
+// ClientOptions returns the client options with which a Store is fastest, for the server
+// at address, host:port. Add what your server needs, such as Username, Password and
+// TLSConfig. A client that you already have works, too.
 func ClientOptions(address string) *redis.Options {
 	return &redis.Options{
 		Addr:                  address,
@@ -74,9 +75,12 @@ type clientSettings struct {
 	contextTimeout         bool
 	read, write            time.Duration
 	retries                int
-	retriesOption          string // the name of the client's option for retries, for error messages
 	minBackoff, maxBackoff time.Duration
 	readsFromReplicas      bool
+
+	// The method fitted sets these two.
+	timeout    time.Duration // how long one try waits for its answer
+	background bool          // the client would wait too long, so round trips run in goroutines
 }
 
 // settingsOf reads the options of a client. go-redis has already applied its defaults, so a timeout of 0 means
@@ -91,7 +95,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 		return clientSettings{
 			server:         o.Addr,
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
-			retries: o.MaxRetries, retriesOption: "MaxRetries",
+			retries:    o.MaxRetries,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
 		}, nil
 	case interface{ Options() *redis.ClusterOptions }:
@@ -99,7 +103,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 		return clientSettings{
 			cluster:        true,
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
-			retries: o.MaxRedirects, retriesOption: "MaxRedirects",
+			retries:    o.MaxRedirects,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
 			readsFromReplicas: o.ReadOnly || o.RouteByLatency || o.RouteRandomly,
 		}, nil
@@ -111,23 +115,35 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 		" Options() of *redis.Client or *redis.ClusterClient", client)
 }
 
-// validate reports every client option that could make a call outlast its deadline or read stale data.
-func (l clientSettings) validate(minLease time.Duration) error {
+// fitted returns the settings with the timeout of one try. All tries of a renewal must fit into a third of the
+// lease, so that a dead connection does not cost the lease. If the client's options do not ensure that, or if the
+// client ignores deadlines, the Store enforces the timeout itself.
+func (l clientSettings) fitted(minLease time.Duration) clientSettings {
+	l.timeout, l.background = l.read, !l.contextTimeout
+	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {
+		return l
+	}
+	const maxRetries = 3 // more tries would leave too little time for each
+	l.retries = min(l.retries, maxRetries)
+	l.timeout, l.background = minLease/3/time.Duration(l.retries+2), true // One share is left for the backoff.
+	if l.read > 0 {
+		l.timeout = min(l.timeout, l.read)
+	}
+	return l
+}
+
+// validate reports every client option that could keep a connection waiting forever or read stale data.
+func (l clientSettings) validate() error {
 	var errs []error
 	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !l.contextTimeout {
-		refuse("client option ContextTimeoutEnabled is false, so calls would outlast their deadline; set it to true")
-	}
-	if l.write < 0 {
-		refuse("client option WriteTimeout is -2, so calls would outlast their deadline; set it to 1s")
-	}
-	tries := time.Duration(l.retries) + 1
-	switch {
-	case l.read <= 0:
-		refuse("client option ReadTimeout is off, so calls would wait for a silent server; set it to 1s")
-	case l.read*tries >= minLease/3:
-		refuse("client option ReadTimeout × (%s + 1) is %v × %d, want less than MinLease %v / 3; set ReadTimeout to 1s",
-			l.retriesOption, l.read, tries, minLease)
+	for _, t := range []struct {
+		option string
+		value  time.Duration
+	}{{"ReadTimeout", l.read}, {"WriteTimeout", l.write}} {
+		if t.value < 0 || t.value == 0 && !l.contextTimeout {
+			refuse("client option %s is off, so a silent server would block connections forever; set it to 1s,"+
+				" or to 0 for the default", t.option)
+		}
 	}
 	if l.readsFromReplicas {
 		refuse("client option ReadOnly, RouteByLatency or RouteRandomly is on, so commands may go to replicas," +

@@ -44,12 +44,18 @@ func (s *Store) closeIdleConns(name string, err error) {
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
+	_ = s.await(ctx, func() { s.failIdleConns(ctx, name) }) // After the timeout, the other connections stay open.
+}
+
+// failIdleConns makes a command fail on each idle connection to the server of the named key.
+func (s *Store) failIdleConns(ctx context.Context, name string) {
 	client := s.client
 	if cluster, ok := client.(clusterClient); ok {
-		client, err = cluster.MasterForKey(ctx, name)
+		master, err := cluster.MasterForKey(ctx, name)
 		if err != nil {
 			return
 		}
+		client = master
 	}
 	stats := client.PoolStats()
 	for range stats.IdleConns {
@@ -81,5 +87,5 @@ type unsendable struct{}
 
 // MarshalBinary always fails.
 func (unsendable) MarshalBinary() ([]byte, error) {
-	return nil, errors.New("redisstore: closing an idle connection after a failure")
+	return nil, errors.New("redisstore: closing a connection after a failure or a timeout")
 }

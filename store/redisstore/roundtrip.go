@@ -17,26 +17,44 @@ func (s *Store) roundTrip(ctx context.Context, calls []*call, verb string) {
 		s.sendBatched(ctx, calls[0], verb)
 		return
 	}
+	if cluster, ok := s.client.(clusterClient); ok && s.settings.background && len(calls) > 1 {
+		s.sendByMaster(ctx, cluster, calls, verb)
+		return
+	}
+	s.sendPipeline(ctx, calls, verb)
+}
+
+// sendPipeline sends the calls in one pipeline and stores their replies.
+func (s *Store) sendPipeline(ctx context.Context, calls []*call, verb string) {
 	cmds := make([]redis.Cmder, len(calls))
 	for i, c := range calls {
 		cmds[i] = s.command(ctx, c, verb)
 	}
-	s.execute(ctx, cmds)
+	err := s.execute(ctx, cmds)
 	for i, c := range calls {
+		if err != nil {
+			c.giveUp(err)
+			continue
+		}
 		s.readReply(c, cmds[i])
 	}
 }
 
-// execute sends the commands in one round trip. Each command holds its own reply or error afterwards.
-func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) {
+// execute is [Store.send] for the commands of calls.
+func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) error {
 	if slices.ContainsFunc(cmds, isGetWithTTL) {
 		cmds = insertTTLCommands(cmds)
 	}
+	return s.send(ctx, s.client, cmds...)
+}
+
+// process hands the commands to go-redis. Each command holds its own reply or error afterwards.
+func process(ctx context.Context, client processor, cmds []redis.Cmder) {
 	if len(cmds) == 1 {
-		_ = s.client.Process(ctx, cmds[0]) // The command holds the error, too.
+		_ = client.Process(ctx, cmds[0]) // The command holds the error, too.
 		return
 	}
-	pipe := s.client.Pipeline()
+	pipe := client.Pipeline()
 	_ = pipe.BatchProcess(ctx, cmds...) // Queuing cannot fail.
 	_, err := pipe.Exec(ctx)
 	if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
@@ -50,8 +68,14 @@ func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) {
 // next claim or release of that key is held back until the first request has ended.
 func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 	cmd := s.command(ctx, c, verb)
-	pending, err := s.batcherFor(ctx, c.name).Do(ctx, cmd, c.linger)
-	switch {
+	queued := cmd
+	if s.settings.background {
+		queued = &backgroundCmd{Cmder: cmd}
+	}
+	pending, err := s.batcherFor(ctx, c.name).Do(ctx, queued, c.linger)
+	switch b, _ := queued.(*backgroundCmd); {
+	case err == nil && b != nil && b.gaveUp != nil:
+		c.giveUp(b.gaveUp)
 	case err == nil:
 		s.readReply(c, cmd)
 	case pending == nil:
@@ -63,6 +87,9 @@ func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 		}
 	}
 }
+
+// giveUp fails a try whose reply did not come in time. A retry uses the Lua script, as after any plain command.
+func (c *call) giveUp(err error) { c.err, c.fast, c.needsScript = err, nil, false }
 
 // readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
 // the Lua script, because only the script handles a value that the first try may have written.

@@ -81,17 +81,17 @@ func (s *Store) readSlots(ctx context.Context, cluster clusterClient, left []*sl
 func (s *Store) trySlots(ctx context.Context, cluster clusterClient, reads []*slotRead) {
 	byMaster := map[*redis.Client][]*slotRead{}
 	for _, r := range reads {
-		node, err := cluster.MasterForKey(ctx, r.routingKey)
+		node, err := s.masterFor(ctx, cluster, r.routingKey)
 		r.err = err
 		if err == nil {
 			byMaster[node] = append(byMaster[node], r)
 		}
 	}
 	for node, reads := range byMaster {
-		readFrom(ctx, node, reads, "evalsha")
+		s.readFrom(ctx, node, reads, "evalsha")
 		missing := func(r *slotRead) bool { return errorCode(r.err) == "NOSCRIPT" }
 		if i := slices.IndexFunc(reads, missing); i >= 0 { // The master does not have the script.
-			readFrom(ctx, node, reads[i:], "eval")
+			s.readFrom(ctx, node, reads[i:], "eval")
 		}
 		for _, r := range reads {
 			if errorCode(r.err) == "ASK" {
@@ -102,30 +102,39 @@ func (s *Store) trySlots(ctx context.Context, cluster clusterClient, reads []*sl
 }
 
 // readFrom reads slots from one master without following MOVED or ASK redirections.
-func readFrom(ctx context.Context, master *redis.Client, reads []*slotRead, verb string) {
-	pipe := master.Pipeline()
-	cmds := make([]*redis.StringSliceCmd, len(reads))
+func (s *Store) readFrom(ctx context.Context, master *redis.Client, reads []*slotRead, verb string) {
+	cmds := make([]redis.Cmder, len(reads))
 	for i, r := range reads {
-		cmds[i] = r.command(ctx, verb, r.routingKey)
-		_ = pipe.Process(ctx, noRetry{cmds[i]}) // Queuing cannot fail.
+		cmds[i] = noRetry{r.command(ctx, verb, r.routingKey)}
 	}
-	_, _ = pipe.Exec(ctx) // Each command holds its own error.
+	err := s.send(ctx, master, cmds...)
 	for i, r := range reads {
-		r.names, r.err = cmds[i].Result()
+		r.names, r.err = nil, err
+		if err == nil {
+			r.names, r.err = cmds[i].(noRetry).Cmder.(*redis.StringSliceCmd).Result()
+		}
 	}
 }
 
 // readMoving reads a migrating slot at its source, then at its target. In this order a key that moves
 // meanwhile is seen at least once.
 func (s *Store) readMoving(ctx context.Context, from *redis.Client, r *slotRead) ([]string, error) {
-	here, seen := r.command(ctx, "eval"), r.command(ctx, "eval", r.routingKey)
-	if err := from.Process(ctx, noRetry{here}); err != nil {
+	here, err := s.readNames(ctx, from, r.command(ctx, "eval"))
+	if err != nil {
 		return nil, err
 	}
-	if err := s.client.Process(ctx, noRetry{seen}); err != nil { // The cluster client follows ASK.
+	seen, err := s.readNames(ctx, s.client, r.command(ctx, "eval", r.routingKey)) // The cluster client follows ASK.
+	if err != nil {
 		return nil, err
 	}
-	return append(here.Val(), seen.Val()...), nil
+	return append(here, seen...), nil
+}
+
+func (s *Store) readNames(ctx context.Context, client processor, cmd *redis.StringSliceCmd) ([]string, error) {
+	if err := s.send(ctx, client, noRetry{cmd}); err != nil {
+		return nil, err
+	}
+	return cmd.Result()
 }
 
 // command returns the script call that lists the keys of one slot. If it is given a key in that slot, a server that

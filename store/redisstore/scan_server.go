@@ -43,11 +43,10 @@ func (s *Store) scanStep(ctx context.Context, p *cursor, prefix string) (run str
 	for try := 0; ; try++ {
 		info := redis.NewStringCmd(ctx, "info", "server")
 		scan := redis.NewScanCmd(ctx, nil, "scan", p.position, "match", match, "count", p.step)
-		pipe := s.client.Pipeline()
-		_ = pipe.Process(ctx, noRetry{info}) // Queuing cannot fail.
-		_ = pipe.Process(ctx, noRetry{scan})
-		_, _ = pipe.Exec(ctx) // Each command holds its own error.
-		err := cmp.Or(scan.Err(), info.Err())
+		err := s.send(ctx, s.client, noRetry{info}, noRetry{scan})
+		if err == nil {
+			err = cmp.Or(scan.Err(), info.Err())
+		}
 		if err == nil {
 			names, next := scan.Val()
 			return parseInfo(info.Val())["run_id"], names, next, nil

@@ -27,6 +27,8 @@ type Store struct {
 	noFlags  atomic.Bool  // the server has rejected script flags, so it is older than Redis 7.0
 	fastPath atomic.Int32 // whether the server supports the fast path; see fastPathUnknown
 
+	hasSlotMap atomic.Bool // the cluster client has read the slot map at least once
+
 	resets     neterr.ResetLimiter
 	callPool   sync.Pool // holds zeroed *[]call buffers
 	batchers   serverBatchers
@@ -41,18 +43,19 @@ var (
 )
 
 // New returns a Store that uses client. You may share the client, and you close it.
+// A client with default options works; see "Clients" in the package comment.
 // New does no I/O and reports all mistakes in client and o at once. Use
 // [Store.Check] to test the server.
 func New(client redis.UniversalClient, o Options) (*Store, error) {
 	o = o.withDefaults()
 	l, err := settingsOf(client)
 	if err == nil {
-		err = l.validate(o.MinLease)
+		err = l.validate()
 	}
 	if err := errors.Join(err, o.validate()); err != nil {
 		return nil, fmt.Errorf("redisstore: %w", err)
 	}
-	s := &Store{client: client, options: o, settings: l}
+	s := &Store{client: client, options: o, settings: l.fitted(o.MinLease)}
 	s.callPool.New = func() any { return new([]call) }
 	s.batchers.fallback, s.batchers.byServer = s.newBatcher(), map[string]*cmdBatcher{}
 	return s, nil

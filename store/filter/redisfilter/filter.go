@@ -22,6 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
@@ -60,6 +61,9 @@ type Filter struct {
 	every   time.Duration // the pause between two rounds of maintenance
 	cached  atomic.Pointer[cachedState]
 	running atomic.Bool
+
+	obeysDeadlines bool          // the client ends a call at the deadline of its context
+	background     batcher.Tasks // the calls of Seen if it does not
 }
 
 // cachedState is a local copy of the Redis entry that names the Bloom filters in use, and when the copy expires.
@@ -91,7 +95,10 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("redisfilter: %w: %w", store.ErrInvalid, err)
 	}
-	return &Filter{client: client, index: index, name: name, keys: keys, options: o, every: time.Minute}, nil
+	return &Filter{
+		client: client, index: index, name: name, keys: keys, options: o, every: time.Minute,
+		obeysDeadlines: obeysDeadlines(client),
+	}, nil
 }
 
 // Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most.
@@ -104,8 +111,32 @@ func (f *Filter) Seen(k store.Key) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), seenTimeout)
 	defer cancel()
+	if !f.obeysDeadlines {
+		return f.seenInBackground(ctx, v.state, k)
+	}
 	seen, err := f.testAndAdd(ctx, v.state, k)
 	return seen || err != nil
+}
+
+// seenInBackground is Seen for a client that would keep waiting for Redis after ctx has ended.
+func (f *Filter) seenInBackground(ctx context.Context, s state, k store.Key) bool {
+	var seen bool
+	var errRedis error
+	if err := f.background.Await(ctx, func() { seen, errRedis = f.testAndAdd(ctx, s, k) }); err != nil {
+		return true
+	}
+	return seen || errRedis != nil
+}
+
+// obeysDeadlines reports whether the client ends a call at the deadline of its context. By default it does not.
+func obeysDeadlines(client redis.UniversalClient) bool {
+	switch c := client.(type) {
+	case *redis.Client:
+		return c.Options().ContextTimeoutEnabled && c.Options().ReadTimeout >= 0
+	case *redis.ClusterClient:
+		return c.Options().ContextTimeoutEnabled && c.Options().ReadTimeout >= 0
+	}
+	return false
 }
 
 // Gauges tells metrics and tools how full the filter was when it was last measured, about a minute ago.

@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 var _ interface{ Seen(store.Key) bool } = (*redisfilter.Filter)(nil)
@@ -162,8 +161,7 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
-	o := redisstore.ClientOptions(server.Addr())
-	client := redis.NewClient(o)
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()}) // It ignores deadlines.
 	defer client.Close()
 	x := newTable(t)
 	x.complete(0, 300)

@@ -24,6 +24,25 @@ func (t *Tasks) Go(f func()) {
 	}()
 }
 
+// Await calls f in a new goroutine and waits until f returns or ctx ends. If ctx has ended, Await returns its error;
+// f may then still be running, so the caller must not read what f writes. A panic in f reaches the caller if that
+// is still waiting.
+func (t *Tasks) Await(ctx context.Context, f func()) error {
+	done := make(chan any, 1)
+	t.Go(func() {
+		defer func() { done <- recover() }()
+		f()
+	})
+	select {
+	case cause := <-done:
+		if cause != nil {
+			panic(cause)
+		}
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
 func (t *Tasks) done() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,0 +1,181 @@
+package redisstore_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+)
+
+// patient is a default client that waits so long for an answer that a test hangs if the Store leaves it to the client.
+func patient(o *redis.Options) { *o = redis.Options{Addr: o.Addr, ReadTimeout: time.Hour} }
+
+func openWithLease(t *testing.T, client redis.UniversalClient, lease time.Duration) opened {
+	t.Helper()
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, MinLease: lease})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return singleOf(s)
+}
+
+// everyOperation has one call for each way in which a Store uses its client.
+var everyOperation = map[string]func(context.Context, opened) error{
+	"claim": func(ctx context.Context, s opened) error {
+		_, err := s.Claim(ctx, request(newKey(), store.NewOwner()))
+		return err
+	},
+	"renew two": func(ctx context.Context, s opened) error {
+		two := []store.Renewal{{Key: newKey(), Owner: store.NewOwner()}, {Key: newKey(), Owner: store.NewOwner()}}
+		return renewAll(ctx, s, two)[1]
+	},
+	"look up": func(ctx context.Context, s opened) error {
+		queries := []store.DoneQuery{{Key: newKey()}}
+		s.Store.LookUp(ctx, queries)
+		return queries[0].Err
+	},
+	"scan": func(ctx context.Context, s opened) error {
+		_, err := s.Store.Scan(ctx, store.Query{Application: "app", Limit: 10})
+		return err
+	},
+	"heartbeat": func(ctx context.Context, s opened) error {
+		_, err := s.Store.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 1})
+		return err
+	},
+	"get metadata": func(ctx context.Context, s opened) error {
+		_, err := s.Store.GetMetadata(ctx, []string{"group"})
+		return err
+	},
+	"check": func(ctx context.Context, s opened) error { return s.Store.Check(ctx) },
+}
+
+func TestCallsEndAtTheirDeadlineThoughTheClientIgnoresIt(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string]func(addr string) *redis.UniversalOptions{
+		"one server": func(a string) *redis.UniversalOptions { return &redis.UniversalOptions{Addrs: []string{a}} },
+		"cluster":    func(a string) *redis.UniversalOptions { return &redis.UniversalOptions{Addrs: []string{a, a}} },
+		"sentinels": func(a string) *redis.UniversalOptions {
+			return &redis.UniversalOptions{Addrs: []string{a}, MasterName: "records"}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hole := testserver.NewProxy(t, "127.0.0.1:1")
+			hole.BlackHole(true)
+			o := options(hole.Addr())
+			o.ReadTimeout = time.Hour
+			client := redis.NewUniversalClient(o)
+			s := openWithLease(t, client, 24*time.Hour)
+			var wg sync.WaitGroup
+			for name, call := range everyOperation {
+				wg.Go(func() {
+					if err := call(within(t, 100*time.Millisecond), s); !errors.Is(err, context.DeadlineExceeded) {
+						t.Errorf("%s: got %v, want the missed deadline", name, err)
+					}
+				})
+			}
+			wg.Wait()
+			hole.Refuse(true)
+			hole.Cut()
+			if err := errors.Join(s.Wait(within(t, ample)), client.Close()); err != nil {
+				t.Errorf("the round trips that were given up have not ended with their connections: %v", err)
+			}
+		})
+	}
+}
+
+// Run this test with the race detector: go-redis writes the late answers while the Store serves other calls.
+func TestALateAnswerReachesNobody(t *testing.T) {
+	t.Parallel()
+	proxy := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+	s := openWithLease(t, connect(t, proxy.Addr(), func(o *redis.Options) { patient(o); o.PoolSize = 32 }), time.Hour)
+	done := newKey()
+	completes(t, s, done, store.NewOwner(), store.Recreated)
+	for _, call := range everyOperation {
+		proxy.Delay(30 * time.Millisecond)
+		_ = call(within(t, 10*time.Millisecond), s) // On a busy machine the answer may be in time.
+		proxy.Delay(0)
+		answers(t, s, done, store.Done)
+		claims(t, s, request(newKey(), store.NewOwner()), 1)
+	}
+	if err := s.Wait(within(t, ample)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestACallThatWasGivenUpDuringTheHandshakeIsNeverSent(t *testing.T) {
+	t.Parallel()
+	proceed := make(chan struct{})
+	s := open(t, connect(t, testserver.Shared(t, "DEDUP_TEST_REDIS"), func(o *redis.Options) {
+		defaults(o)
+		o.OnConnect = func(context.Context, *redis.Conn) error { <-proceed; return nil }
+	}))
+	group := store.NewOwner().String()
+	err := s.Store.PutMetadata(within(t, 200*time.Millisecond),
+		[]store.Metadata{{Group: group, Name: "late", Text: "late", Retention: time.Minute}})
+	close(proceed)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("got %v, want the missed deadline", err)
+	}
+	if err := s.Wait(within(t, ample)); err != nil {
+		t.Fatal(err)
+	}
+	if items, err := s.Store.GetMetadata(within(t, ample), []string{group}); err != nil || len(items) != 0 {
+		t.Errorf("got %v, %v, want nothing written after the deadline", items, err)
+	}
+}
+
+func TestADeadConnectionOfAPatientClientDoesNotCostTheLease(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*redis.Options){
+		"it ignores deadlines":   patient,
+		"it has no read timeout": func(o *redis.Options) { o.ReadTimeout = -1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			proxy := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+			s := openWithLease(t, connect(t, proxy.Addr(), change), 15*time.Second)
+			r := request(newKey(), store.NewOwner())
+			claims(t, s, r, 1)
+			proxy.SwallowReplies(1)
+			if err := s.Renew(within(t, ample), r.Key, r.Owner); err != nil {
+				t.Errorf("got %v, want a renewal over another connection", err)
+			}
+		})
+	}
+}
+
+func TestASilentMasterOfADefaultClusterClientFailsOnlyItsOwnKeys(t *testing.T) {
+	t.Parallel()
+	tuned, masters := cluster(t)
+	client := connectCluster(t, masters[0].Addr(), func(o *redis.ClusterOptions) {
+		*o = redis.ClusterOptions{Addrs: o.Addrs, ReadTimeout: time.Hour}
+	})
+	s := open(t, client)
+	renewals := make([]store.Renewal, 40)
+	for i := range renewals {
+		renewals[i] = store.Renewal{Key: newKey(), Owner: store.NewOwner()}
+		claims(t, s, request(renewals[i].Key, renewals[i].Owner), 1)
+	}
+	if err := errors.Join(renewAll(within(t, ample), s, renewals)...); err != nil { // The masters get the script.
+		t.Fatal(err)
+	}
+	masters[1].Pause()
+	defer masters[1].Resume()
+	for i, err := range renewAll(within(t, 1500*time.Millisecond), s, renewals) {
+		master, errMaster := tuned.MasterForKey(t.Context(), recordName(renewals[i].Key))
+		if errMaster != nil {
+			t.Fatal(errMaster)
+		}
+		if silent := master.Options().Addr == masters[1].Addr(); silent != (err != nil) {
+			t.Errorf("renewal %d: got %v, and its master is silent: %v", i, err, silent)
+		}
+	}
+}
