@@ -57,6 +57,12 @@ type Entry struct {
 	// process; the others have the time since their lease was renewed.
 	Age time.Duration
 
+	// These times are the store's durations, counted from the clock of this process. They are zero if unknown.
+	Since      time.Time // when Age began
+	LeaseEnds  time.Time // of a running key, unless the lease is renewed
+	Expires    time.Time // when the record counts as absent
+	OperatorAt time.Time // see Operator
+
 	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
 	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
 	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
@@ -74,13 +80,22 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 			e.Age = n.Longest[k.String()] + n.Age
 		}
 	}
+	e.Since, e.LeaseEnds, e.Expires = fromNow(-e.Age), fromNow(max(r.LeaseLeft, 0)), fromNow(r.ExpiresIn)
 	return e
+}
+
+// fromNow returns the time after d, or the zero time if d is 0, which stores use for an unknown duration.
+func fromNow(d time.Duration) time.Time {
+	if d == 0 {
+		return time.Time{}
+	}
+	return report.Local(time.Now().Add(d))
 }
 
 // NextDelivery completes the sentence "The next delivery …" for a message with this key.
 func (e Entry) NextDelivery() string { return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery()) }
 
-// MarshalJSON writes the entry as dedupctl prints it, with durations in seconds.
+// MarshalJSON writes the entry as dedupctl prints it, with durations in seconds and times as in RFC 3339.
 func (e Entry) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Key          string  `json:"key"`
@@ -94,9 +109,15 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
 		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
 		NextDelivery string  `json:"next_delivery"`
+
+		Since      time.Time `json:"since,omitzero"`
+		LeaseEnds  time.Time `json:"lease_ends,omitzero"`
+		Expires    time.Time `json:"expires,omitzero"`
+		OperatorAt time.Time `json:"operator_at,omitzero"`
 	}{
 		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.Operator,
 		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(),
+		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt,
 	})
 }
 
@@ -123,7 +144,7 @@ func (a *Admin) annotate(
 		case report.MetaDead:
 			e.Error = cmp.Or(e.Error, n.Text)
 		case report.MetaOperator:
-			e.Operator = n.Text
+			e.Operator, e.OperatorAt = n.Text, report.Local(time.Now().Add(-n.Age))
 		case report.MetaMemoryCaches:
 			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
 				e.Cached = CachedInMemory

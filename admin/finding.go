@@ -38,7 +38,8 @@ func (a *Admin) resets(ctx context.Context) (all []Finding) {
 	for _, r := range resets {
 		if a.covers(r.Application) {
 			why, fix := r.Advice()
-			all = append(all, diag.Found("offsets", "%v ago: %v", r.Age.Round(time.Second), r).If(true, diag.Warning, why, fix))
+			at := report.FormatTime(time.Now().Add(-r.Age))
+			all = append(all, diag.Found("offsets", "at %s: %v", at, r).If(true, diag.Warning, why, fix))
 		}
 	}
 	return all

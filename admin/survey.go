@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -32,7 +33,7 @@ const (
 // Survey lists the store three times. It leaves out running and retrying keys that are younger than
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
-	s := Survey{Began: time.Now(), Dead: []Group{}}
+	s := Survey{Began: report.Local(time.Now()), Dead: []Group{}}
 	err := a.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
 		switch {
 		case e.Status == Dead:

@@ -56,7 +56,7 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 		return err
 	}
 	s.Changed = true
-	text := fmt.Sprintf("%s by %s at %s: %s", c.Action, c.Who, time.Now().Format(time.RFC3339), c.Reason)
+	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
 	_ = a.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),

@@ -36,7 +36,8 @@ func (l language) other() language {
 
 func (l language) funcs() template.FuncMap {
 	return template.FuncMap{
-		"t": l.text, "word": l.word, "span": l.span, "until": l.until, "number": number,
+		"t": l.text, "word": l.word, "span": l.span, "number": number,
+		"time": report.FormatTime, "shortTime": shortTime, "zone": report.Zone,
 		"lang":      func() language { return l },
 		"percent":   func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
 		"megabytes": func(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) },
@@ -75,16 +76,12 @@ func (l language) span(d time.Duration) string {
 	return l.text("%d h", "%d 小时", d/time.Hour)
 }
 
-// until formats the local time at which a duration from now ends, such as "tomorrow 09:30 CST".
-func (l language) until(d time.Duration) string {
-	at, today := time.Now().Add(d), report.Today()
-	switch clock := at.Format("15:04 MST"); {
-	case at.Before(today.AddDate(0, 0, 1)):
-		return l.text("today %s", "今天 %s", clock)
-	case at.Before(today.AddDate(0, 0, 2)):
-		return l.text("tomorrow %s", "明天 %s", clock)
+// shortTime formats a time for a table whose heading names the zone.
+func shortTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
 	}
-	return at.Format("2006-01-02 15:04 MST")
+	return report.Local(t).Format("01-02 15:04:05")
 }
 
 // number formats a count with commas between thousands.

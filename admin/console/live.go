@@ -31,6 +31,9 @@ func (c *console) storage(v *view) (err error) {
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element
 	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed
+
+	// Offset is how many seconds the page's time zone is ahead of UTC. The chart uses it instead of the browser's zone.
+	Offset int `json:"offset"`
 }
 
 // events streams updates of the overview, or of the list of keys, until the visitor leaves. The overview's counts and
@@ -69,7 +72,8 @@ func (c *console) counts(ctx context.Context, v *view) update {
 	if v.Err != nil {
 		return c.parts(v, "health")
 	}
-	u := c.parts(v, "health", "today", "topics", "state")
+	u := c.parts(v, "health", "today", "topics", "state", "zone")
+	_, u.Offset = time.Now().Zone()
 	u.Chart = make([][]int64, 5)
 	for _, m := range v.Stats.Minutes[:len(v.Stats.Minutes)-1] { // a minute that has just begun looks like an outage
 		for i, n := range []int64{m.Start.Unix(), m.Ran, m.Prevented, m.Deferred, m.Failed} {

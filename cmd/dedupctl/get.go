@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 )
 
 var errNoRecord = errors.New("no record: a message with this key would run")
@@ -49,13 +50,13 @@ func describe(w io.Writer, e admin.Entry) {
 	r := e.Record
 	line(true, "key", "%v", e.Key)
 	line(e.Age == 0, "status", "%s", e.Status)
-	line(e.Age > 0, "status", "%s for %v", e.Status, rounded(e.Age))
+	line(e.Age > 0, "status", "%s since %s (%v)", e.Status, report.FormatTime(e.Since), rounded(e.Age))
 	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
-	line(r.LeaseLeft > 0, "lease", "ends in %v", rounded(r.LeaseLeft))
+	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", report.FormatTime(e.LeaseEnds), rounded(r.LeaseLeft))
 	line(e.Error != "", "last error", "%s", e.Error)
-	line(e.Operator != "", "operator", "%s", e.Operator)
-	line(r.ExpiresIn > 0, "expires", "in %v", rounded(r.ExpiresIn))
+	line(e.Operator != "", "operator", "%s (%s)", e.Operator, report.FormatTime(e.OperatorAt))
+	line(r.ExpiresIn > 0, "expires", "%s (in %v)", report.FormatTime(e.Expires), rounded(r.ExpiresIn))
 	line(true, "next delivery", "%s", e.NextDelivery())
 }
 
@@ -80,9 +81,9 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	}
 	w, watched := bufio.NewWriter(op.stdout), isTerminal(op.stdout)
 	defer func() { err = cmp.Or(err, w.Flush()) }()
-	const row = "%-40v  %-10v  %9v  %-24v  %v\n"
+	const row = "%-40v  %-10v  %-29v  %-24v  %v\n"
 	if op.format == "table" {
-		fmt.Fprintf(w, row, "KEY", "STATUS", "FOR", "OWNER", "LAST ERROR")
+		fmt.Fprintf(w, row, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
 	}
 	for e, err := range a.List(ctx, selection) {
 		switch {
@@ -90,7 +91,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 		case op.format == "json":
 			err = json.NewEncoder(w).Encode(e)
 		default:
-			_, err = fmt.Fprintf(w, row, e.Key, e.Status, rounded(e.Age), owner(e), cmp.Or(e.Error, "-"))
+			_, err = fmt.Fprintf(w, row, e.Key, e.Status, report.FormatTime(e.Since), owner(e), cmp.Or(e.Error, "-"))
 		}
 		if err == nil && watched {
 			err = w.Flush()

@@ -91,6 +91,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	_ "time/tzdata" // lets TZ choose the zone of all times in a container without zone files
 )
 
 func main() {

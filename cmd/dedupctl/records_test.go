@@ -101,7 +101,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 			return g.Deliver(t.Context(), d, func(context.Context) error { return err })
 		}
 		g.MarkDead(t.Context(), d, deliver(errors.New("boom")))
-		fixture{file: f}.answers(t, "get "+d.Key.String(), "status: +dead", "expires: +in 2[34]h")
+		fixture{file: f}.answers(t, "get "+d.Key.String(), "status: +dead", "expires: .*in 2[34]h")
 		if got := deliver(nil); got.Outcome != dedup.Ran {
 			t.Errorf("the dead letter itself: got %+v, want it to run", got)
 		}
@@ -131,7 +131,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 		t.Fatalf("got %v, %v, want a claim", v.State, err)
 	}
 	says(0, "running", "get", name, "-config", f)
-	says(0, "ends in ", "get", name, "-config", f)
+	says(0, "ends 20", "get", name, "-config", f)
 	says(1, "release it first", "forget", "-y", "--reason=test", name, "-config", f)
 
 	if _, err := one.Complete(t.Context(), k, owner, time.Hour); err != nil {

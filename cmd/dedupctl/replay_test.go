@@ -53,7 +53,7 @@ func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 		consumer := s.consume(t, "echo >>runs; test -e fixed || exit 3; while test -e slow; do sleep 0.1; done")
 		s.produce(t, "K")
 		s.answers(t, "stuck", `1 dead: exit status 3\n`, "dead letters")
-		s.answers(t, "get --id K", `expires: +in 2[34]h`, "dead letter")
+		s.answers(t, "get --id K", `expires: .*in 2[34]h`, "dead letter")
 		s.answers(t, "stats --records", `dead: +1\n`, `retrying: +0\n`)
 		s.says(t, 1, replayK, "its run failed")
 		s.answers(t, "ls --status dead", "::K ")

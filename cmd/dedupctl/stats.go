@@ -35,7 +35,7 @@ func (t *tool) stats() *cobra.Command {
 }
 
 func printStats(w io.Writer, s *admin.Stats) {
-	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", s.Since.Format("15:04 MST"), s.Total.Prevented)
+	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", report.FormatTime(s.Since), s.Total.Prevented)
 	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
 	if len(s.Topics) == 0 {
 		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must use l.Run or l.Watch for that.")
@@ -121,7 +121,7 @@ func (op *operator) printSurvey(w io.Writer, survey admin.Survey, topic string, 
 func printSome(w io.Writer, entries []admin.Entry, of int) {
 	entries = entries[:min(len(entries), 3)]
 	for _, e := range entries {
-		fmt.Fprintf(w, "  %v  %s for %v  %s\n", e.Key, e.Status, e.Age.Round(time.Second), owner(e))
+		fmt.Fprintf(w, "  %v  %s since %s  %s\n", e.Key, e.Status, report.FormatTime(e.Since), owner(e))
 	}
 	if of > len(entries) {
 		fmt.Fprintf(w, "  and %d more\n", of-len(entries))

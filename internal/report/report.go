@@ -100,12 +100,6 @@ func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
 	return all, err
 }
 
-// Today returns when this day began in the local time zone.
-func Today() time.Time {
-	y, m, d := time.Now().Date()
-	return time.Date(y, m, d, 0, 0, 0, 0, time.Local)
-}
-
 func hourGroup(hour time.Time) string { return "hour " + hour.UTC().Format("2006-01-02T15") }
 
 // The names of the metadata entries about one key.

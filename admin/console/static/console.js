@@ -48,7 +48,7 @@ function connect() {
     const update = JSON.parse(message.data);
     byId('offline').hidden = true;
     for (const [id, html] of Object.entries(update.parts)) replace(byId(id), html);
-    if (update.chart) document.dispatchEvent(new CustomEvent('chart', {detail: update.chart}));
+    if (update.chart) document.dispatchEvent(new CustomEvent('chart', {detail: update}));
   };
 }
 document.addEventListener('visibilitychange', connect);
