@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +35,7 @@ type tool struct {
 	env            []string
 	log            *slog.Logger          // nil until a configuration says how to log
 	metrics        *prommetrics.Observer // nil without --metrics
+
 }
 
 func (t *tool) root() *cobra.Command {
@@ -48,7 +48,9 @@ func (t *tool) root() *cobra.Command {
 		t.consume(), t.produce(), t.demo(),
 		newGroup("config", "Check a configuration without connecting",
 			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
-		newVerb("version", "Print the version", t.version))
+		newVerb("version", "Print the version", t.printVersion))
+	root.Version = versionLine()
+	root.SetVersionTemplate("{{.Version}}\n")
 	root.Long = root.Short +
 		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped while commands still ran."
 	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
@@ -89,6 +91,7 @@ func secretsOf(args []string) *strings.Replacer {
 func twoDashes(root *cobra.Command, args []string) []string {
 	c, _, _ := root.Find(args) // an unknown command is reported later, by Execute
 	c.InitDefaultHelpFlag()
+	c.InitDefaultVersionFlag()
 	args = slices.Clone(args)
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
@@ -178,13 +181,4 @@ func (t *tool) report(err error, secrets *strings.Replacer) int {
 		return exitDraining
 	}
 	return exitFailed
-}
-
-func (t *tool) version(context.Context, []string) error {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return errors.New("built without version information")
-	}
-	_, err := fmt.Fprintln(t.stdout, "dedupctl", info.Main.Version, info.GoVersion)
-	return err
 }

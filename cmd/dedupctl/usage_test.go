@@ -5,6 +5,7 @@ package main_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -100,7 +101,8 @@ func TestHelpGoesToStandardOutput(t *testing.T) {
 	for args, want := range map[string]string{
 		"help": "produce", "-h": "produce", "--help": "Exit codes:",
 		"consume -h": "DEDUP_TOPIC", "produce -h": "-resend PERCENT",
-		"demo -h": "-store STORE", "version": "dedupctl ", "completion bash": "__dedupctl", "replay -help": "--dry-run",
+		"demo -h": "-store STORE", "completion bash": "__dedupctl", "replay -help": "--dry-run",
+		"version": runtime.Version(), "--version": runtime.Version(), "-version": runtime.Version(),
 	} {
 		stdout, stderr := once(t, 0, strings.Fields(args)...)
 		if !strings.Contains(stdout, want) || stderr != "" {

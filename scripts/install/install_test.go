@@ -48,9 +48,9 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 			user := t.TempDir()
 			if module == root+"/cmd/dedupctl" {
 				goCommand(t, user, env, "install", module+"@"+version)
-				out, err := exec.Command(filepath.Join(bin, "dedupctl"), "version").CombinedOutput()
+				out, err := exec.Command(filepath.Join(bin, "dedupctl"), "--version").CombinedOutput()
 				if err != nil || !strings.Contains(string(out), version) {
-					t.Errorf("dedupctl version: got %q, %v; want %s", out, err, version)
+					t.Errorf("dedupctl --version: got %q, %v; want %s", out, err, version)
 				}
 				return
 			}
