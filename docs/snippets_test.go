@@ -10,6 +10,7 @@ import (
 	"errors"
 	"log"
 	"log/slog"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ import (
 // They are compiled and never run.
 var _ = []any{
 	topics, wrap, configured, keys, tags, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onCluster,
-	onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, readiness, broker,
+	onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker,
 }
 
 func check(err error) {
@@ -249,8 +250,9 @@ func watched(ctx context.Context, l *listener.DedupConcurrentListener) {
 	defer watching.Wait()
 }
 
-func readiness(l *listener.DedupConcurrentListener) error {
-	return l.Healthy()
+func probes(l *listener.DedupConcurrentListener, mux *http.ServeMux) {
+	mux.Handle("/healthz", l.Probes())
+	mux.Handle("/readyz", l.Probes())
 }
 
 func batches(records store.Store) {

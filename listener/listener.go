@@ -220,8 +220,8 @@ func (l *DedupConcurrentListener) Stats() dedup.Stats { return l.core.Guard.Stat
 // Gauges returns the numbers of the engine, the store and the sweeper for metrics; see [dedup.Guard.Gauges].
 func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.core.Guard.Gauges() }
 
-// Healthy returns the [dedup.Loss] that was detected within the last minute, or nil. Use it in the readiness
-// check of your process. It returns nil while the store is down.
+// Healthy returns the [dedup.Loss] that was detected within the last minute, or nil. It returns nil while
+// the store is down. For liveness and readiness probes, use [DedupConcurrentListener.Probes].
 func (l *DedupConcurrentListener) Healthy() error { return l.core.Guard.Healthy() }
 
 // refuse logs a misuse of the API, such as a nil handler, and returns a callback that has every message retried.

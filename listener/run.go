@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -65,6 +66,11 @@ func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsum
 
 // Ready returns a channel that is closed when Run has started the consumer.
 func (l *DedupConcurrentListener) Ready() <-chan struct{} { return l.ready }
+
+// Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
+// always answers 200. The second answers 200 from when Run has started the consumer until the drain begins, and 503
+// otherwise. It calls no server and needs no login. An outage of the store or the broker changes neither answer.
+func (l *DedupConcurrentListener) Probes() http.Handler { return l.core.Probes(l.ready) }
 
 // subscribedTopics returns the selectors of the consumer's subscriptions by topic, without the namespace.
 func (l *DedupConcurrentListener) subscribedTopics(c Subscriber) map[string]consumer.MessageSelector {

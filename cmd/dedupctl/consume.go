@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"strings"
 	"time"
 
@@ -23,8 +24,9 @@ const defaultGrace = 5 * time.Second
 
 // consumeFlags are the flags of "dedupctl consume".
 type consumeFlags struct {
-	file, line, metrics string
-	grace               time.Duration
+	file, line      string
+	metrics, probes string // addresses
+	grace           time.Duration
 }
 
 func (t *tool) consume() *cobra.Command {
@@ -33,7 +35,8 @@ func (t *tool) consume() *cobra.Command {
 		func(ctx context.Context, _ []string) error { return t.runConsume(ctx, s) }, "config", "exec")
 	f := c.Flags()
 	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
-	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`")
+	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`, and the probes too")
+	f.StringVar(&s.probes, "probes", "", "offer only /healthz and /readyz at `HOST:PORT`")
 	f.StringVar(&s.line, "exec", "", "`COMMAND` for sh -c, run once per message; body on its standard input,\n"+
 		"DEDUP_TOPIC, _TAG, _KEY, _MESSAGE_ID, _RECONSUME_TIMES and _ATTEMPT in its environment;\n"+
 		"exit code 0: done, 65: dead-letter queue, any other: run again later; after SIGTERM only 199 means done:\n"+
@@ -69,7 +72,14 @@ func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(t.serve(ctx, c, cmd), stopMetrics())
+	if s.probes == s.metrics {
+		s.probes = "" // the server of the metrics answers them
+	}
+	stopProbes, err := t.serveProbes(ctx, s.probes)
+	if err != nil {
+		return errors.Join(err, stopMetrics())
+	}
+	err = errors.Join(t.serve(ctx, c, cmd), stopMetrics(), stopProbes())
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		return nil // a signal during the start is not a failure
 	}
@@ -126,6 +136,7 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 type anyListener interface {
 	dedup.Gauger
 	Ready() <-chan struct{}
+	Probes() http.Handler
 	Stats() dedup.Stats
 }
 
@@ -139,6 +150,7 @@ func (t *tool) runListener(
 			t.log.Error("dedupctl: " + err.Error())
 		}
 	}
+	t.probes.Store(new(l.Probes()))
 	counts.began = time.Now()
 	ended := make(chan error, 1)
 	go func() { ended <- run() }()

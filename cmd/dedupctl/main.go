@@ -10,7 +10,9 @@
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
 //	dedupctl demo
 //
-// "dedupctl help COMMAND" lists the flags. docs/operations.md is the runbook.
+// "dedupctl help COMMAND" lists the flags, and "dedupctl --version" prints the version. docs/operations.md is the
+// runbook. "serve", and "consume" with --probes or --metrics, answer /healthz and /readyz without a login; see
+// docs/kubernetes.md.
 //
 // # Exit codes
 //

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -12,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 )
 
-// serveMetrics serves the consumer's Prometheus metrics at the address until stop is called.
+// serveMetrics serves the consumer's Prometheus metrics and its probes at the address until stop is called.
 func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string) (stop func() error, err error) {
 	if address == "" {
 		return func() error { return nil }, nil
@@ -21,7 +22,8 @@ func (t *tool) serveMetrics(ctx context.Context, c config.Config, address string
 	if t.metrics, err = prommetrics.New(registry, c.Group(), topicNames(c)...); err != nil {
 		return nil, err
 	}
-	at, stop, err := listen(ctx, address, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	at, stop, err := listen(ctx, address, withProbes(http.HandlerFunc(t.probe), metrics))
 	if err != nil {
 		return nil, fmt.Errorf("--metrics: %w", err)
 	}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -36,6 +38,7 @@ type tool struct {
 	log            *slog.Logger          // nil until a configuration says how to log
 	metrics        *prommetrics.Observer // nil without --metrics
 
+	probes atomic.Pointer[http.Handler] // nil until consume has made its listener
 }
 
 func (t *tool) root() *cobra.Command {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
 // serveFlags are the flags of "dedupctl serve".
@@ -59,7 +60,8 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 		return err
 	}
 	log := logger(op.stderr, op.config.Log.Format, slog.LevelWarn)
-	address, stop, err := listen(ctx, p.address, restrictAccess(password, log, console.New(a, o)))
+	probes := consumer.Probes(func() bool { return ctx.Err() == nil })
+	address, stop, err := listen(ctx, p.address, withProbes(probes, restrictAccess(password, log, console.New(a, o))))
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}

@@ -52,6 +52,7 @@ type Consumer[M any] struct {
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
 	running    atomic.Bool
+	consuming  atomic.Bool // Run has passed its checks, and has not been told to stop
 
 	logged      sync.Map // the pairs of text and topic that were logged
 	loggedCount atomic.Int64

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -184,6 +186,68 @@ func TestProcessEachHandsBackDuplicatesWithinTheBatch(t *testing.T) {
 	for id, want := range map[string]dedup.Outcome{"m1": dedup.Ran, "m2": 0, "m3": dedup.Ran} {
 		if got, _ := outcomes.Load(id); got != want {
 			t.Errorf("%s: got %v, want %v", id, got, want)
+		}
+	}
+}
+
+// probe returns the status of the answer to a request for the path.
+func probe(h http.Handler, path string) int {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+	return w.Code
+}
+
+func TestAConsumerIsReadyFromItsStartUntilItStops(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*fixture, context.CancelFunc){
+		"the context ends": func(_ *fixture, cancel context.CancelFunc) { cancel() },
+		"Drain is called":  func(f *fixture, _ context.CancelFunc) { _ = f.Drain(context.Background(), nil) },
+		"consume returns":  nil,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, started := newFixture(t, consumer.Options{}), make(chan struct{})
+			withStart, withoutStart := f.Probes(started), f.Probes(nil)
+			check := func(when string, want ...int) {
+				synctest.Wait()
+				for i, h := range []http.Handler{withStart, withoutStart} {
+					if live, ready := probe(h, "/healthz"), probe(h, "/readyz"); live != 200 || ready != want[i] {
+						t.Errorf("%s, %s, handler %d: got %d and %d, want 200 and %d", name, when, i, live, ready, want[i])
+					}
+				}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			f.db.errCheck = errors.New("the store is down")
+			_ = f.Run(ctx, nil, nil) // It fails, as another test shows.
+			check("after a failed start", 503, 503)
+			f.db.errCheck = nil
+			err := f.Run(ctx, nil, func() error {
+				check("while the listener starts", 503, 200)
+				close(started)
+				f.db.errCheck = errors.New("the store is down")
+				check("while the store is down", 200, 200)
+				if stop != nil {
+					stop(f, cancel)
+					check("during the drain", 503, 503)
+				}
+				return nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			check("after Run", 503, 503)
+		})
+	}
+}
+
+func TestProbesAreFoundByTheEndOfThePath(t *testing.T) {
+	t.Parallel()
+	notReady := consumer.Probes(func() bool { return false })
+	for path, want := range map[string]int{
+		"/billing/healthz": 200, "/billing/readyz": 503, "/readyz/": 503, "/readyz?verbose": 503, "/ready": 404, "/": 404,
+	} {
+		if got := probe(notReady, path); got != want {
+			t.Errorf("%s: got %d, want %d", path, got, want)
 		}
 	}
 }

@@ -38,6 +38,10 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	if c.sweeper != nil {
 		tasks.Go(func() { _ = c.sweeper.Run(background) }) // It fails only if it is running already.
 	}
+	c.consuming.Store(true)
+	defer c.consuming.Store(false)
+	unregister := context.AfterFunc(ctx, func() { c.consuming.Store(false) })
+	defer unregister()
 	return consume()
 }
 
@@ -63,6 +67,7 @@ func (c *Consumer[M]) HandlerContext() context.Context { return c.handlerContext
 // Drain ends all waiting for the store, and waits until every idle channel is closed. If ctx ends first, it cancels
 // the handlers' contexts with [dedup.ErrDraining]; running tells how many handlers that affects.
 func (c *Consumer[M]) Drain(ctx context.Context, running func() int, idle ...<-chan struct{}) error {
+	c.consuming.Store(false)
 	c.Guard.StopWaiting()
 	for _, done := range idle {
 		select {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync/atomic"
 
@@ -101,6 +102,11 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 // Ready returns a channel that is closed when Run has joined the group and can read all subscribed topics.
 // Later problems show in the log and in the gauge broker_problems.
 func (l *Listener) Ready() <-chan struct{} { return l.status.ready }
+
+// Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
+// always answers 200. The second answers 200 from [Listener.Ready] until the drain begins, and 503 otherwise.
+// It calls no server and needs no login. A rebalance or an outage of the store or Kafka changes neither answer.
+func (l *Listener) Probes() http.Handler { return l.consumer.Probes(l.status.ready) }
 
 // Stats returns the gauges of the engine.
 func (l *Listener) Stats() dedup.Stats { return l.consumer.Guard.Stats() }

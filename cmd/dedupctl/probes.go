@@ -1,0 +1,43 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// withProbes answers /healthz and /readyz with probes, and passes all other requests to next.
+func withProbes(probes, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" {
+			probes.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// serveProbes serves the consumer's /healthz and /readyz at the address until stop is called.
+func (t *tool) serveProbes(ctx context.Context, address string) (stop func() error, err error) {
+	if address == "" {
+		return func() error { return nil }, nil
+	}
+	at, stop, err := listen(ctx, address, http.HandlerFunc(t.probe))
+	if err != nil {
+		return nil, fmt.Errorf("--probes: %w", err)
+	}
+	t.log.Info(fmt.Sprintf("dedupctl: the probes are at http://%s/healthz and /readyz", at))
+	return stop, nil
+}
+
+// probe passes a request to the listener's probes. While the store is being opened there is no listener yet, and
+// the process is alive but not ready.
+func (t *tool) probe(w http.ResponseWriter, r *http.Request) {
+	if probes := t.probes.Load(); probes != nil {
+		(*probes).ServeHTTP(w, r)
+		return
+	}
+	consumer.Probes(func() bool { return false }).ServeHTTP(w, r)
+}

@@ -1,0 +1,103 @@
+//go:build unix
+
+package main_test
+
+import (
+	"net"
+	"net/http"
+	"syscall"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+)
+
+// status returns the status of the answer to a request with the Host header of a kubelet.
+func status(t *testing.T, method, url string) int {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Host = "10.244.1.7:8080"
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	return answer.StatusCode
+}
+
+// wantProbes checks that the process is alive, and that /readyz has this status.
+func wantProbes(t *testing.T, site, when string, ready int) {
+	t.Helper()
+	for _, method := range []string{http.MethodGet, http.MethodHead} {
+		for path, want := range map[string]int{"healthz": http.StatusOK, "readyz": ready} {
+			if got := status(t, method, site+path); got != want {
+				t.Errorf("%s: %s /%s: got %d, want %d", when, method, path, got, want)
+			}
+		}
+	}
+}
+
+func TestProbesAnswerUntilTheDrainHasEnded(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		kafka bool
+		flags []string
+	}{
+		"RocketMQ without metrics":        {false, []string{"--probes", "127.0.0.1:0"}},
+		"Kafka at the address of metrics": {true, []string{"--metrics", "127.0.0.1:0", "--probes", "127.0.0.1:0"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var s fixture
+			if c.kafka {
+				s, _ = newKafkaFixture(t)
+			} else {
+				s = newFixture(t)
+			}
+			s.produce(t, "K")
+			line := "cd '" + s.dir + "'; echo >began; while [ ! -e go ]; do sleep 0.1; done"
+			p := call(t, []string{"DEDUP_DRAIN_TIMEOUT=1m"}, append([]string{"consume", "-c", s.file, "--exec", line}, c.flags...)...)
+			p.says(t, consuming)
+			site := "http://" + p.address(t)
+			wantProbes(t, site, "after the start", http.StatusOK)
+			eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+			p.signal(t, syscall.SIGTERM)
+			eventually(t, "it is not ready", func() bool { return status(t, http.MethodGet, site+"readyz") != http.StatusOK })
+			wantProbes(t, site, "during the drain", http.StatusServiceUnavailable)
+			s.write(t, "go", "")
+			p.exits(t, 0)
+		})
+	}
+}
+
+func TestAConsumerThatStillConnectsIsAliveButNotReady(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	env := []string{"DEDUP_STORE_REDIS_ADDRS=" + silent.Addr().String(), "DEDUP_STORE_REDIS_READ_TIMEOUT=2s"}
+	p := call(t, env, "consume", "-c", file(t, valid), "--exec", "true", "--probes", "127.0.0.1:0")
+	wantProbes(t, "http://"+p.address(t), "while the store is silent", http.StatusServiceUnavailable)
+}
+
+func TestOnlyTheProbesOfThePageNeedNoLogin(t *testing.T) {
+	t.Parallel()
+	f := file(t, `{application: billing, store: {redis: {addrs: ["`+testserver.Shared(t, "DEDUP_TEST_REDIS")+`"]}}}`)
+	for refusal, flags := range map[int][]string{
+		http.StatusForbidden:    nil,
+		http.StatusUnauthorized: {"--password-file", file(t, "a long password")},
+	} {
+		p := call(t, nil, append([]string{"serve", "-c", f, "--listen", "127.0.0.1:0"}, flags...)...)
+		site := "http://" + p.address(t)
+		wantProbes(t, site, "serve", http.StatusOK)
+		for _, path := range []string{"", "healthz/../", "keys/readyz"} {
+			if got := status(t, http.MethodGet, site+path); got != refusal {
+				t.Errorf("/%s: got %d, want %d", path, got, refusal)
+			}
+		}
+	}
+}
