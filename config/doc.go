@@ -76,6 +76,8 @@
 //	kafka.retry_topic         GROUP-retry      topic for retries with order: none
 //	kafka.dead_letter_topic   GROUP-dead       topic for records that get no more retries
 //	kafka.session_timeout     45s              how long a dead consumer keeps its partitions, 1s or more
+//	kafka.instance_id         none             group.instance.id, for static membership; each consumer needs its own,
+//	                                           and the same one after a restart
 //	kafka.tls.enabled         false            encrypt the connection and verify the server
 //	kafka.tls.insecure        false            encrypt, but do not verify the server
 //	kafka.tls.ca_file         the system's     PEM file with the authorities to trust

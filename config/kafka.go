@@ -22,6 +22,7 @@ type Kafka struct {
 	RetryTopic      string          `yaml:"retry_topic"`  // empty: GROUP-retry
 	DeadLetterTopic string          `yaml:"dead_letter_topic"`
 	SessionTimeout  time.Duration   `yaml:"session_timeout"` // how long a dead consumer keeps its partitions
+	InstanceID      string          `yaml:"instance_id"`     // for static membership; empty: none
 }
 
 // SASL is how to sign in to Kafka. Set Mechanism to use it.
@@ -72,9 +73,11 @@ func (k Kafka) check(r *report) {
 	if len(k.Retries) > maxLevels {
 		r.wrong("kafka.retries", strconv.Itoa(len(k.Retries)), "want %d at most", maxLevels)
 	}
-	for name, topic := range map[string]string{"retry_topic": k.RetryTopic, "dead_letter_topic": k.DeadLetterTopic} {
-		if topic != "" && !settings.KafkaTopic.MatchString(topic) {
-			r.wrong("kafka."+name, shown(topic), "want 1 to 249 letters, digits and . _ -")
+	for field, name := range map[string]string{ // Kafka has one rule for the names of topics and instances
+		"retry_topic": k.RetryTopic, "dead_letter_topic": k.DeadLetterTopic, "instance_id": k.InstanceID,
+	} {
+		if name != "" && !settings.KafkaTopic.MatchString(name) {
+			r.wrong("kafka."+field, shown(name), "want 1 to 249 letters, digits and . _ -")
 		}
 	}
 }

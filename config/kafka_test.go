@@ -46,6 +46,7 @@ func TestKafkaSettingsThatCannotWork(t *testing.T) {
 		"store:":                     {"rocketmq: {group: b}\nstore:", "kafka.brokers: the section rocketmq is there too; want one consumer in a file"},
 		"group:":                     {"order: random, group:", `kafka.order: "random": want key, partition or none`},
 		"group: ":                    {"retry_topic: a/b, group: ", `kafka.retry_topic: "a/b": want 1 to 249 letters, digits and . _ -`},
+		"billing":                    {"billing, instance_id: $(POD)", `kafka.instance_id: "$(POD)": want 1 to 249 letters, digits and . _ -`},
 		"{brokers":                   {"{sasl: {username: u}, brokers", "kafka.sasl.mechanism: missing; want plain, scram-sha-256 or scram-sha-512"},
 		" {brokers": {
 			" {sasl: {mechanism: plain, username: u}, brokers", "kafka.sasl.password: missing; set it, or kafka.sasl.password_file",

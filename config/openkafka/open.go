@@ -51,6 +51,9 @@ func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listene
 	if err != nil {
 		return nil, nil, err
 	}
+	if c.Kafka.InstanceID != "" {
+		client = append(client, kgo.InstanceID(c.Kafka.InstanceID))
+	}
 	l, err := kafkalistener.New(c.Kafka.Group, s, settings)
 	return l, client, err
 }

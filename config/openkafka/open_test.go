@@ -97,3 +97,25 @@ func TestListenerRefusesWhatItCannotUse(t *testing.T) {
 		t.Error("it takes a Verifier for a topic that is not configured")
 	}
 }
+
+func TestTheEnvironmentGivesAStaticMemberItsID(t *testing.T) {
+	records, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"", "billing-0"} {
+		t.Setenv("DEDUP_KAFKA_INSTANCE_ID", id)
+		_, kafka, err := openkafka.Listener(load(t, `brokers: ["a:1"], group: billing`), records, openkafka.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client, err := kgo.NewClient(kafka...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if got := client.OptValues(kgo.InstanceID); got[0] != id || got[1] != (id != "") {
+			t.Errorf("got the instance ID %v, want %q", got, id)
+		}
+	}
+}
