@@ -2,14 +2,15 @@
 # Runs a pinned version of a development tool, and installs it in bin/ on first use. No go.mod names these tools,
 # so users of the library never download them.
 #
-#   scripts/tool.sh golangci-lint|gotestsum [ARGUMENT...]
+#   scripts/tool.sh golangci-lint|gotestsum|govulncheck [ARGUMENT...]
 set -euo pipefail
 
 name=${1:-}
 case $name in
   golangci-lint) version=2.12.2 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
   gotestsum) version=1.13.0 package=gotest.tools/gotestsum ;;
-  *) echo 'usage: scripts/tool.sh golangci-lint|gotestsum [ARGUMENT...]' >&2; exit 2 ;;
+  govulncheck) version=1.11.0 package=golang.org/x/vuln/cmd/govulncheck ;;
+  *) echo 'usage: scripts/tool.sh golangci-lint|gotestsum|govulncheck [ARGUMENT...]' >&2; exit 2 ;;
 esac
 prefix=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/bin/$name-$version
 

@@ -3,6 +3,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call: # by release.yml
 permissions:
   contents: read
 jobs:
@@ -33,3 +34,10 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: go vet work
       - run: go test -short work
+  image:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker build --build-arg VERSION=v0.0.0-ci -t dedupctl .
+      - run: docker run --rm --read-only dedupctl --version | grep v0.0.0-ci

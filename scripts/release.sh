@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# Releases all modules of go.work with one version. CONTRIBUTING.md has the steps.
+#
+#   scripts/release.sh prepare VERSION   writes the version into go.work and wherever a go.mod requires our modules
+#   scripts/release.sh tag VERSION       checks the commit, and pushes the tags of all modules to origin: all or none
+#
+# A published tag must never move, because the Go checksum database remembers it. "tag" therefore fails if a tag
+# exists on another commit. You can repeat it on the same commit.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+fail() {
+  echo "release: $*" >&2
+  exit 1
+}
+
+# with_version FILE prints a go.mod or go.work with the new version of our modules.
+with_version() {
+  sed -E "s#(${root//./\\.}(/[^ ]+)?) v[0-9][^ ]*#\\1 $version#" "$1"
+}
+
+prepare() {
+  local file text
+  for file in "${files[@]}"; do
+    text=$(with_version "$file")
+    printf '%s\n' "$text" >"$file"
+  done
+}
+
+check() {
+  local file
+  [ -z "$(git status --porcelain)" ] || fail 'there are changes: commit them first'
+  for file in "${files[@]}"; do
+    [ "$(with_version "$file")" = "$(cat "$file")" ] ||
+      fail "$file names another version: run scripts/release.sh prepare $version"
+  done
+  [[ $version == *-* ]] || grep -qE "^## ${number//./\\.} \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
+    fail "CHANGELOG.md lacks the heading '## $number ($(date +%F))'"
+  git fetch --quiet origin main
+  git merge-base --is-ancestor HEAD FETCH_HEAD || fail 'this commit is not on main of origin: merge it first'
+}
+
+tag() {
+  local prefix refs=()
+  check
+  for prefix in "${prefixes[@]}"; do refs+=("HEAD:refs/tags/$prefix$version"); done
+  git push --atomic origin "${refs[@]}" || fail "no tag was pushed; if $version exists, choose the next version"
+  git fetch --quiet --tags origin
+}
+
+[[ $# = 2 && $1 =~ ^(prepare|tag)$ ]] || fail 'usage: scripts/release.sh prepare|tag VERSION'
+version=$2 number=${2#v}
+# From v2 on, the module paths would have to end in the major version.
+[[ $version =~ ^v[01](\.(0|[1-9][0-9]*)){2}(-(alpha|beta|rc)\.[1-9][0-9]*)?$ ]] ||
+  fail "'$version' is no version of v0 or v1, want one such as v0.1.0 or v0.2.0-rc.1"
+
+root=$(sed -n 's/^module //p' go.mod)
+modules=$(GOWORK=$PWD/go.work go list -m)
+prefixes=() files=(go.work)
+for module in $modules; do
+  prefix=$module/
+  prefixes+=("${prefix#"$root/"}")
+  files+=("${prefix#"$root/"}go.mod")
+done
+
+case $1 in
+  prepare) prepare ;;
+  tag) tag ;;
+esac
