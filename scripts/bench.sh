@@ -2,7 +2,7 @@
 # Measures whole consumers and prints tables for docs/benchmarks.md and docs/layers.md.
 #
 #   scripts/bench.sh          print them
-#   scripts/bench.sh -write   and put them into the pages
+#   scripts/bench.sh -write   and put them into the pages, and rewrite the tables of docs/comparison.md
 #
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, DEDUP_BENCH_MESSAGES (20000) the messages in a
 # run, and DEDUP_BENCH_TIME (2s) the time for each row of the table of transactions.
@@ -98,3 +98,6 @@ awk 'BEGIN { print "| | trips | tx/s | x-plain |\n|---|--:|--:|--:|" }
   }
   END { print "" }' "$work/modes" >"$work/rows"
 publish bench docs/benchmarks.md <"$work/rows"
+
+# The comparison takes its speeds from the tables above, so it is written last.
+[ -z "$write" ] || go test -count=1 -run '^TestComparison' ./cmd/dedupbench -update

@@ -37,7 +37,7 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 	case s.Candidate == handName:
 		client := redis.NewClient(redisOptions(s, calls))
 		return func(s workload, handle listener.Handler) (listener.Callback, error) {
-			return each(setNX(client, s.Prefix, handle)), nil
+			return each(setNX(client, s.Prefix, time.Minute, handle)), nil
 		}, nil
 	}
 	records, err := openStore(ctx, s, calls)
@@ -68,11 +68,11 @@ func each(handle listener.Handler) listener.Callback {
 
 var errConsuming = errors.New("another consumer is running the key")
 
-// setNX is the usual hand-written deduplication: SETNX before the handler and SET after it.
-func setNX(client *redis.Client, prefix string, handle listener.Handler) listener.Handler {
+// setNX is the usual hand-written deduplication: SETNX with the given TTL before the handler, and SET after it.
+func setNX(client *redis.Client, prefix string, ttl time.Duration, handle listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		name := prefix + m.GetKeys()
-		fresh, err := client.SetNX(ctx, name, "CONSUMING", time.Minute).Result()
+		fresh, err := client.SetNX(ctx, name, "CONSUMING", ttl).Result()
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"net"
@@ -64,9 +65,21 @@ func redisOptions(s workload, calls *roundTrips) *redis.Options {
 	}
 }
 
-// openMySQL opens a pool that interpolates parameters on the client, as the Java driver does. Preparing each
-// statement would add a round trip.
+// openMySQL opens a pool with the given number of connections.
 func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
+	connector, err := mysqlConnector(where, calls)
+	if err != nil {
+		return nil, err
+	}
+	db := sql.OpenDB(connector)
+	db.SetMaxOpenConns(size)
+	db.SetMaxIdleConns(size)
+	return db, nil
+}
+
+// mysqlConnector makes connections that interpolate parameters on the client, as the Java driver does. Preparing
+// each statement would add a round trip.
+func mysqlConnector(where string, calls *roundTrips) (driver.Connector, error) {
 	if !strings.Contains(where, "/") {
 		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1" // mysqlstore requires this timeout
 	}
@@ -80,12 +93,5 @@ func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
 		return calls.dial(ctx, network, address)
 	})
 	cfg.InterpolateParams, cfg.Net = true, counted
-	connector, err := mysql.NewConnector(cfg)
-	if err != nil {
-		return nil, err
-	}
-	db := sql.OpenDB(connector)
-	db.SetMaxOpenConns(size)
-	db.SetMaxIdleConns(size)
-	return db, nil
+	return mysql.NewConnector(cfg)
 }

@@ -1,0 +1,319 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+var update = flag.Bool("update", false, "rewrite the tables of docs/comparison.md and its translation")
+
+// bilingual is a text in English and in Chinese.
+type bilingual [2]string
+
+func figure(format string, args ...any) bilingual {
+	text := fmt.Sprintf(format, args...)
+	return bilingual{text, text}
+}
+
+// checkTable compares the table between the comments mark:begin and mark:end of both pages with the given rows, of
+// which the first is the head. With -update it rewrites the table instead.
+func checkTable(t *testing.T, mark string, rows [][]bilingual) {
+	t.Helper()
+	if t.Failed() {
+		return
+	}
+	marked := regexp.MustCompile(`(?s)<!-- ` + mark + `:begin -->.*<!-- ` + mark + `:end -->`)
+	for language, page := range []string{"../../docs/comparison.md", "../../docs/comparison.zh.md"} {
+		lines := []string{"<!-- " + mark + ":begin -->"}
+		for i, row := range rows {
+			var cells []string
+			for _, cell := range row {
+				cells = append(cells, cell[language])
+			}
+			lines = append(lines, "| "+strings.Join(cells, " | ")+" |")
+			if i == 0 {
+				lines = append(lines, "|---|"+strings.Repeat("--:|", len(row)-1))
+			}
+		}
+		measured := strings.Join(lines, "\n") + "\n<!-- " + mark + ":end -->"
+		text, err := os.ReadFile(page)
+		must(t, err)
+		if *update {
+			must(t, os.WriteFile(page, marked.ReplaceAllLiteral(text, []byte(measured)), 0o644))
+		} else if written := string(marked.Find(text)); written != measured {
+			t.Errorf("%s has\n%s\nbut the test measured\n%s\nRun it with -update if that is right.", page, written, measured)
+		}
+	}
+}
+
+// shortLease is the lease, and the TTL of SETNX, in the failure cases.
+const shortLease = 3 * time.Second
+
+// trial is one order that two consumers get. The first one reaches the servers through proxies.
+type trial struct {
+	t       *testing.T
+	a       approach
+	s       workload
+	servers servers
+	proxies []*testserver.Proxy
+	second  listener.Callback
+}
+
+// failure is what goes wrong in a trial: in the first consumer's handler when its work is done, or after its delivery.
+type failure struct {
+	name          bilingual
+	during, after func(*trial) error
+}
+
+var failures = []failure{
+	{name: bilingual{"a duplicate arrives afterwards", "处理完成后收到重复消息"}},
+	{name: bilingual{"a duplicate arrives while the handler runs", "处理期间收到重复消息"}, during: (*trial).duplicate},
+	{name: bilingual{"the same, and the handler outlives the TTL or lease", "同上，且处理耗时超过 TTL 或租约"}, during: (*trial).outlive},
+	{name: bilingual{"the store is down for that long when the handler ends", "处理完时存储故障，时长超过 TTL 或租约"}, during: (*trial).outage},
+	{name: bilingual{"the consumer dies at the end of the handler", "业务刚做完，消费者就崩溃"}, during: (*trial).crash},
+	{name: bilingual{"a duplicate arrives after the record has expired or is lost", "去重记录过期或丢失后收到重复消息"}, after: (*trial).forget},
+}
+
+func (r *trial) duplicate() error {
+	deliverOnce(r.t.Context(), r.second, "A1")
+	return nil
+}
+
+func (r *trial) outlive() error {
+	time.Sleep(shortLease * 5 / 4)
+	return r.duplicate()
+}
+
+func (r *trial) refuse(on bool) {
+	for _, p := range r.proxies {
+		p.Refuse(on)
+	}
+}
+
+func (r *trial) outage() error {
+	r.refuse(true)
+	over := make(chan struct{})
+	r.t.Cleanup(func() { <-over })
+	time.AfterFunc(shortLease*5/4, func() {
+		r.refuse(false)
+		close(over)
+	})
+	return nil
+}
+
+// crash ends the first consumer's connections for good, and keeps its handler from returning until the second
+// consumer has acknowledged the order. For the servers, that is the same as a killed process.
+func (r *trial) crash() error {
+	r.refuse(true)
+	deliverUntilAcknowledged(r.t, r.second, "A1")
+	return errors.New("crashed")
+}
+
+// forget removes the deduplication records, and leaves the table of orders alone.
+func (r *trial) forget() error {
+	servers{redis: r.servers.redis}.removeRecords(r.s)
+	if r.a.store == inRedis || r.a.indexed {
+		return nil // There is no table of records.
+	}
+	_, err := r.servers.mysql.Exec("DELETE FROM " + r.s.Table)
+	return err
+}
+
+// run returns how often the handler was called, and how many rows the order has in the end.
+func (f failure) run(t *testing.T, a approach) bilingual {
+	s, v := a.prepare(t)
+	toRedis, toMySQL := testserver.NewProxy(t, s.Redis), testserver.NewProxy(t, s.MySQL)
+	r := &trial{t: t, a: a, s: s, servers: v, proxies: []*testserver.Proxy{toRedis, toMySQL}}
+	var calls atomic.Int64
+	r.second = a.protect(connect(t, s, shortLease), func(context.Context, *primitive.MessageExt) error {
+		calls.Add(1)
+		return nil
+	})
+	s.Redis, s.MySQL = toRedis.Addr(), toMySQL.Addr()
+	first := a.protect(connect(t, s, shortLease), func(context.Context, *primitive.MessageExt) error {
+		if calls.Add(1) > 1 || f.during == nil {
+			return nil
+		}
+		return f.during(r)
+	})
+	deliverOnce(t.Context(), first, "A1")
+	if calls.Load() == 0 {
+		t.Fatal("the first consumer did not run the order")
+	}
+	if f.after != nil {
+		must(t, f.after(r))
+	}
+	deliverUntilAcknowledged(t, r.second, "A1")
+	var rows int
+	must(t, v.mysql.QueryRow("SELECT COUNT(*) FROM "+s.ordersTable()).Scan(&rows))
+	if calls.Load() == 1 && rows == 1 {
+		return figure("1 / 1")
+	}
+	return figure("**%d / %d**", calls.Load(), rows)
+}
+
+func TestComparisonOfFailures(t *testing.T) {
+	testserver.Shared(t, "DEDUP_TEST_REDIS")
+	testserver.Shared(t, "DEDUP_TEST_MARIADB")
+	approaches := []approach{byHand, uniqueIndex, oursRedis, oursInTx}
+	rows := [][]bilingual{{{"calls / rows", "调用次数 / 行数"}}}
+	for _, a := range approaches {
+		rows[0] = append(rows[0], a.name)
+	}
+	// The trials mostly wait, so all of them run at once. t.Parallel would allow only one for each processor.
+	var wg sync.WaitGroup
+	for _, f := range failures {
+		row := append([]bilingual{f.name}, make([]bilingual, len(approaches))...)
+		rows = append(rows, row)
+		for i, a := range approaches {
+			wg.Add(1)
+			go func() {
+				defer wg.Done()
+				t.Run(f.name[0]+"/"+a.name[0], func(t *testing.T) { row[i+1] = f.run(t, a) })
+			}()
+		}
+	}
+	wg.Wait()
+	checkTable(t, "failures", rows)
+}
+
+var allApproaches = []approach{byHand, javaRedis, javaMySQL, uniqueIndex, oursRedis, oursMySQL, oursInTx}
+
+func succeed(context.Context, *primitive.MessageExt) error { return nil }
+
+// deliverOrders delivers the orders with the numbers from first up to, but not including, end.
+func deliverOrders(t *testing.T, cb listener.Callback, first, end int) {
+	t.Helper()
+	for n := first; n < end; n++ {
+		deliverUntilAcknowledged(t, cb, fmt.Sprintf("%020d", n))
+	}
+}
+
+func TestComparisonOfRoundTrips(t *testing.T) {
+	const count = 20 // enough to round away the opening of connections
+	private := testserver.Redis(t)
+	rows := [][]bilingual{{{"round trips", "网络往返次数"}, {"new order", "新订单"}, {"duplicate", "重复消息"}}}
+	for _, a := range allApproaches {
+		s, _ := a.prepare(t)
+		s.Redis = private.Addr()
+		c := connect(t, s, time.Minute)
+		cb := a.protect(c, succeed)
+		deliverOrders(t, cb, 0, count) // warm-up
+		row := []bilingual{a.name}
+		for range 2 {
+			c.trips.count.Store(0)
+			deliverOrders(t, cb, count, 2*count)
+			row = append(row, figure("%.0f", float64(c.trips.count.Load())/count))
+		}
+		rows = append(rows, row)
+	}
+	checkTable(t, "trips", rows)
+}
+
+func TestComparisonOfStorage(t *testing.T) {
+	if !*update {
+		t.Skip("the sizes depend on the versions of the servers, so they are only measured with -update")
+	}
+	const count = 5000
+	private := redis.NewClient(&redis.Options{Addr: testserver.Redis(t).Addr()})
+	defer private.Close()
+	rows := [][]bilingual{{{"storage", "存储占用"}, {"bytes per order", "每个订单的字节数"}}}
+	for _, a := range allApproaches {
+		s, v := a.prepare(t)
+		s.Redis, s.Prefix = private.Options().Addr, "dedup:"
+		c := connect(t, s, time.Minute)
+		if !a.transact {
+			c.rows = orders{} // The rows of the orders are not measured.
+		}
+		deliverOrders(t, a.protect(c, succeed), 0, count)
+		var size float64
+		switch {
+		case a.store == inRedis:
+			size = flushedBytes(t, private)
+		case a.indexed:
+			size = pageBytes(t, v, s.ordersTable(), "id")
+		default:
+			size = pageBytes(t, v, s.Table, "%")
+		}
+		if size < 20*count {
+			t.Fatalf("%s: got %.0f bytes, which is less than the order numbers take", a.name[0], size)
+		}
+		rows = append(rows, []bilingual{a.name, figure("%.0f0", size/count/10)})
+	}
+	checkTable(t, "storage", rows)
+}
+
+// flushedBytes empties a private Redis and returns the memory that this has freed.
+func flushedBytes(t *testing.T, private *redis.Client) float64 {
+	t.Helper()
+	used := func() float64 {
+		n, err := strconv.ParseFloat(private.InfoMap(t.Context(), "memory").Item("Memory", "used_memory"), 64)
+		must(t, err)
+		return n
+	}
+	used() // The first INFO allocates memory of its own.
+	before := used()
+	must(t, private.FlushAll(t.Context()).Err())
+	return before - used()
+}
+
+// pageBytes returns the size of the pages of those indexes of a table whose names match a LIKE pattern. It counts them
+// in the buffer pool, which holds all of a small new table. The table's statistics would include reserved space.
+func pageBytes(t *testing.T, v servers, table, indexes string) (size float64) {
+	t.Helper()
+	must(t, v.mysql.QueryRow("SELECT COUNT(*) * @@innodb_page_size FROM information_schema.innodb_buffer_page "+
+		"WHERE table_name LIKE ? AND index_name LIKE ?", "%`"+table+"`", indexes).Scan(&size))
+	return size
+}
+
+func TestComparisonOfSpeedIsThatOfTheBenchmarks(t *testing.T) {
+	text, err := os.ReadFile("../../docs/benchmarks.md")
+	must(t, err)
+	// speed returns the messages per second of the first row with this load and consumer after the given mark.
+	speed := func(mark, load, consumer string) float64 {
+		row := regexp.MustCompile(`(?s)<!-- ` + mark + `:begin -->.*?\n` +
+			regexp.QuoteMeta("| "+load+" | 0 % | no-op | "+consumer+" | ") + `([\d,]+)`).FindSubmatch(text)
+		if row == nil {
+			t.Fatalf("the table %s of benchmarks.md has no row for %s with %s", mark, consumer, load)
+		}
+		n, err := strconv.ParseFloat(strings.ReplaceAll(string(row[1]), ",", ""), 64)
+		must(t, err)
+		return n
+	}
+	rows := [][]bilingual{{
+		{"this library's peak speed", "本库的峰值吞吐量"},
+		{"× SETNX by hand, on Redis", "相对手写 SETNX（Redis）"},
+		{"× Java's SQL, on MariaDB", "相对 Java 版的 SQL（MariaDB）"},
+	}}
+	for _, c := range []struct {
+		load string
+		name bilingual
+	}{
+		{"1 | 1", bilingual{"one message at a time", "逐条消费，无并发"}},
+		{"1 | 64", bilingual{"64 callbacks at once", "逐条消费，64 并发"}},
+		{"32 | 64", bilingual{"64 callbacks, batches of 32", "每批 32 条，64 并发"}},
+	} {
+		row := []bilingual{c.name}
+		for _, mark := range []string{"dedupbench", "dedupbench-mysql"} {
+			row = append(row, figure("%.1f", speed(mark, c.load, oursName)/speed(mark, c.load, handName)))
+		}
+		rows = append(rows, row)
+	}
+	checkTable(t, "speed", rows)
+}
