@@ -30,12 +30,21 @@ type handlers[M any] struct {
 // cannot give.
 func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
 	switch {
-	case h.One == nil && h.Tx == nil:
+	case h.Tx != nil:
+		return c.CheckTx(topic)
+	case h.One == nil:
 		return errors.New("the handler is nil")
-	case h.Tx != nil && !c.Guard.Transacts():
+	}
+	return nil
+}
+
+// CheckTx returns an error if the store or the topic's policy cannot give transactions.
+func (c *Consumer[M]) CheckTx(topic string) error {
+	switch {
+	case !c.Guard.Transacts():
 		return dedup.ErrTxUnsupported
-	case h.Tx != nil && c.ruleOf(topic).Policy.Mode == dedup.Shadow:
-		return errors.New("shadow mode has no transactions: use Subscribe, or dedup.Enforce")
+	case c.ruleOf(topic).Policy.Mode == dedup.Shadow:
+		return errors.New("shadow mode has no transactions: use a handler without one, or dedup.Enforce")
 	}
 	return nil
 }

@@ -96,15 +96,15 @@ func (o Options) warnings(s store.Store) (warnings []string) {
 		warnings = append(warnings, "Options.Application is not the consumer group: groups with the same Application "+
 			"and store skip each other's messages; leave it empty unless they are to share the work")
 	}
-	if topic := o.topicWithoutKey(); topic != "" {
+	if topic := o.TopicWithoutKey(); topic != "" {
 		warnings = append(warnings, topic+": Key is not set: an order that the producer sends again runs again; "+
 			"only redeliveries are recognised: set Key, or set it to DefaultKey() if you want this")
 	}
 	return warnings
 }
 
-// topicWithoutKey names the first topic for which no key function is set, or returns "".
-func (o Options) topicWithoutKey() string {
+// TopicWithoutKey names the first topic for which no key function is set, or returns "".
+func (o Options) TopicWithoutKey() string {
 	if o.Key != nil {
 		return ""
 	}

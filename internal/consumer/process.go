@@ -140,6 +140,11 @@ func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || it.Delivery.Tx != nil && c.Health.StoreIsDown(ctx)
 }
 
+// Interrupted reports whether a handler has failed because ctx has ended or because of an outage.
+func (c *Consumer[M]) Interrupted(ctx context.Context, it *Item[M]) bool {
+	return it.Result.Outcome == dedup.Failed && ctx.Err() != nil || c.FailedInOutage(ctx, it)
+}
+
 // batchHandler returns the item's handler if that takes whole batches, and otherwise nil.
 func (it *Item[M]) batchHandler() *Handler[M] {
 	if it.handler == nil || it.handler.Batch == nil {

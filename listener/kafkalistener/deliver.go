@@ -39,41 +39,29 @@ const (
 	deadLetter          // send it to the dead-letter topic
 )
 
-// The pauses before a record runs again that was deferred through no fault of its own.
-const (
-	shortPause     = 50 * time.Millisecond
-	longPause      = time.Second
-	noHandlerPause = time.Minute // Meanwhile its partition may go to a process that has a handler.
-)
+// noHandlerPause is how long a record waits whose topic has no handler in this process. Meanwhile its partition may
+// go to a process that has one.
+const noHandlerPause = time.Minute
 
-// nextAction decides whether a record is acknowledged, retried (and after what delay) or dead-lettered. A failure
-// increments it.retries, unless interrupted says that a store outage or shutdown has caused it.
+// nextAction adds the retry topic to the rules of [consumer.NextAction], which may increment it.retries.
 func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (action, time.Duration) {
-	retry := retryInPlace
-	if o.Order == OrderNone {
-		retry = retryInTopic
-	}
-	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, dedup.ErrCorrupt)
-	switch {
-	case r.Outcome == 0: // It was a duplicate of another record of its batch, and has not been delivered.
+	if r.Outcome == 0 { // It was a duplicate of another record of its batch, and has not been delivered.
 		return retryInPlace, 0
-	case r.Unrecorded && !r.Unprotected && !r.Shadow: // Its offset is committed only after the store has its record.
-		return retryInPlace, shortPause
-	case r.Outcome.Finished():
+	}
+	next, pause := consumer.NextAction(r, interrupted, o.Retries, &it.retries)
+	switch {
+	case next == consumer.Acknowledge:
 		return acknowledge, 0
-	case r.Dead():
+	case next == consumer.DeadLetter:
 		return deadLetter, 0
 	case errors.Is(r.Err, ErrTopic):
 		return retryInPlace, noHandlerPause
-	case errors.Is(r.Err, dedup.ErrBusy) && o.Order == OrderNone:
+	case o.Order != OrderNone:
+		return retryInPlace, pause
+	case errors.Is(r.Err, dedup.ErrBusy) && r.Outcome == dedup.Deferred && !r.Unrecorded:
 		return retryInTopic, r.RetryAfter
-	case interrupted, !countsAsFailure:
-		return retryInPlace, min(max(r.RetryAfter, shortPause), longPause)
-	case dedup.IsNotStarted(r.Err):
-		return retry, longPause
-	case it.retries >= len(o.Retries):
-		return deadLetter, 0
+	case next == consumer.Retry:
+		return retryInTopic, pause
 	}
-	it.retries++
-	return retry, o.Retries[it.retries-1]
+	return retryInPlace, pause
 }

@@ -34,7 +34,7 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 		return err
 	}
 	for end := time.Now().Add(subscribeTimeout); waiting && time.Now().Before(end); {
-		if !sleep.For(ctx, longPause) {
+		if !sleep.For(ctx, requestPause) {
 			return ctx.Err()
 		}
 		waiting, err = b.checkMembers(ctx, topic)

@@ -46,11 +46,12 @@ type Listener struct {
 func New(group string, s store.Store, o Options) (*Listener, error) {
 	o = o.withDefaults(group)
 	shared := o.shared(group)
-	if err := errors.Join(shared.Validate("kafkalistener", s), o.validate()); err != nil {
+	err := errors.Join(
+		shared.Validate("kafkalistener", s), o.validate(), shared.ValidateRetries("kafkalistener", o.Retries))
+	if err != nil {
 		return nil, err
 	}
 	l := &Listener{group: group, options: o}
-	var err error
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
 		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy,
 	}, s, shared)

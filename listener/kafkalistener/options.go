@@ -118,13 +118,12 @@ func (o Options) withDefaults(group string) Options {
 	return o
 }
 
-// fitPolicy fills in the defaults of p. By default, attempt counts are kept longer than the longest retry delay.
+// fitPolicy fills in the defaults of p.
 func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
 		p.BusyWait = cmp.Or(p.BusyWait, defaultBusyWait)
 	}
-	p.AttemptRetention = cmp.Or(p.AttemptRetention, settings.KafkaAttemptRetention(o.Retries, p.WithDefaults().Lease))
-	return p.WithDefaults()
+	return consumer.FitToRetries(p, o.Retries)
 }
 
 // ownTopics returns the dead-letter topic and, with OrderNone, the retry topic. Ordered groups retry in memory, and
@@ -136,7 +135,7 @@ func (o Options) ownTopics() []string {
 	return []string{o.DeadLetterTopic}
 }
 
-// validate reports every invalid Kafka-specific option, and retention times that are too short for the retry delays.
+// validate reports every invalid Kafka-specific option.
 func (o Options) validate() error {
 	var errs []error
 	refuse := func(format string, args ...any) {
@@ -153,11 +152,6 @@ func (o Options) validate() error {
 		refuse("Options.Window is %d, want 1 to %d, or 0 for %d",
 			o.Window, settings.MaxKafkaWindow, settings.KafkaWindow)
 	}
-	for i, d := range o.Retries {
-		if d < 0 {
-			refuse("Options.Retries[%d] is %v, want 0 or more", i, d)
-		}
-	}
 	for _, t := range []struct{ field, name string }{
 		{"RetryTopic", o.RetryTopic}, {"DeadLetterTopic", o.DeadLetterTopic},
 	} {
@@ -167,12 +161,6 @@ func (o Options) validate() error {
 	}
 	if o.RetryTopic == o.DeadLetterTopic {
 		refuse("Options.RetryTopic and DeadLetterTopic are both %q, want two topics", o.RetryTopic)
-	}
-	for where, p := range o.shared("").Policies {
-		p = o.fitPolicy(p)
-		for _, err := range settings.CheckKafkaRetries(o.Retries, p.Lease, p.Retention, p.AttemptRetention) {
-			refuse("%s.%w", where, err)
-		}
 	}
 	return errors.Join(errs...)
 }

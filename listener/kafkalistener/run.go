@@ -133,7 +133,7 @@ func (r *run) dispatch(ctx context.Context) {
 // process, or sends the record to the retry or dead-letter topic in the background.
 func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	it, result := delivered.Source, &delivered.Result
-	interrupted := result.Outcome == dedup.Failed && ctx.Err() != nil || r.consumer.FailedInOutage(ctx, delivered)
+	interrupted := r.consumer.Interrupted(ctx, delivered)
 	r.scheduler.releaseWorker()
 	next, pause := r.options.nextAction(result, it, interrupted)
 	switch next {

@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// requestPause is the pause before a request to Kafka is repeated.
+const requestPause = time.Second
+
 // forward sends a retry or a dead letter until Kafka accepts it, and then lets the original's offset be committed.
 // It gives up only when the partition is revoked, so a failed send does not make the handler run again.
 func (r *run) forward(it *item, c *kgo.Record) {
@@ -28,7 +31,7 @@ func (r *run) forward(it *item, c *kgo.Record) {
 			"error", err)
 	}
 	for released := false; err != nil && !released; {
-		time.Sleep(longPause)
+		time.Sleep(requestPause)
 		r.sending.Lock() // Kafka refuses a whole batch that is too large, so a repeated send goes alone
 		released = r.scheduler.released(p)
 		err = send(p.client, c)

@@ -1,0 +1,74 @@
+package consumer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+)
+
+// Action is what a listener that counts retries by itself does with a message after a delivery.
+type Action uint8
+
+// The actions.
+const (
+	Acknowledge Action = iota + 1
+	Wait               // The message is not at fault: deliver it again in this process, after a pause.
+	Retry              // The message has failed: deliver it again after a pause.
+	DeadLetter
+)
+
+// The bounds of the pause for a message that was deferred through no fault of its own.
+const (
+	shortPause = 50 * time.Millisecond
+	longPause  = time.Second
+)
+
+// NextAction decides what follows a delivery, and after which pause. pauses has one entry for each retry that a
+// message may get. A failure increments *retries, unless interrupted says that an outage or a shutdown has caused it.
+func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retries *int) (Action, time.Duration) {
+	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, dedup.ErrCorrupt)
+	switch {
+	case r.Unrecorded && !r.Unprotected && !r.Shadow: // It is acknowledged only after the store has its record.
+		return Wait, shortPause
+	case r.Outcome.Finished():
+		return Acknowledge, 0
+	case r.Dead():
+		return DeadLetter, 0
+	case interrupted, !countsAsFailure:
+		return Wait, min(max(r.RetryAfter, shortPause), longPause)
+	case dedup.IsNotStarted(r.Err):
+		return Retry, longPause
+	case *retries >= len(pauses):
+		return DeadLetter, 0
+	}
+	*retries++
+	return Retry, pauses[*retries-1]
+}
+
+// FitToRetries fills in the defaults of p. By default, attempt counts are kept longer than the longest pause.
+func FitToRetries(p dedup.Policy, pauses []time.Duration) dedup.Policy {
+	p.AttemptRetention = cmp.Or(p.AttemptRetention, settings.KafkaAttemptRetention(pauses, p.WithDefaults().Lease))
+	return p.WithDefaults()
+}
+
+// ValidateRetries reports negative pauses, and retention times that are too short for the pauses. Each error begins
+// with the name of the listener's package.
+func (o Options) ValidateRetries(listener string, pauses []time.Duration) error {
+	var errs []error
+	for i, d := range pauses {
+		if d < 0 {
+			errs = append(errs, fmt.Errorf("%s: Options.Retries[%d] is %v, want 0 or more", listener, i, d))
+		}
+	}
+	for where, p := range o.Policies {
+		p = FitToRetries(p, pauses)
+		for _, err := range settings.CheckKafkaRetries(pauses, p.Lease, p.Retention, p.AttemptRetention) {
+			errs = append(errs, fmt.Errorf("%s: %s.%w", listener, where, err))
+		}
+	}
+	return errors.Join(errs...)
+}
