@@ -53,6 +53,7 @@ linters:
           files:
             - "${config-path}/{admin,admin/console,dedup}/*.go"
             - "${config-path}/internal/*/*.go"
+            - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,reconcile,sweep}/*.go"
             - "!${config-path}/internal/{demo,testserver}/**"
             - "!$test"

@@ -1,6 +1,6 @@
-// Package dedup is the engine that runs a handler once per business key, also called idempotency key. Use this
-// when you consume with a client that has no listener: for RocketMQ use package listener, for Kafka package
-// kafkalistener.
+// Package dedup is the engine that runs a handler once per business key, also called idempotency key. Use this for
+// work that does not come as a message. For RocketMQ use package listener, for Kafka package kafkalistener, and
+// with a client of your own package anylistener.
 //
 // Start with [New] and [Guard.Do]. The guard claims the key in a store, runs the handler and renews the claim
 // meanwhile. After a success it records the key as done; after a failure it releases the key. A duplicate of a

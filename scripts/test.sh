@@ -29,7 +29,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
 uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testserver))(/|$)'
 # The tests of these packages mostly wait, and they have their brokers to themselves.
-own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
+own_brokers='/(rocketmqtest|kafkalistener|internal/clients)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(internal/protocol|scripts)(/|$)'
 

@@ -80,7 +80,7 @@ type Driver interface {
 	// Start starts a consumer of Orders. Unless that topic is missing, it returns when the group has its offsets.
 	// It is called from several goroutines at once.
 	Start(store.Store, Options, Handler) (Consumer, error)
-	// Operator returns the broker as dedupctl sees it.
+	// Operator returns the broker as dedupctl sees it, or nil if dedupctl cannot use it.
 	Operator(store.Store, Options) Operator
 }
 
@@ -88,6 +88,12 @@ type Driver interface {
 type Broker struct {
 	// New returns the driver of a scenario. If trims is true the scenario calls Trim.
 	New func(t *testing.T, trims bool) Driver
+
+	// UsersClient says that the listener works inside a client of the user's, and handles one message of a queue at
+	// a time. The scenarios about offsets and parallel handlers are left out.
+	UsersClient bool
+	// OnlyIDHeader says that IDHeader is the only header that reaches the listener.
+	OnlyIDHeader bool
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

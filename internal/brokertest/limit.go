@@ -15,9 +15,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// limitScenarios count handler runs to check that options such as Retries, MaxAttempts and Parallel take effect.
+// limitScenarios count handler runs to check that options such as Retries and MaxAttempts take effect.
 func limitScenarios() []scenario {
-	all := []scenario{
+	return []scenario{
 		{name: "a duplicate of a retried message is skipped", short: true, run: duplicateAfterRetry},
 		{name: "shadow mode runs a duplicate and reports it", run: shadowRunsDuplicate},
 		{name: "Retries bounds the runs", run: retriesBoundRuns},
@@ -26,10 +26,14 @@ func limitScenarios() []scenario {
 		{name: "Retention shorter than the retries is refused", run: shortRetentionIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
-		{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry},
-		{name: "a changed key is refused at the start", short: true, run: changedKey},
-		{name: "a changed key skips nothing if the store was down at the start", run: changedKeyInOutage},
+		{name: "a changed key is refused at the start", short: true, headers: true, run: changedKey},
+		{name: "a changed key skips nothing if the store was down at the start", headers: true, run: changedKeyInOutage},
 	}
+}
+
+// parallelScenarios need several handlers to run at once for one queue.
+func parallelScenarios() []scenario {
+	all := []scenario{{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry}}
 	for _, n := range []int{1, 4, 32} {
 		all = append(all, scenario{name: fmt.Sprintf("Parallel %d bounds the handlers", n), run: parallelBounds(n)})
 	}

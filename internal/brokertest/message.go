@@ -33,12 +33,18 @@ func messageScenarios(b Broker) []scenario {
 			m.Body = bytes.Repeat([]byte("0123456789"), b.MaxBody/5)
 			return m
 		}),
-		extreme("a message with the most headers", true, func() Message { return withHeaders(Order("dead"), b.MaxHeaders) }),
 		extreme("a message that is not ASCII", true, func() Message {
 			m := Order("dead 订单 é 😀")
-			m.Body, m.Headers["备注"], m.Headers["dedup-note"] = []byte("已支付\x00\xff"), "payé 😀", "mine"
+			m.Body = []byte("已支付\x00\xff")
+			if !b.OnlyIDHeader {
+				m.Headers["备注"], m.Headers["dedup-note"] = "payé 😀", "mine"
+			}
 			return m
 		}),
+	}
+	if !b.OnlyIDHeader {
+		most := func() Message { return withHeaders(Order("dead"), b.MaxHeaders) }
+		all = append(all, extreme("a message with the most headers", true, most))
 	}
 	if b.EmptyBodies {
 		all = append(all, scenario{name: "an empty body has no key", run: emptyBodyHasNoKey},
@@ -102,9 +108,14 @@ func wantUnchanged(f *Fixture, got, want Message) {
 	}
 }
 
-// Replay has the message with this key run again, as dedupctl replay does. The run may fail.
+// Replay has the message with this key run again, as dedupctl replay does. The run may fail. Where dedupctl
+// cannot use the broker, the dead letter is sent to its topic again.
 func (f *Fixture) Replay(id string) {
 	f.Helper()
+	if f.Operator(f.Store, f.Options) == nil {
+		f.Send(Orders, f.AwaitDeadLetter(id))
+		return
+	}
 	a := f.admin()
 	entries, _, err := a.Select(f.Context(), admin.Selection{})
 	f.Must(err)

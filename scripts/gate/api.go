@@ -15,7 +15,7 @@ import (
 
 const (
 	apiFile     = "api.txt"
-	maxPackages = 26
+	maxPackages = 27
 	maxNames    = 440
 )
 

@@ -2,155 +2,143 @@ package clients_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/IBM/sarama"
-	"github.com/segmentio/kafka-go"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// ledger counts charges, and fails the first one of each fifth order.
-type ledger struct {
-	mu      sync.Mutex
-	charges map[string]int
-	failed  map[string]bool
-	all     chan struct{} // closed when each order is charged
-}
-
-const orders = 50
-
-func (b *ledger) charge(order string) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if order[len(order)-1] == '5' && !b.failed[order] {
-		b.failed[order] = true
-		return errors.New("try again")
-	}
-	if b.charges[order]++; len(b.charges) == orders && b.charges[order] == 1 {
-		close(b.all)
-	}
-	return nil
-}
-
-func newGuard(t *testing.T) *dedup.Guard {
-	records, err := memstore.New(memstore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	guard, err := dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return guard
-}
-
-func TestOtherKafkaClientsChargeEachOrderOnce(t *testing.T) {
-	for name, consume := range map[string]func(ctx context.Context, address, topic string, guard *dedup.Guard, b *ledger) error{
-		"Sarama": func(ctx context.Context, address, topic string, guard *dedup.Guard, b *ledger) error {
-			config := sarama.NewConfig()
-			config.Consumer.Offsets.Initial = sarama.OffsetOldest
-			group, err := sarama.NewConsumerGroup([]string{address}, topic, config)
-			if err != nil {
-				return err
-			}
-			defer group.Close()
-			handler := clients.SaramaHandler{
-				Guard: guard, Charge: func(_ context.Context, m *sarama.ConsumerMessage) error { return b.charge(string(m.Key)) },
-			}
-			for err == nil && ctx.Err() == nil {
-				err = group.Consume(ctx, []string{topic}, handler)
-			}
-			return err
-		},
-		"kafka-go": func(ctx context.Context, address, topic string, guard *dedup.Guard, b *ledger) error {
-			r := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{address}, Topic: topic, GroupID: topic, StartOffset: kafka.FirstOffset})
-			defer r.Close()
-			return clients.ConsumeKafkaGo(ctx, r, guard, func(_ context.Context, m kafka.Message) error { return b.charge(string(m.Key)) })
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
+func TestEachRecipePassesTheScenarios(t *testing.T) {
+	testserver.Shared(t, "DEDUP_TEST_KAFKA")
+	for client := range recipes {
+		t.Run(client, func(t *testing.T) {
 			t.Parallel()
-			address, topic := testserver.Shared(t, "DEDUP_TEST_KAFKA"), "clients-"+store.NewOwner().String()
-			send(t, address, topic)
-			b := &ledger{charges: map[string]int{}, failed: map[string]bool{}, all: make(chan struct{})}
-			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-			defer stop()
-			ended := make(chan error, 1)
-			go func() { ended <- consume(ctx, address, topic, newGuard(t), b) }()
-			select {
-			case <-b.all:
-			case err := <-ended:
-				t.Fatalf("it ended early: %v", err)
-			}
-			time.Sleep(time.Second) // for a duplicate that would be charged
-			stop()
-			if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
-				t.Error(err)
-			}
-			for order, n := range b.charges {
-				if n != 1 {
-					t.Errorf("%s was charged %d times", order, n)
-				}
+			brokertest.Run(t, brokertest.Broker{
+				New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t, client) },
+				UsersClient: true, OnlyIDHeader: client == "kq", EmptyBodies: true, MaxBody: 1_000_000, MaxHeaders: 100_000,
+			})
+			for name, scenario := range map[string]func(*brokertest.Fixture, *driver){
+				"one poison record among 1,000":                         poisonRecord,
+				"a stop between two tries commits no later record":      stopBetweenTries,
+				"a member joins while a handler runs and loses nothing": joinDuringRun,
+			} {
+				t.Run(name, func(t *testing.T) {
+					t.Parallel()
+					d := newDriver(t, client)
+					scenario(brokertest.NewFixture(t, d), d)
+				})
 			}
 		})
 	}
 }
 
-// send publishes each order twice.
-func send(t *testing.T, address, topic string) {
-	w := &kafka.Writer{
-		Addr: kafka.TCP(address), Topic: topic, AllowAutoTopicCreation: true, BatchTimeout: 10 * time.Millisecond,
-		RequiredAcks: kafka.RequireAll, // by default nobody notices that a new partition is not ready
-	}
-	defer w.Close()
-	var all []kafka.Message
-	for i := range 2 * orders {
-		all = append(all, kafka.Message{Key: fmt.Append(nil, "order-", i%orders)})
-	}
-	err := errors.New("not sent")
-	for end := time.Now().Add(30 * time.Second); err != nil && time.Now().Before(end); {
-		err = w.WriteMessages(t.Context(), all...) // fails until the topic is there
-	}
-	if err != nil {
-		t.Fatal(err)
+func poisonRecord(f *brokertest.Fixture, d *driver) {
+	f.Handle, f.Options.Retries = brokertest.FailByKey, 3
+	f.Create(brokertest.Orders, 2)
+	ids := f.SendOrders("before", 500, 0, 1)
+	f.Send(brokertest.Orders, brokertest.Order("dead"))
+	ids = append(ids, f.SendOrders("behind", 499, 0, 1)...)
+	f.SendOrders("before", 200, 1, 0) // duplicates, in the other partition
+	f.Consume()
+	f.Await("all offsets to be committed", func() bool { return d.committed() == 1200 })
+	f.AwaitRuns(1, ids...)
+	f.AwaitRuns(4, "dead")
+	if dead := f.Read(brokertest.DeadLetters); len(dead) != 1 || string(dead[0].Body) != "dead" {
+		f.Errorf("got the dead letters %v, want the poison record once", dead)
 	}
 }
 
-type view struct{ keys []string }
-
-func (v *view) GetTopic() string  { return "orders" }
-func (v *view) GetKeys() []string { return v.keys }
-func (v *view) GetBody() []byte   { return nil }
-
-type simple struct{ acked, later int }
-
-func (s *simple) Ack(context.Context, *view) error                   { s.acked++; return nil }
-func (s *simple) ChangeInvisibleDuration(*view, time.Duration) error { s.later++; return nil }
-
-func TestAViewIsAcknowledgedWhenItsOrderIsCharged(t *testing.T) {
-	guard, c, runs := newGuard(t), &simple{}, 0
-	charge := func(context.Context, *view) error {
-		if runs++; runs == 1 {
-			return errors.New("try again")
+func stopBetweenTries(f *brokertest.Fixture, d *driver) {
+	var fixed atomic.Bool
+	var charged atomic.Int64
+	f.Options.Retries = 1000
+	f.Handle = func(_ context.Context, m brokertest.Message, _ int) error {
+		if string(m.Body) == "failing" && !fixed.Load() {
+			return brokertest.ErrHandler
 		}
+		charged.Add(1)
 		return nil
 	}
-	for range 3 {
-		if err := clients.HandleView(t.Context(), c, guard, &view{[]string{"A1"}}, charge); err != nil {
-			t.Fatal(err)
-		}
+	f.Create(brokertest.Orders, 1)
+	f.SendOrders("before", 3)
+	f.Send(brokertest.Orders, brokertest.Order("failing"))
+	f.SendOrders("behind", 20)
+	c := f.Consume()
+	f.Await("some tries", func() bool { return f.Runs()["failing"] >= 4 })
+	f.Must(c.Stop())
+	if got := d.committed(); got != 3 {
+		f.Errorf("got the offset %d, want 3, which is that of the failing record", got)
 	}
-	if runs != 2 || c.acked != 2 || c.later != 1 {
-		t.Errorf("got %d runs, %+v, want 2, 2 acknowledged and 1 later", runs, *c)
+	fixed.Store(true)
+	f.Consume()
+	f.Await("all offsets to be committed", func() bool { return d.committed() == 24 })
+	if got := charged.Load(); got != 24 {
+		f.Errorf("got %d charges, want 24", got)
+	}
+}
+
+// In joinDuringRun, the handler of the first member is still running when a second member asks for a rebalance.
+func joinDuringRun(f *brokertest.Fixture, d *driver) {
+	finish := make(chan struct{})
+	f.Handle = func(ctx context.Context, m brokertest.Message, _ int) error {
+		if string(m.Body) == "slow" {
+			select {
+			case <-finish:
+			case <-ctx.Done():
+			}
+		}
+		return ctx.Err()
+	}
+	f.Create(brokertest.Orders, 2)
+	f.Send(brokertest.Orders, brokertest.Order("slow"))
+	ids := f.SendOrders("order", 40, 0, 1)
+	f.Consume()
+	f.AwaitRuns(1, "slow")
+	f.Consume()
+	f.Await("the second member to join", func() bool { return d.members() == 2 })
+	close(finish)
+	f.AwaitRuns(1, ids...)
+	f.AwaitRuns(1, append(f.SendOrders("later", 10, 0, 1), "slow")...)
+}
+
+// view has the methods of the gRPC client's message that the recipe calls.
+type view struct {
+	id  string
+	tag *string
+}
+
+func (v view) GetMessageId() string           { return v.id }
+func (view) GetTopic() string                 { return "orders" }
+func (v view) GetTag() *string                { return v.tag }
+func (view) GetKeys() []string                { return []string{"A1"} }
+func (view) GetBody() []byte                  { return nil }
+func (view) GetProperties() map[string]string { return nil }
+
+func TestAViewRunsOnceForEachKeyAndTag(t *testing.T) {
+	records, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := anylistener.New("billing", records, anylistener.Options{Key: key.Keys(), DeadLetter: new(driver).deadLetter})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var ran []string
+	err = l.Run(t.Context(), func(ctx context.Context) error {
+		for _, v := range []view{{"1", nil}, {"2", nil}, {"3", new("paid")}, {"4", new("paid")}} {
+			if err := clients.HandleView(ctx, v, l, func(context.Context) error { ran = append(ran, v.id); return nil }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if got := fmt.Sprint(ran); err != nil || got != "[1 3]" {
+		t.Errorf("got the runs %s and %v, want [1 3]", got, err)
 	}
 }

@@ -2,34 +2,30 @@ package clients
 
 import (
 	"context"
-	"time"
+	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 )
 
-// View is a message of RocketMQ 5; *golang.MessageView of its gRPC client is one.
+// View is the part of *golang.MessageView, the message of RocketMQ 5's gRPC client, that the recipe needs.
 type View interface {
-	GetTopic() string  // the topic, without the namespace
-	GetKeys() []string // the keys that the producer set
-	GetBody() []byte   // the message body
+	GetMessageId() string //nolint:revive // the client's name
+	GetTopic() string
+	GetTag() *string
+	GetKeys() []string
+	GetBody() []byte
+	GetProperties() map[string]string
 }
 
-// SimpleConsumer is the part of golang.SimpleConsumer that acknowledges.
-type SimpleConsumer[M View] interface {
-	Ack(ctx context.Context, m M) error                 // acknowledges the message
-	ChangeInvisibleDuration(m M, d time.Duration) error // redelivers the message after a delay
-}
-
-// HandleView charges the order of one message that the consumer has received. If another process is
-// charging it, the message is redelivered after that process's lease.
-func HandleView[M View](
-	ctx context.Context, c SimpleConsumer[M], guard *dedup.Guard, m M, charge func(context.Context, M) error,
-) error {
-	d := dedup.Delivery{Key: store.Key{Application: "billing", Topic: m.GetTopic(), ID: m.GetKeys()[0]}}
-	r := guard.Deliver(ctx, d, func(ctx context.Context) error { return charge(ctx, m) })
-	if r.Outcome.Finished() {
-		return c.Ack(ctx, m)
+// HandleView charges the order of a message that a SimpleConsumer has received. Acknowledge the message if it
+// returns nil.
+func HandleView(ctx context.Context, v View, l *anylistener.Listener, charge func(context.Context) error) error {
+	m := anylistener.Message{
+		Topic: v.GetTopic(), ID: v.GetMessageId(), Key: strings.Join(v.GetKeys(), " "),
+		Body: v.GetBody(), Headers: v.GetProperties(),
 	}
-	return c.ChangeInvisibleDuration(m, max(r.RetryAfter, 10*time.Second))
+	if tag := v.GetTag(); tag != nil {
+		m.Tag = *tag
+	}
+	return l.Handle(ctx, m, charge)
 }

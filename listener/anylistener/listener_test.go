@@ -1,0 +1,405 @@
+//go:build go1.25
+
+package anylistener_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
+)
+
+var errTry = errors.New("try again")
+
+// fixture is a listener with a store that can fail. It keeps the log, the dead letters and the number of runs.
+type fixture struct {
+	*testing.T
+	*anylistener.Listener
+	options anylistener.Options
+	store   *faultyStore
+	runs    atomic.Int64
+
+	mu   sync.Mutex // guards the fields below
+	log  strings.Builder
+	dead []error
+}
+
+type faultyStore struct {
+	*memstore.Store
+	settleFails, renewFails atomic.Bool
+	checkErr                error
+}
+
+func (s *faultyStore) Check(context.Context) error { return s.checkErr }
+
+func (s *faultyStore) Settle(ctx context.Context, all []store.Settlement) {
+	if !s.settleFails.Load() {
+		s.Store.Settle(ctx, all)
+		return
+	}
+	for i := range all {
+		all[i].Err = errTry
+	}
+}
+
+func (s *faultyStore) Renew(ctx context.Context, all []store.Renewal) {
+	if !s.renewFails.Load() {
+		s.Store.Renew(ctx, all)
+		return
+	}
+	for i := range all {
+		all[i].Err = errTry
+	}
+}
+
+func newFixture(t *testing.T) *fixture {
+	records, err := memstore.New(memstore.Options{})
+	f := &fixture{T: t, store: &faultyStore{Store: records}}
+	f.want(err, nil)
+	f.options = anylistener.Options{
+		Key: key.Keys(), Retries: []time.Duration{time.Second, time.Minute},
+		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(f, nil))},
+		DeadLetter: func(_ context.Context, _ anylistener.Message, cause error) error {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.dead = append(f.dead, cause)
+			return nil
+		},
+	}
+	return f
+}
+
+func (f *fixture) Write(line []byte) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.log.Write(line)
+}
+
+func (f *fixture) want(got, want error) {
+	f.Helper()
+	if !errors.Is(got, want) {
+		f.Fatalf("got %v, want %v", got, want)
+	}
+}
+
+func (f *fixture) wantCounts(runs, dead int) {
+	f.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if int(f.runs.Load()) != runs || len(f.dead) != dead {
+		f.Fatalf("got %d runs and the dead letters %v, want %d and %d\n%s", f.runs.Load(), f.dead, runs, dead, &f.log)
+	}
+}
+
+func (f *fixture) wantLog(text string) {
+	f.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !strings.Contains(f.log.String(), text) {
+		f.Errorf("got the log %s, want %q", &f.log, text)
+	}
+}
+
+func (f *fixture) create() {
+	var err error
+	f.Listener, err = anylistener.New("billing", f.store, f.options)
+	f.want(err, nil)
+}
+
+// run starts Run. The result stops it and returns its error.
+func (f *fixture) run() (stop func() error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := background(func() error { return f.Listener.Run(ctx, nil) })
+	stop = sync.OnceValue(func() error { cancel(); return <-ended })
+	f.Cleanup(func() { _ = stop() }) // A test that expects an error asks for it.
+	return stop
+}
+
+func (f *fixture) start() (stop func() error) {
+	f.create()
+	return f.run()
+}
+
+// handle calls Handle in the background with a handler that counts its runs.
+func (f *fixture) handle(ctx context.Context, m anylistener.Message, h func(context.Context) error) <-chan error {
+	return background(func() error {
+		return f.Handle(ctx, m, func(ctx context.Context) error { f.runs.Add(1); return h(ctx) })
+	})
+}
+
+func background(f func() error) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- f() }()
+	return ended
+}
+
+func order(id string) anylistener.Message { return anylistener.Message{Topic: "orders", Key: id} }
+
+func returns(err error) func(context.Context) error {
+	return func(context.Context) error { return err }
+}
+
+// takes returns a handler that succeeds after d, unless its context ends first.
+func takes(d time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+		return context.Cause(ctx)
+	}
+}
+
+func TestHandle(t *testing.T) {
+	for name, test := range map[string]func(*fixture){
+		"a failure runs again after each pause and then becomes a dead letter": func(f *fixture) {
+			f.start()
+			began := time.Now()
+			f.want(<-f.handle(f.Context(), order("A"), returns(errTry)), nil)
+			f.wantCounts(3, 1)
+			f.want(f.dead[0], errTry)
+			if got := time.Since(began).Round(time.Second); got != 61*time.Second {
+				f.Errorf("it took %v, want 61 s", got)
+			}
+		},
+		"a permanent error is not retried, and a message without an ID can be sent again": func(f *fixture) {
+			f.start()
+			f.want(<-f.handle(f.Context(), order("A"), returns(dedup.Permanent(errTry))), nil)
+			f.wantCounts(1, 1)
+			f.want(<-f.handle(f.Context(), order("A"), returns(nil)), nil)
+			f.wantCounts(2, 1)
+		},
+		"MaxAttempts counts the runs of a message across restarts": func(f *fixture) {
+			f.options.Policy.MaxAttempts = 3
+			m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+			stop := f.start()
+			handled := f.handle(f.Context(), m, returns(errTry))
+			time.Sleep(10 * time.Second)
+			f.want(stop(), nil)
+			f.want(<-handled, dedup.ErrDraining)
+			f.start()
+			f.want(<-f.handle(f.Context(), m, returns(errTry)), nil)
+			f.wantCounts(3, 1)
+		},
+		"a duplicate waits for a long run without using a retry": func(f *fixture) {
+			f.options.Retries = []time.Duration{}
+			f.start()
+			first, second := f.handle(f.Context(), order("A"), takes(5*time.Minute)), f.handle(f.Context(), order("A"), takes(5*time.Minute))
+			f.want(errors.Join(<-first, <-second), nil)
+			f.wantCounts(1, 0)
+		},
+		"messages without a key and an ID are not taken for duplicates": func(f *fixture) {
+			f.start()
+			f.want(errors.Join(<-f.handle(f.Context(), order(""), returns(nil)), <-f.handle(f.Context(), order(""), returns(nil))), nil)
+			f.wantCounts(2, 0)
+			f.wantLog("no business key")
+		},
+		"a success is acknowledged only after its record, however long that takes": func(f *fixture) {
+			f.start()
+			f.store.settleFails.Store(true)
+			withKey, without := f.handle(f.Context(), order("A"), returns(nil)), f.handle(f.Context(), order(""), returns(nil))
+			time.Sleep(10 * time.Minute)
+			if len(withKey)+len(without) > 0 {
+				f.Fatal("Handle has returned before the record was written")
+			}
+			f.store.settleFails.Store(false)
+			f.want(errors.Join(<-withKey, <-without), nil)
+			f.wantCounts(2, 0)
+		},
+		"a lost lease uses no retry": func(f *fixture) {
+			f.options.Retries = []time.Duration{}
+			f.start()
+			f.store.renewFails.Store(true)
+			time.AfterFunc(40*time.Second, func() { f.store.renewFails.Store(false) })
+			f.want(<-f.handle(f.Context(), order("A"), takes(time.Minute)), nil)
+			f.wantCounts(2, 0)
+		},
+		"a dead-letter hook that fails or panics is called again, and the handler is not": func(f *fixture) {
+			hook, calls := f.options.DeadLetter, 0
+			f.options.DeadLetter = func(ctx context.Context, m anylistener.Message, cause error) error {
+				switch calls++; calls {
+				case 1:
+					return errTry
+				case 2:
+					if !slices.ContainsFunc(f.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 }) {
+						f.Error("blocked_queues is not 1")
+					}
+					panic(errTry)
+				}
+				return hook(ctx, m, cause)
+			}
+			f.start()
+			f.want(<-f.handle(f.Context(), order("A"), returns(dedup.Permanent(errTry))), nil)
+			f.wantCounts(1, 1)
+			f.wantLog("Options.DeadLetter has failed")
+		},
+		"a message that the hook has not taken is not acknowledged": func(f *fixture) {
+			f.options.DeadLetter = func(context.Context, anylistener.Message, error) error { return errTry }
+			stop := f.start()
+			handled := f.handle(f.Context(), order("A"), returns(errTry))
+			time.Sleep(time.Hour)
+			f.want(stop(), nil)
+			f.want(<-handled, dedup.ErrDraining)
+		},
+		"the end of the context stops pauses and waits, but not a running handler": func(f *fixture) {
+			f.options.Policy.BusyWait = 5 * time.Minute
+			f.start()
+			ctx, cancel := context.WithTimeout(f.Context(), 10*time.Second)
+			defer cancel()
+			running, failing := f.handle(ctx, order("A"), takes(time.Minute)), f.handle(ctx, order("B"), returns(errTry))
+			time.Sleep(time.Second)
+			waiting := f.handle(ctx, order("A"), returns(nil))
+			time.Sleep(10 * time.Second)
+			if len(failing)+len(waiting) != 2 {
+				f.Fatal("Handle is still waiting")
+			}
+			f.want(<-failing, context.DeadlineExceeded)
+			f.want(<-waiting, context.DeadlineExceeded)
+			f.want(<-running, nil)
+			f.want(<-f.handle(ctx, order("C"), returns(nil)), context.DeadlineExceeded)
+			f.wantCounts(3, 0)
+		},
+		"the handler sees the values of the context": func(f *fixture) {
+			f.start()
+			f.want(<-f.handle(context.WithValue(f.Context(), f, "trace"), order("A"), func(ctx context.Context) error {
+				if ctx.Value(f) == nil {
+					return errTry
+				}
+				return nil
+			}), nil)
+			f.wantCounts(1, 0)
+		},
+		"Run waits for handlers until DrainTimeout, and a cancelled one is no dead letter": func(f *fixture) {
+			f.options.Retries = []time.Duration{}
+			stop := f.start()
+			quick, slow := f.handle(f.Context(), order("A"), takes(20*time.Second)), f.handle(f.Context(), order("B"), takes(time.Hour))
+			time.Sleep(time.Second)
+			f.want(stop(), dedup.ErrDraining)
+			f.want(<-quick, nil)
+			f.want(<-slow, dedup.ErrDraining)
+			f.want(<-f.handle(f.Context(), order("C"), returns(nil)), dedup.ErrDraining)
+			f.wantCounts(2, 0)
+		},
+		"Handle waits for Run and says so": func(f *fixture) {
+			f.create()
+			handled := f.handle(f.Context(), order("A"), returns(nil))
+			time.Sleep(time.Minute)
+			f.wantCounts(0, 0)
+			f.wantLog("until you call Run")
+			f.run()
+			f.want(<-handled, nil)
+		},
+		"nothing runs on a store that fails its check": func(f *fixture) {
+			f.store.checkErr = errTry
+			f.create()
+			handled := f.handle(f.Context(), order("A"), returns(nil))
+			synctest.Wait()
+			f.want(f.Listener.Run(f.Context(), nil), errTry)
+			f.want(<-handled, dedup.ErrDraining)
+			f.wantCounts(0, 0)
+		},
+		"Run returns the error of the loop, and runs only once": func(f *fixture) {
+			f.create()
+			f.want(f.Listener.Run(f.Context(), returns(errTry)), errTry)
+			if f.Listener.Run(f.Context(), returns(nil)) == nil {
+				f.Error("the second Run has succeeded")
+			}
+		},
+		"a wrong argument ends Run although the loop ignores it": func(f *fixture) {
+			noTx := func(context.Context, *sql.Tx) error { return nil }
+			for want, wrong := range map[string]func(context.Context) error{
+				"Message.Topic is empty": func(ctx context.Context) error { return f.Handle(ctx, anylistener.Message{}, returns(nil)) },
+				"the handler is nil":     func(ctx context.Context) error { return f.Handle(ctx, order("A"), nil) },
+				"has no transactions":    func(ctx context.Context) error { return f.HandleTx(ctx, order("A"), noTx) },
+			} {
+				f.create()
+				err := f.Listener.Run(f.Context(), func(ctx context.Context) error {
+					if wrong(ctx) == nil {
+						f.Error("the message was acknowledged")
+					}
+					<-ctx.Done()
+					return nil
+				})
+				if !strings.Contains(fmt.Sprint(err), want) {
+					f.Errorf("got %v, want %q", err, want)
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(newFixture(t)) }) })
+	}
+}
+
+func TestNewReportsEveryBadOption(t *testing.T) {
+	_, err := anylistener.New("", nil, anylistener.Options{Retries: []time.Duration{-1, 48 * time.Hour}})
+	for _, want := range []string{"group", "store is nil", "Options.Key", "Options.DeadLetter", "Retries[0]", "Policy.Retention"} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q in it", err, want)
+		}
+	}
+}
+
+func TestHandleTxCommitsOneRowForEachOrder(t *testing.T) {
+	f := newFixture(t)
+	records, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "shop.db"), sqlitestore.Options{})
+	f.want(err, nil)
+	defer records.Close()
+	f.options.Retries = []time.Duration{0}
+	l, err := anylistener.New("billing", records, f.options)
+	f.want(err, nil)
+	var rows []int
+	insert := func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS orders (n); INSERT INTO orders VALUES (1)")
+		rows = append(rows, 0)
+		f.want(errors.Join(err, tx.QueryRowContext(ctx, "SELECT count(*) FROM orders").Scan(&rows[len(rows)-1])), nil)
+		if len(rows) == 1 {
+			return errTry
+		}
+		return nil
+	}
+	f.want(l.Run(t.Context(), func(ctx context.Context) error {
+		return errors.Join(l.HandleTx(ctx, order("A"), insert), l.HandleTx(ctx, order("A"), insert), l.HandleTx(ctx, order("B"), insert))
+	}), nil)
+	if want := []int{1, 1, 2}; !slices.Equal(rows, want) {
+		t.Errorf("the runs saw %v rows, want %v: a rollback, A and B", rows, want)
+	}
+}
+
+func BenchmarkHandle(b *testing.B) {
+	records, err := memstore.New(memstore.Options{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	l, err := anylistener.New("billing", records, anylistener.Options{
+		Key: key.Keys(), DeadLetter: func(_ context.Context, _ anylistener.Message, cause error) error { panic(cause) },
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.ReportAllocs()
+	err = l.Run(b.Context(), func(ctx context.Context) (err error) {
+		for i := 0; err == nil && b.Loop(); i++ {
+			err = l.Handle(ctx, anylistener.Message{Topic: "orders", Key: fmt.Sprint(i % 500_000), ID: "0@1"}, returns(nil))
+		}
+		return err
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+}

@@ -1,0 +1,95 @@
+package anylistener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+// Topic says how the messages of one topic are treated.
+type Topic struct {
+	Name       string
+	Key        key.Func     // nil: Options.Key
+	MissingKey key.Missing  // for messages without a business key; zero: Options.MissingKey
+	Policy     dedup.Policy // zero fields: Options.Policy
+
+	// KeyWithoutTag makes messages with the same business key duplicates, although their tags differ.
+	KeyWithoutTag bool
+
+	// SameKeyAs lists earlier key settings of the topic whose keys name the same work as those of Key.
+	// See docs/keys.md.
+	SameKeyAs []string
+}
+
+// Options are the settings of a listener. Key and DeadLetter are required.
+type Options struct {
+	// Key finds the business key of a message. It may be nil if every entry of Topics has a Key.
+	Key key.Func
+
+	// DeadLetter gets a message that has used up its retries or whose error is [dedup.Permanent], and that error.
+	// Save the message, for example in another topic: it is acknowledged when DeadLetter returns nil. After an
+	// error or a panic, DeadLetter is called again every second, and the handler is not. A crash before the
+	// acknowledgement can pass the same message twice. DeadLetter must be safe for concurrent use.
+	DeadLetter func(ctx context.Context, m Message, cause error) error
+
+	// Retries are the pauses before a failed message runs again. Handle blocks meanwhile.
+	// nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none.
+	Retries []time.Duration
+
+	// Application is the first part of every key. Leave it empty: it is then the consumer group. Two groups with
+	// the same Application and store skip each other's messages.
+	Application string
+
+	Topics     []Topic      // topics that need settings of their own
+	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault, which takes Message.ID
+	Policy     dedup.Policy // for all other topics; its BusyWait is 1 s if it is 0
+
+	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: 30 seconds
+
+	NoWatch bool          // Run detects no lost records and saves no counts for dedupctl
+	NoSweep bool          // Run deletes no expired records from a database
+	Sweep   sweep.Options // how Run deletes them
+
+	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
+	Guard dedup.Options
+}
+
+// shared returns the options that all listeners have.
+func (o Options) shared(group string) consumer.Options {
+	shared := consumer.Options{
+		Group: group, Application: o.Application, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+	}
+	for _, t := range o.Topics {
+		shared.Topics = append(shared.Topics, consumer.Topic(t))
+	}
+	return shared
+}
+
+// fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
+func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
+	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
+	return consumer.FitToRetries(p, o.Retries)
+}
+
+// validate reports every mistake at once.
+func (o Options) validate(shared consumer.Options, s store.Store) error {
+	errs := []error{shared.Validate(name, s), shared.ValidateRetries(name, o.Retries)}
+	if topic := shared.TopicWithoutKey(); topic != "" {
+		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no")`,
+			name, topic))
+	}
+	if o.DeadLetter == nil {
+		errs = append(errs, errors.New(name+": Options.DeadLetter is nil: set a function that saves the messages "+
+			"which keep failing"))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,47 @@
+package clients_test
+
+import (
+	"context"
+	"log"
+	"os/signal"
+	"syscall"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/segmentio/kafka-go"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func ExampleConsumeKafkaGo() {
+	brokers := []string{"127.0.0.1:9092"}
+	charge := func(context.Context, kafka.Message) error { return nil }
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, GroupID: "billing", Topic: "orders"})
+	defer reader.Close()
+	consume := func(ctx context.Context, l *anylistener.Listener) error {
+		return clients.ConsumeKafkaGo(ctx, reader, l, charge)
+	}
+
+	dead := &kafka.Writer{Addr: kafka.TCP(brokers...), Topic: "billing-dead", RequiredAcks: kafka.RequireAll}
+	saveDeadLetter := func(ctx context.Context, m anylistener.Message, cause error) error {
+		return dead.WriteMessages(ctx, kafka.Message{Key: []byte(m.Key), Value: m.Body})
+	}
+
+	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
+	check(err)
+	l, err := anylistener.New("billing", records, anylistener.Options{
+		Key: key.JSON("order.no"), DeadLetter: saveDeadLetter,
+	})
+	check(err)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	check(l.Run(ctx, func(ctx context.Context) error { return consume(ctx, l) }))
+}
