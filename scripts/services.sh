@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # The real servers behind the integration tests: RocketMQ in three clusters; Redis in three
 # ways: a single server, a cluster of three masters, and a master with a replica under three
-# sentinels; MariaDB, MySQL 5.6 and the newest MySQL, each with a database "dedup"; Kafka. Prometheus is
-# only fetched: tests start their own.
+# sentinels; MariaDB, MySQL 5.6 and the newest MySQL, each with a database "dedup"; Kafka. Prometheus
+# and Chromium are only installed: tests start their own.
 #
 # Each RocketMQ cluster has its own name server. The open cluster is one 5.3 broker without access control.
 # Cluster 4 is 4.9 with ACL 1.0, and cluster 5 is 5.5 with ACL 2.0 and a proxy. These two have the masters
@@ -233,6 +233,15 @@ install_missing() {
   command -v mariadbd >/dev/null || missing+=(mariadb-server-core)
   command -v mariadb >/dev/null || missing+=(mariadb-client-core)
   ! has_mysql || [ -d "$mysql_home" ] || command -v npm >/dev/null || missing+=(npm)
+  if ! command -v chromedriver >/dev/null; then
+    # Ubuntu's package only installs a snap, which fails in a container.
+    if grep -qis ubuntu /etc/os-release; then
+      say "the browser tests will fail without chromedriver in PATH; try 'snap install chromium' and" \
+        "'snap alias chromium.chromedriver chromedriver'"
+    else
+      missing+=(chromium chromium-driver)
+    fi
+  fi
   [ ${#missing[@]} -gt 0 ] || return 0
   say "installing ${missing[*]}"
   logged apt as_root apt-get update -qq

@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -47,6 +48,7 @@ type site struct {
 	*memstore.Store
 	handler http.Handler
 	scans   atomic.Int64
+	scan    func(context.Context, store.Query) (store.Page, error) // if set, it answers instead of the store
 }
 
 func newSite(t testing.TB, who string) *site {
@@ -71,7 +73,33 @@ func newSite(t testing.TB, who string) *site {
 
 func (s *site) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	s.scans.Add(1)
+	if s.scan != nil {
+		return s.scan(ctx, q)
+	}
 	return s.Store.Scan(ctx, q)
+}
+
+func order(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
+
+// add stores keys with a status.
+func (s *site) add(t *testing.T, status store.Status, keys ...store.Key) {
+	t.Helper()
+	one, ctx, owner := single.Of(s), t.Context(), store.NewOwner()
+	for _, k := range keys {
+		_, errClaim := one.Claim(ctx, store.Claim{Key: k, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
+		var err error
+		switch status {
+		case store.StatusRetrying:
+			err = one.Release(ctx, k, owner, true)
+		case store.StatusDone:
+			_, err = one.Complete(ctx, k, owner, time.Hour)
+		case store.StatusDead:
+			err = one.DeadLetter(ctx, k, owner, time.Hour)
+		}
+		if err = errors.Join(errClaim, err); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
@@ -149,6 +177,9 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 		"a forged log line": {s, "POST", whole + "%0Alevel=INFO", nil, 400},
 		"not confirmed":     {s, "POST", forget + "&reason=fixed", nil, 409},
 		"too long":          {s, "POST", whole + "&x=" + strings.Repeat("x", 1<<20), nil, 400},
+		"nothing selected":  {s, "POST", "action=forget&reason=fixed", nil, 400},
+		"too many selected": {s, "POST", "action=forget" + strings.Repeat("&key=billing:orders::1", 201), nil, 400},
+		"another selection": {s, "POST", strings.Replace(whole, "error=", "key=billing:orders::1&x=", 1), nil, 409},
 		"another's key":     {s, "GET", "action=forget&key=shipping:orders::1", nil, 400},
 	} {
 		if code, _ := c.site.ask(t.Context(), c.method, "/change", c.form, c.header...); code != c.want || !c.site.untouched() {
@@ -162,6 +193,77 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 	}
 }
 
+func TestTheListIsSortedAndCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		for i, status := range []store.Status{store.StatusDead, store.StatusDone, store.StatusRetrying, store.StatusRunning, store.StatusDead} {
+			s.add(t, status, order(fmt.Sprint(5-i)))
+			time.Sleep(time.Second)
+		}
+		for query, want := range map[string]string{
+			"": "15324", "sort=oldest": "54321", "sort=newest": "12345", "status=dead": "15", "status=corrupt": "",
+		} {
+			_, page := s.ask(t.Context(), "GET", "/keys", "topic=orders&"+query)
+			rows, counts := matches(page, `::</span>(\d)`), matches(page, `<b>(\d+)</b>`)
+			if rows != want || counts != "520111" || strings.Contains(page, "checkbox") {
+				t.Errorf("%q: got rows %s and counts %s, want %s, 520111 and no checkbox for a reader", query, rows, counts, want)
+			}
+		}
+	})
+}
+
+// matches joins what the group of a pattern matches.
+func matches(page, pattern string) (joined string) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(page, -1) {
+		joined += match[1]
+	}
+	return joined
+}
+
+func TestTheListSaysWhenItIsIncomplete(t *testing.T) {
+	for name, c := range map[string]struct {
+		pages int
+		delay time.Duration // for each page
+		want  string
+	}{
+		"more than fit on the page": {2, 0, `<b>1,500</b>.*first 200 of 1,500 keys.*::</span>999997<`},
+		"too many to count":         {1e9, 0, `<b>100,000\+</b>.*Only 100,000 keys`},
+		"too slow to read":          {1e9, 10 * time.Second, `<b>2,500\+</b>.*Only 2,500 keys`},
+		"the store hangs":           {1e9, time.Hour, `did not work.*deadline exceeded`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, "")
+			s.scan = func(ctx context.Context, _ store.Query) (page store.Page, _ error) {
+				n := int(s.scans.Load())
+				for i := range 1000 { // half of each page repeats the page before, as Redis may
+					page.Records = append(page.Records, store.Record{Key: order(fmt.Sprint(998498 + 500*(n-1) + i)), Status: store.StatusDone})
+				}
+				if n == 2 {
+					page.Records[999].Status = store.StatusDead
+				}
+				if n < c.pages {
+					page.Next = "more"
+				}
+				sleep.For(ctx, c.delay)
+				return page, ctx.Err()
+			}
+			if _, page := s.ask(t.Context(), "GET", "/keys", ""); !regexp.MustCompile("(?s)" + c.want).MatchString(page) {
+				t.Errorf("%s: want %s in\n%.5000s", name, c.want, page)
+			}
+		})
+	}
+}
+
+func TestASelectionOfTheLongestKeysIsAccepted(t *testing.T) {
+	s, form, part := newSite(t, "ann"), url.Values{"action": {"mark-done"}}, strings.Repeat("%", 252)
+	for i := range 200 {
+		form.Add("key", store.Key{Application: "billing", Topic: part, Tag: part, ID: fmt.Sprint(part, i/2)}.String())
+	}
+	if code, page := s.ask(t.Context(), "POST", "/confirm", form.Encode()); !strings.Contains(page, "Mark as done (100)") {
+		t.Errorf("got %d, want each key once in\n%.3000s", code, page)
+	}
+}
+
 func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")
@@ -170,10 +272,11 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 		var visitors sync.WaitGroup
 		for range 20 {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "") })
+			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*3 {
-			t.Errorf("got %d scans, want 5 surveys of 3, and none after the visitors have left", s.scans.Load())
+		if time.Sleep(time.Hour); s.scans.Load() != 5*3+5 {
+			t.Errorf("got %d scans, want 5 surveys of 3 and 5 lists, and none after the visitors have left", s.scans.Load())
 		}
 	})
 }
@@ -184,7 +287,7 @@ func FuzzQueries(f *testing.F) {
 	}
 	s := newSite(f, "ann")
 	f.Fuzz(func(t *testing.T, query string) {
-		for _, call := range [][2]string{{"GET", "/find"}, {"GET", "/keys"}, {"GET", "/change"}, {"POST", "/change"}} {
+		for _, call := range [][2]string{{"GET", "/find"}, {"GET", "/keys"}, {"GET", "/change"}, {"POST", "/confirm"}, {"POST", "/change"}} {
 			if code, body := s.ask(t.Context(), call[0], call[1], query); code >= 500 || strings.Contains(body, "<evil") || !s.untouched() {
 				t.Errorf("%v: got %d\n%s", call, code, body)
 			}

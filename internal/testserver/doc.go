@@ -6,7 +6,8 @@
 // master with a replica under sentinels, [MariaDB], [MySQL] and [NewestMySQL] an SQL server.
 // [NewProxy] sits between a client and any TCP server, such as Redis, MySQL or a
 // RocketMQ broker, and loses or delays replies or cuts connections. [NewCA] makes valid
-// and invalid certificates for a TLS server. Everything listens on the loopback address
+// and invalid certificates for a TLS server. [NewBrowser] starts Chromium for tests of the
+// web page. Everything listens on the loopback address
 // only and ends with the test. If the server's program is not installed, or
 // DEDUP_TEST_SERVERS is "none", the test is skipped, or fails with DEDUP_TEST_STRICT=1.
 //

@@ -5,11 +5,12 @@
 const byId = id => document.getElementById(id);
 const source = document.currentScript.dataset.events;
 
-// replace keeps the focus on the same link or checkbox. It leaves a part alone while its text or its rows are selected,
-// so that a visitor acts on the rows that they saw.
+// replace keeps the focus on the same link or checkbox. It leaves a part alone during a click, which would be lost, and
+// while its text or its rows are selected, so that a visitor acts on the rows that they saw.
 function replace(part, html) {
   const text = getSelection();
-  if (part.shown === html || part.querySelector(':checked') || !text.isCollapsed && part.contains(text.anchorNode)) return;
+  const inUse = part.querySelector(':active, :checked') || !text.isCollapsed && part.contains(text.anchorNode);
+  if (inUse || part.shown === html) return;
   const identity = element => element.href ?? element.value;
   const focused = part.contains(document.activeElement) && identity(document.activeElement);
   part.innerHTML = part.shown = html;
@@ -32,7 +33,6 @@ function showSelection(event) {
 }
 addEventListener('change', showSelection);
 addEventListener('reset', event => setTimeout(showSelection, 0, event)); // the event comes before the form is cleared
-addEventListener('pageshow', showSelection); // the Back button restores checkboxes
 
 // A hidden tab costs the store nothing.
 let events;

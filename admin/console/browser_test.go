@@ -1,0 +1,135 @@
+package console_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// browse serves s below a prefix, as a user's service does. It fails the test if the browser reports an error.
+func browse(t *testing.T, s *site) (b *testserver.Browser, address string) {
+	server := httptest.NewServer(http.StripPrefix("/dedup", s.handler))
+	t.Cleanup(server.Close) // after the browser has closed its event stream
+	b = testserver.NewBrowser(t)
+	t.Cleanup(func() {
+		for _, e := range b.Errors() {
+			t.Errorf("the browser reports: %s", e.Message)
+		}
+	})
+	return b, server.URL + "/dedup/"
+}
+
+func checkbox(id string) string { return `[name=key][value="` + order(id).String() + `"]` }
+
+func TestABrowserChangesTheSelectedRowsOnly(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "ann")
+	s.add(t, store.StatusDead, order("A1"), order("A2"), order("订单3"))
+	s.add(t, store.StatusRunning, order("A4"))
+	b, address := browse(t, s)
+	shows := func(selector, want string) {
+		t.Helper()
+		b.Await(selector)
+		if got := b.Run("return document.querySelector(`" + selector + "`).innerText"); !strings.Contains(got, want) {
+			t.Fatalf("%s: got %q, want %q", selector, got, want)
+		}
+	}
+	holds := func(want map[string]store.Status) {
+		t.Helper()
+		for id, status := range want {
+			if r, _ := s.Get(t.Context(), order(id)); r.Status != status { // an error shows as no status
+				t.Fatalf("%s: got %v, want %v", id, r.Status, status)
+			}
+		}
+	}
+
+	b.Emulate(1400, "light")
+	b.Open(address + "keys?topic=orders&lang=en")
+	shows("#count", "4 keys")
+	b.Click(checkbox("A1"))
+	b.Await("[value=release]:disabled")
+	s.add(t, store.StatusDead, order("A0"))
+	b.Run(`return new Promise(done => events.addEventListener('message', m => m.data.includes('::A0') && done()))`)
+	b.Click(checkbox("订单3"))
+	shows(".selection", "Selected: 2") // the first row has stayed selected through the update
+	b.Click("[value=mark-done]")
+	b.Type("[name=reason]", "paid by hand")
+	holds(map[string]store.Status{"A1": store.StatusDead})
+	b.Click("main .main")
+	shows(".next[role=status]", "2 of 2 changed")
+	holds(map[string]store.Status{"A1": store.StatusDone, "订单3": store.StatusDone, "A0": store.StatusDead, "A2": store.StatusDead})
+
+	b.Emulate(360, "light")
+	b.Open(address + "keys?topic=orders&lang=zh")
+	b.Click("#all")
+	shows(".selection", "已选：5")
+	s.add(t, store.StatusDead, order("A5"))
+	b.Click("[type=reset]")
+	b.Await(checkbox("A5")) // updates go on when nothing is selected
+	b.Click("#all")
+	b.Click("[value=forget]")
+	shows("#refused", "其中 1 个")
+	b.Type("[name=reason]", "测试数据")
+	b.Click("main .main")
+	shows(".next[role=status]", "已修改 5 个，共 6 个")
+	shows(".error", "正在消费中")
+	holds(map[string]store.Status{"A0": 0, "A1": 0, "A2": 0, "订单3": 0, "A4": store.StatusRunning, "A5": 0})
+	if !s.untouched() {
+		t.Error("a key that the filter hides has changed")
+	}
+}
+
+// layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
+const layoutFaults = `
+const page = document.documentElement, faults = [];
+if (page.scrollWidth > page.clientWidth) faults.push('the page is ' + page.scrollWidth + ' px wide');
+const luminance = colour => {
+  const scale = colour.startsWith('color(') ? 1 : 255;
+  const [r, g, b] = colour.match(/[\d.]+/g).map(c => c / scale).map(c => c <= .04045 ? c / 12.92 : ((c + .055) / 1.055) ** 2.4);
+  return .2126 * r + .7152 * g + .0722 * b + .05;
+};
+const background = e => {
+  const colour = getComputedStyle(e).backgroundColor;
+  return colour === 'rgba(0, 0, 0, 0)' ? background(e.parentElement) : colour;
+};
+for (const e of document.body.querySelectorAll('*')) {
+  const ratio = luminance(getComputedStyle(e).color) / luminance(background(e));
+  if (e.innerText && Math.max(ratio, 1 / ratio) < 4.5) faults.push('low contrast: ' + e.innerText);
+}
+return faults;`
+
+func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, strings.Repeat("W", 100))
+	long := store.Key{Application: "billing", Topic: strings.Repeat("W", 255), ID: strings.Repeat("华东仓订单", 17)}
+	s.add(t, store.StatusRunning, long)
+	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
+	s.add(t, store.StatusDone, order("A1"))
+	b, address := browse(t, s)
+	key := url.QueryEscape(long.String())
+	for language, scheme := range map[string]string{"en": "light", "zh": "dark"} {
+		b.Emulate(360, scheme)
+		for path, last := range map[string]string{
+			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?q=" + key: ".actions", "storage?": ".badge",
+			"change?action=release&key=" + key: ".badge", "configuration?": "pre",
+		} {
+			b.Open(address + path + "&lang=" + language)
+			b.Await("html[lang=" + language + "] " + last)
+			b.Run(`document.getElementById('all')?.click()`)
+			if faults := b.Run(layoutFaults); faults != "" {
+				t.Errorf("%.20s in %s: %s", path, language, faults)
+			}
+		}
+	}
+	b.Open(address)
+	b.Await("#chart canvas")
+	b.Await("#dead .group")
+	if b.Run(`return ['running', 'today', 'chart', 'topics'].every(id => byId('dead').offsetTop < byId(id).offsetTop)`) != "true" {
+		t.Error("the dead letters are not at the top of the overview")
+	}
+}
