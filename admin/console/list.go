@@ -32,9 +32,9 @@ func (q listQuery) compare(a, b admin.Entry) int {
 	first := slices.Index(byUrgency, a.Status) - slices.Index(byUrgency, b.Status)
 	switch q.sort {
 	case "oldest":
-		first = cmp.Compare(b.Age, a.Age)
+		first = a.Since.Compare(b.Since)
 	case "newest":
-		first = cmp.Compare(a.Age, b.Age)
+		first = b.Since.Compare(a.Since)
 	}
 	return cmp.Or(first, cmp.Compare(a.Key.Application, b.Key.Application), cmp.Compare(a.Key.Topic, b.Key.Topic),
 		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))

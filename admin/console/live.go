@@ -93,7 +93,7 @@ func (c *console) listedKeys(ctx context.Context, v *view) update {
 	if v.Err != nil {
 		return c.parts(v, "failure")
 	}
-	return c.parts(v, "failure", "list")
+	return c.parts(v, "failure", "summary", "rows")
 }
 
 func (c *console) parts(v *view, names ...string) update {

@@ -6,11 +6,11 @@ const byId = id => document.getElementById(id);
 const source = document.currentScript.dataset.events;
 
 // replace keeps the focus on the same link or checkbox. It leaves a part alone during a click, which would be lost, and
-// while its text or its rows are selected, so that a visitor acts on the rows that they saw.
+// while its text is selected. Selected rows pause all updates, so that a visitor acts on the rows that they saw.
 function replace(part, html) {
   const text = getSelection();
-  const inUse = part.querySelector(':active, :checked') || !text.isCollapsed && part.contains(text.anchorNode);
-  if (inUse || part.shown === html) return;
+  const inUse = part.querySelector(':active') || !text.isCollapsed && part.contains(text.anchorNode);
+  if (inUse || document.querySelector('.keys :checked') || part.shown === html) return;
   const identity = element => element.href ?? element.value;
   const focused = part.contains(document.activeElement) && identity(document.activeElement);
   part.innerHTML = part.shown = html;
