@@ -84,6 +84,10 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 	for _, w := range o.warnings(true) {
 		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
 	}
+	if isOldClient() {
+		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+
+			"this library cannot see that: remove the client's replace line from your go.mod", "consumerGroup", group)
+	}
 	return l, nil
 }
 

@@ -30,6 +30,11 @@ const levelFatal = slog.LevelError + 4
 //go:linkname currentLogger github.com/apache/rocketmq-client-go/v2/rlog.rLog
 var currentLogger rlog.Logger
 
+// panicHandler is primitive.DefaultPanicHandler. Version 2.1.2 of the client lacks it, so there it has no effect.
+//
+//go:linkname panicHandler github.com/apache/rocketmq-client-go/v2/primitive.DefaultPanicHandler
+var panicHandler func(cause any)
+
 // quietBuiltInLogger limits the client's built-in logger to errors. It leaves the user's own logger alone, because
 // setting the level of that one could silence the whole service.
 func quietBuiltInLogger() {
@@ -47,12 +52,12 @@ func quietBuiltInLogger() {
 // properties stay out of the log. Set level and output in the handler of l; rlog.SetLogLevel does nothing.
 //
 // LogTo also logs panics inside the client's goroutines, which the client swallows, unless you have set
-// primitive.DefaultPanicHandler.
+// primitive.DefaultPanicHandler. With v2.1.2 of the client, such a panic ends the process instead.
 func LogTo(l *slog.Logger) {
 	logger := clientLogger(l)
 	rlog.SetLogger(logger)
-	if primitive.DefaultPanicHandler == nil {
-		primitive.DefaultPanicHandler = func(cause any) {
+	if panicHandler == nil {
+		panicHandler = func(cause any) {
 			logger.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
 		}
 	}

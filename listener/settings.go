@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -79,8 +80,14 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 			to.FieldByIndex(field.Index).Set(options.FieldByName(field.Name))
 		}
 	}
-	s.useTLS = options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
+	s.useTLS = !isOldClient() && options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
 	return nil
+}
+
+// isOldClient reports whether a replace line holds the RocketMQ client at v2.1.2, the last version without TLS.
+func isOldClient() bool {
+	_, hasTLS := backport.WithTLS[consumer.Option]()
+	return !hasTLS
 }
 
 // validate returns an error for each client setting that the listener cannot work with.

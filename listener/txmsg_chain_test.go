@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -128,7 +129,7 @@ func (k recordingListener) ExecuteLocalTransaction(m *primitive.Message) state {
 	}
 	answer := k.TransactionListener.ExecuteLocalTransaction(m)
 	if k.mute {
-		return primitive.UnkonwnState
+		return rmq.TxUnknown
 	}
 	return answer
 }
@@ -139,7 +140,7 @@ func (k recordingListener) CheckLocalTransaction(m *primitive.MessageExt) state 
 	defer k.c.mu.Unlock()
 	k.c.answers[m.TransactionId] = append(k.c.answers[m.TransactionId], answer)
 	if k.deaf {
-		return primitive.UnkonwnState
+		return rmq.TxUnknown
 	}
 	return answer
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -79,11 +80,11 @@ func (s *testEnv) awaitGivenUpTopic() {
 type undecided struct{}
 
 func (undecided) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
-	return primitive.UnkonwnState
+	return rmq.TxUnknown
 }
 
 func (undecided) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
-	return primitive.UnkonwnState
+	return rmq.TxUnknown
 }
 
 // flakyProducer is a producer that fails at first.

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
@@ -59,6 +60,9 @@ func forRocketMQ(c config.Config) error {
 	if c.UsesKafka() {
 		return errors.New("open: the configuration is for Kafka: use package config/openkafka")
 	}
+	if _, hasTLS := backport.WithTLS[consumer.Option](); c.RocketMQ.TLS && !hasTLS {
+		return errors.New("rocketmq.tls: rocketmq-client-go v2.1.2 has no TLS: remove its replace line from your go.mod")
+	}
 	return nil
 }
 
@@ -79,7 +83,8 @@ func consumerOptions(c config.Config) []consumer.Option {
 		options = append(options, consumer.WithInstance(m.InstanceName))
 	}
 	if m.TLS { // WithTls(false) would turn TLS off for all clients of the process
-		options = append(options, consumer.WithTls(true))
+		withTLS, _ := backport.WithTLS[consumer.Option]() // forRocketMQ has refused a client without it
+		options = append(options, withTLS)
 	}
 	return options
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -27,7 +28,8 @@ func Producer(c config.Config) (rocketmq.Producer, error) {
 		producer.WithRetry(2),
 	}
 	if m.TLS {
-		options = append(options, producer.WithTls(true))
+		withTLS, _ := backport.WithTLS[producer.Option]() // forRocketMQ has refused a client without it
+		options = append(options, withTLS)
 	}
 	p, err := rocketmq.NewProducer(options...)
 	if err != nil {

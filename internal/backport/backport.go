@@ -1,5 +1,5 @@
-// Package backport has the functions of newer standard libraries that this module needs, because it must compile with
-// Go 1.24. Each one can be replaced by its original when the go line of go.mod reaches the version named.
+// Package backport lets this module compile with Go 1.24 and with old versions of its dependencies. It has the
+// functions of newer standard libraries, and sets options that only newer clients have.
 package backport
 
 import (

@@ -9,6 +9,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // Every kind of message fails three times: sent back at the level that the broker
@@ -46,7 +48,7 @@ func playRejected(s *contractEnv) {
 func playTransactions(s *contractEnv) {
 	in, k := newInbox(), steadyBank{&bank{first: map[string]primitive.LocalTransactionState{
 		"committed": primitive.CommitMessageState, "rolled back": primitive.RollbackMessageState,
-		"unknown": primitive.UnkonwnState,
+		"unknown": rmq.TxUnknown,
 	}}}
 	s.consume(firstCopies(in.reject(1)), consumer.WithMaxReconsumeTimes(1))
 	p := s.startBank(k)

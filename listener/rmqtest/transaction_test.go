@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -34,7 +35,7 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 	b := rmqtest.Start(t, rmqtest.Options{CheckAfter: 20 * time.Millisecond})
 	k := &bank{later: primitive.CommitMessageState, first: map[string]primitive.LocalTransactionState{
 		"committed": primitive.CommitMessageState, "rolled back": primitive.RollbackMessageState,
-		"unknown": primitive.UnkonwnState,
+		"unknown": rmq.TxUnknown,
 	}}
 	p, err := producer.NewTransactionProducer(k, producer.WithNameServer(primitive.NamesrvAddr{b.NameServer()}),
 		producer.WithGroupName("bank"), producer.WithInstanceName(instance()))

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -140,15 +141,15 @@ func TestTheRecordTellsHowATransactionEnded(t *testing.T) {
 		"done by the transaction":       {status: store.StatusDone, want: primitive.CommitMessageState},
 		"done by another":               {status: store.StatusDone, token: &other, want: primitive.RollbackMessageState},
 		"done by one it does not know":  {status: store.StatusDone, token: &store.Owner{}, want: primitive.CommitMessageState},
-		"no record":                     {err: store.ErrNoRecord, want: primitive.UnkonwnState},
-		"claimed":                       {status: store.StatusRunning, token: &other, want: primitive.UnkonwnState},
-		"claimed by the transaction":    {status: store.StatusRunning, want: primitive.UnkonwnState},
-		"given back":                    {status: store.StatusRetrying, token: &other, want: primitive.UnkonwnState},
-		"parked":                        {status: store.StatusDead, token: &other, want: primitive.UnkonwnState},
-		"not understood":                {status: store.StatusCorrupt, want: primitive.UnkonwnState},
-		"nothing, with no error":        {want: primitive.UnkonwnState},
-		"the store fails":               {err: errBoom, want: primitive.UnkonwnState, warns: errBoom.Error()},
-		"an error beside a done record": {status: store.StatusDone, err: errBoom, want: primitive.UnkonwnState, warns: errBoom.Error()},
+		"no record":                     {err: store.ErrNoRecord, want: rmq.TxUnknown},
+		"claimed":                       {status: store.StatusRunning, token: &other, want: rmq.TxUnknown},
+		"claimed by the transaction":    {status: store.StatusRunning, want: rmq.TxUnknown},
+		"given back":                    {status: store.StatusRetrying, token: &other, want: rmq.TxUnknown},
+		"parked":                        {status: store.StatusDead, token: &other, want: rmq.TxUnknown},
+		"not understood":                {status: store.StatusCorrupt, want: rmq.TxUnknown},
+		"nothing, with no error":        {want: rmq.TxUnknown},
+		"the store fails":               {err: errBoom, want: rmq.TxUnknown, warns: errBoom.Error()},
+		"an error beside a done record": {status: store.StatusDone, err: errBoom, want: rmq.TxUnknown, warns: errBoom.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -189,7 +190,7 @@ func TestAStoreThatHangsOrPanicsLeavesATransactionUnknown(t *testing.T) {
 		} {
 			b.records.get = get
 			began := time.Now()
-			if got := b.CheckLocalTransaction(half); got != primitive.UnkonwnState {
+			if got := b.CheckLocalTransaction(half); got != rmq.TxUnknown {
 				t.Errorf("%s: got %v, want unknown", name, got)
 			}
 			if took := time.Since(began); took > 3*time.Second {
@@ -225,7 +226,7 @@ func TestMessagesOfOthersAreLeftToThem(t *testing.T) {
 			b := newFixture(t)
 			m := &primitive.MessageExt{MsgId: "id-1"}
 			m.WithProperty("DEDUP_TX", c.mark)
-			if got := b.CheckLocalTransaction(m); got != primitive.UnkonwnState || len(b.records.asked) > 0 {
+			if got := b.CheckLocalTransaction(m); got != rmq.TxUnknown || len(b.records.asked) > 0 {
 				t.Errorf("got %v and %d questions to the store, want unknown and none", got, len(b.records.asked))
 			}
 			if !strings.Contains(b.log.String(), c.warns) {

@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // hangingProducer is a producer whose broker never answers.
@@ -130,7 +131,7 @@ func TestAHandlerMaySendSeveralTimesAndFailAfterwards(t *testing.T) {
 				m := &primitive.MessageExt{}
 				m.WithProperties(half.GetProperties())
 				b.records.get = b.records.Store.Get
-				if got := b.CheckLocalTransaction(m); got != c.want && got != primitive.UnkonwnState {
+				if got := b.CheckLocalTransaction(m); got != c.want && got != rmq.TxUnknown {
 					t.Errorf("got %v when asked, want %v or unknown", got, c.want)
 				}
 			}

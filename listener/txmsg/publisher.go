@@ -226,5 +226,5 @@ func stateOf(outcome dedup.TxEnd) primitive.LocalTransactionState {
 	case dedup.TxRolledBack:
 		return primitive.RollbackMessageState
 	}
-	return primitive.UnkonwnState
+	return rmq.TxUnknown
 }

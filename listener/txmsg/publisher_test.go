@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,7 +22,7 @@ func TestTheBrokerIsToldHowATransactionEnded(t *testing.T) {
 	for class, want := range map[store.ErrorClass]state{
 		0:                  primitive.CommitMessageState,
 		store.NotApplied:   primitive.RollbackMessageState,
-		store.MaybeApplied: primitive.UnkonwnState,
+		store.MaybeApplied: rmq.TxUnknown,
 	} {
 		b := newFixture(t)
 		if class != 0 {

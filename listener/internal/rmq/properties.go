@@ -28,6 +28,10 @@ const (
 // TxProbe is the value of TxProperty on the message that registers a producer with a broker and is rolled back.
 const TxProbe = "probe"
 
+// TxUnknown makes the broker ask again how a transaction ended. The client spells this constant UnknowState in v2.1.2
+// and UnkonwnState after it.
+const TxUnknown = primitive.RollbackMessageState + 1
+
 // DelayProperties make a broker deliver a message later. The last one is used by Alibaba Cloud.
 var DelayProperties = []string{
 	primitive.PropertyDelayTimeLevel, "TIMER_DELIVER_MS", "TIMER_DELAY_MS", "TIMER_DELAY_SEC", "__STARTDELIVERTIME",
