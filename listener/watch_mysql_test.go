@@ -37,9 +37,9 @@ func newPrimary(t *testing.T, server *testserver.SQLServer) *primary {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
+	testserver.DialWith(o, func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, *p.addr.Load())
-	}
+	})
 	connector, err := mysql.NewConnector(o)
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -105,7 +106,12 @@ func newRedis(c config.Redis, minLease time.Duration) (redis.UniversalClient, *r
 	if err != nil {
 		return nil, nil, fmt.Errorf("store.redis.tls: %w", err)
 	}
-	client := redis.NewUniversalClient(options)
+	var client redis.UniversalClient
+	if c.Cluster {
+		client = redis.NewClusterClient(options.Cluster())
+	} else {
+		client = redis.NewUniversalClient(options)
+	}
 	newStore := redisstore.New
 	if c.JavaCompatible {
 		newStore = redisstore.NewJavaCompatible
@@ -135,7 +141,6 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		Username:              c.Username,
 		Password:              c.Password.Reveal(),
 		DB:                    c.DB,
-		IsClusterMode:         c.Cluster,
 		MasterName:            c.Sentinel.MasterName,
 		SentinelUsername:      c.Sentinel.Username,
 		SentinelPassword:      c.Sentinel.Password.Reveal(),
@@ -145,11 +150,11 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		ReadTimeout:           c.ReadTimeout,
 		WriteTimeout:          c.WriteTimeout,
 		ContextTimeoutEnabled: true,
-		DialerRetries:         1,
 		Protocol:              2, // RESP3 costs more and gives nothing here
 		MaxRetries:            3,
 		MaxRedirects:          3,
 	}
+	backport.SetField(o, "DialerRetries", 1)
 	if c.Cluster {
 		o.MaxRetries = 0 // the cluster client retries through MaxRedirects; both would multiply
 	}

@@ -186,7 +186,7 @@ func redacted(err error) error {
 	if !errors.As(err, &serverErr) {
 		return err
 	}
-	text := fmt.Sprintf("error %d (%s): %s", serverErr.Number, serverErr.SQLState, safeMessage(serverErr))
+	text := fmt.Sprintf("error %d: %s", serverErr.Number, safeMessage(serverErr))
 	return redactedError{serverErr, text}
 }
 

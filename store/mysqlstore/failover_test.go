@@ -126,9 +126,9 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	c := mysql.NewConfig()
 	c.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	c.User, c.Net, c.Addr, c.DBName = user, "tcp", "primary:3306", "dedup"
-	c.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
+	testserver.DialWith(c, func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, primary.Load().(string))
-	}
+	})
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		t.Fatal(err)

@@ -43,9 +43,7 @@ func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
 
 // errReadOnly imitates the error that a read-only server returns to users without the privilege to write
 // there.
-var errReadOnly = &mysql.MySQLError{
-	Number: erReadOnly, SQLState: [5]byte([]byte("HY000")), Message: "the server is read-only",
-}
+var errReadOnly = &mysql.MySQLError{Number: erReadOnly, Message: "the server is read-only"}
 
 // checkWritable returns errReadOnly on a read-only server, even if the user is privileged to write there. It is a
 // separate query, because with binlog_format=STATEMENT a check inside a write would also run on the read-only

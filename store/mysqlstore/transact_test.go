@@ -203,10 +203,10 @@ func watched(t testing.TB, address, text string, sees func()) driver.Connector {
 	config := mysql.NewConfig()
 	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", address, "dedup"
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
-	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	testserver.DialWith(config, func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return watchedConn{conn, text, sees}, err
-	}
+	})
 	connector, err := mysql.NewConnector(config)
 	if err != nil {
 		t.Fatal(err)

@@ -106,7 +106,8 @@ func (s *Store) do(ctx context.Context, calls []*call) {
 
 // sendWithRetries sends the calls and retries temporary failures as often as the client's options allow. The
 // retries of go-redis are turned off, because the Store must see every failed try: if the first try may have
-// been applied, a refused second try does not prove that nothing changed.
+// been applied, a refused second try does not prove that nothing changed. Old versions keep their own retries; see
+// clientRepeats.
 func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
 	if s.fastPath.Load() != fastPathSupported && ctx.Err() == nil {
 		s.selectPath(ctx, calls)
@@ -146,7 +147,7 @@ func (c *call) shouldRetry() bool {
 		return false
 	}
 	class, retry := classify(c.err)
-	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
+	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied || clientRepeats() && !neterr.IsNotSent(c.err)
 	if retry {
 		c.earlierErr = c.err
 	}

@@ -1,7 +1,6 @@
 package redisstore
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/redis/go-redis/v9"
@@ -16,10 +15,18 @@ type noRetry struct{ redis.Cmder }
 
 func (noRetry) NoRetry() bool { return true }
 
+// clientRepeats reports whether this version of go-redis ignores NoRetry, and so repeats a failed command by itself.
+// That is safe, because every command may run twice: the server recognizes the owner ID. But the Store then sees
+// only the last error, which does not prove that an earlier try changed nothing.
+func clientRepeats() bool {
+	_, knowsNoRetry := any((*redis.Cmd)(nil)).(interface{ NoRetry() bool })
+	return !knowsNoRetry
+}
+
 // textCmd is a command with a string reply. It embeds its arguments to save an allocation.
 type textCmd struct {
 	redis.StringCmd
-	args [6]any
+	args [7]any
 }
 
 func newTextCmd(ctx context.Context, args ...any) *textCmd {
@@ -29,46 +36,6 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 }
 
 func (*textCmd) NoRetry() bool { return true }
-
-// rawCmd is a command whose reply is usually nil. It parses the reply itself, because go-redis is slow at turning
-// nil into an error. As a result go-redis does not follow MOVED or ASK for it; the call then falls back to its Lua
-// script, for which go-redis does.
-type rawCmd struct {
-	redis.RawCmd
-	args [7]any
-}
-
-func newRawCmd(ctx context.Context, args ...any) *rawCmd {
-	cmd := new(rawCmd)
-	cmd.RawCmd = *redis.NewRawCmd(ctx, append(cmd.args[:0], args...)...)
-	return cmd
-}
-
-func (*rawCmd) NoRetry() bool { return true }
-
-// Result parses the raw reply and returns it as [redis.StringCmd.Result] would.
-func (cmd *rawCmd) Result() (string, error) {
-	raw, err := cmd.RawCmd.Result()
-	switch {
-	case err != nil:
-		return "", err
-	case string(raw) == "$-1\r\n", string(raw) == "_\r\n": // RESP2, RESP3
-		return "", redis.Nil
-	}
-	head, rest, _ := bytes.Cut(bytes.TrimSuffix(raw, []byte("\r\n")), []byte("\r\n"))
-	if bytes.HasPrefix(head, []byte("$")) {
-		return string(rest), nil
-	}
-	return "", otherReply(bytes.TrimPrefix(head, []byte("-")))
-}
-
-// otherReply is a raw Redis reply that is neither a string nor nil. It is usually an error reply.
-type otherReply string
-
-func (r otherReply) Error() string { return string(r) }
-
-// RedisError marks the type as a [redis.Error].
-func (otherReply) RedisError() {}
 
 // command returns the Redis command for the next try of a call: a plain command such as SET if the call has one,
 // otherwise its Lua script. The verb is "evalsha" or "eval".

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
@@ -115,7 +115,7 @@ func (s *Store) sendByMaster(ctx context.Context, cluster clusterClient, calls [
 		}
 		byMaster[master] = append(byMaster[master], c)
 	}
-	var wg sync.WaitGroup
+	var wg backport.WaitGroup
 	for _, part := range byMaster {
 		wg.Add(1)
 		go func() {

@@ -45,7 +45,7 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 			"release": s.Release(within(t, ample), k, store.NewOwner(), true),
 			"forget":  s.Forget(within(t, ample), newKey()),
 		} {
-			if !redis.IsReadOnlyError(err) {
+			if !redis.HasErrorPrefix(err, "READONLY") {
 				t.Errorf("%s: got %v, want READONLY", what, err)
 			}
 		}

@@ -25,6 +25,10 @@
 // ContextTimeoutEnabled, and a ReadTimeout that, multiplied by MaxRetries + 1 (for a cluster,
 // MaxRedirects + 1), is less than a third of MinLease.
 //
+// Old versions of go-redis repeat a failed command without telling the Store. Claims stay safe,
+// but errors that would be NotApplied are MaybeApplied, and a Forget whose reply was lost
+// may report that there was no record.
+//
 // # Promises
 //
 // Every step is one command on one key, so it is atomic, and nearly always one

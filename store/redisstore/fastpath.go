@@ -36,7 +36,7 @@ type fastCmd interface {
 
 // fastClaim returns a SET NX command that claims the key if it has no record.
 func fastClaim(ctx context.Context, name, value string, lease, attemptRetention int64) fastCmd {
-	return newRawCmd(ctx, "set", name, value, "nx", "get", "px", lease+attemptRetention)
+	return newTextCmd(ctx, "set", name, value, "nx", "get", "px", lease+attemptRetention)
 }
 
 // fastComplete returns a SET command that overwrites any string value with a done record.

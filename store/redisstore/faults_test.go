@@ -14,7 +14,10 @@ import (
 )
 
 // fewRetries limits the repeats on a server that is known to refuse.
-func fewRetries(o *redis.Options) { o.MaxRetries, o.DialerRetries = 1, 1 }
+func fewRetries(o *redis.Options) {
+	o.MaxRetries = 1
+	dialOnce(o)
+}
 
 func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 	t.Parallel()

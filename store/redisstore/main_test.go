@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -52,7 +53,7 @@ func clean() error {
 func sharedServers() (all []redis.UniversalClient) {
 	for env, o := range map[string]*redis.UniversalOptions{
 		"DEDUP_TEST_REDIS":          {},
-		"DEDUP_TEST_REDIS_CLUSTER":  {IsClusterMode: true},
+		"DEDUP_TEST_REDIS_CLUSTER":  {},
 		"DEDUP_TEST_REDIS_SENTINEL": {MasterName: os.Getenv("DEDUP_TEST_REDIS_MASTER")},
 	} {
 		if addrs := os.Getenv(env); addrs != "" {
@@ -91,6 +92,9 @@ func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Clie
 
 // defaults, as the argument of connect, leaves every option but the address to go-redis.
 func defaults(o *redis.Options) { *o = redis.Options{Addr: o.Addr} }
+
+// dialOnce, as the argument of connect, makes go-redis report a refused connection at once.
+func dialOnce(o *redis.Options) { backport.SetField(o, "DialerRetries", 1) }
 
 // shared returns a client of the test server.
 func shared(t testing.TB) *redis.Client {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
@@ -39,13 +40,14 @@ type Options struct {
 // at address, host:port. Add what your server needs, such as Username, Password and
 // TLSConfig. A client that you already have works, too.
 func ClientOptions(address string) *redis.Options {
-	return &redis.Options{
+	o := &redis.Options{
 		Addr:                  address,
 		ContextTimeoutEnabled: true,                      // calls end with their context's deadline
 		ReadTimeout:           settings.RedisReadTimeout, // × (MaxRetries + 1) must be below a third of the lease
-		DialerRetries:         1,                         // otherwise a refused connection is reported as a missed deadline
 		Protocol:              2,                         // with RESP3 the client checks for push messages before every reply
 	}
+	backport.SetField(o, "DialerRetries", 1) // otherwise a refused connection is reported as a missed deadline
+	return o
 }
 
 func (o Options) withDefaults() Options {
@@ -121,6 +123,9 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 	l.timeout, l.background = l.read, !l.contextTimeout
 	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {
+		if clientRepeats() && !l.background {
+			l.retries = 0 // The client makes these tries by itself.
+		}
 		return l
 	}
 	const maxRetries = 3 // more tries would leave too little time for each

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"slices"
 	"time"
 
@@ -61,10 +62,11 @@ func (s *Store) failIdleConns(ctx context.Context, name string) {
 	for range stats.IdleConns {
 		_ = client.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // The failure closes the connection.
 	}
-	if stats.PipelineStats == nil {
+	pipelines := reflect.ValueOf(*stats).FieldByName("PipelineStats") // Only new versions have this second pool.
+	if !pipelines.IsValid() || pipelines.IsNil() {
 		return
 	}
-	for range stats.PipelineStats.IdleConns {
+	for range pipelines.Elem().FieldByName("IdleConns").Uint() {
 		pipe := client.Pipeline()
 		_ = pipe.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // Queuing cannot fail.
 		_, _ = pipe.Exec(ctx)                                                   // The failure closes the connection.

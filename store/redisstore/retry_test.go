@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -58,7 +59,7 @@ func behindProxy(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, 
 	client := connect(t, p.Addr(), func(o *redis.Options) {
 		o.ReadTimeout = 300 * time.Millisecond
 		o.PoolSize = 1 // so that the next call uses the connection that is warm
-		o.PipelinePoolSize = -1
+		backport.SetField(o, "PipelinePoolSize", -1)
 		if change != nil {
 			change(o)
 		}
@@ -121,7 +122,7 @@ func TestALostReplyWithoutRetriesMayBeApplied(t *testing.T) {
 func TestARefusalAfterALostReplyMayBeApplied(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
-	client := connect(t, p.Addr(), func(o *redis.Options) { o.DialerRetries = 1 })
+	client := connect(t, p.Addr(), dialOnce)
 	s := open(t, client)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 
@@ -161,7 +162,7 @@ func (h refusedThenSilent) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 
 func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // whose time waits for a busy machine
-		client := connect(t, "127.0.0.1:1", func(o *redis.Options) { o.DialerRetries = 1 })
+		client := connect(t, "127.0.0.1:1", dialOnce)
 		client.AddHook(refusedThenSilent{afterHook{func(error) {}}, new(atomic.Int32)})
 		_, err := open(t, client).Claim(within(t, 200*time.Millisecond), request(newKey(), store.NewOwner()))
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "connection refused") {

@@ -55,10 +55,12 @@ func process(ctx context.Context, client processor, cmds []redis.Cmder) {
 		return
 	}
 	pipe := client.Pipeline()
-	_ = pipe.BatchProcess(ctx, cmds...) // Queuing cannot fail.
+	for _, cmd := range cmds {
+		_ = pipe.Process(ctx, cmd) // Queuing cannot fail.
+	}
 	_, err := pipe.Exec(ctx)
 	if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
-		for _, cmd := range cmds { // A client hook failed the pipeline without sending it.
+		for _, cmd := range cmds { // A hook failed the pipeline without sending it, or an old go-redis could not connect.
 			cmd.SetErr(err)
 		}
 	}

@@ -120,7 +120,7 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			client := redis.NewUniversalClient(&redis.UniversalOptions{
-				Addrs: strings.Split(testserver.Shared(t, env), ","), IsClusterMode: env == "DEDUP_TEST_REDIS_CLUSTER",
+				Addrs: strings.Split(testserver.Shared(t, env), ","),
 			})
 			defer client.Close()
 			x, name := newTable(t), name()
