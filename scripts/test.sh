@@ -125,6 +125,25 @@ shared_broker_tests() { go_test -p 1 "$@" $(packages "$uses_brokers" "$own_broke
 own_broker_tests() { go_test -p 1 "$@" $(packages "$own_brokers"); }
 broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
 
+# The workspace has the newest drivers. With GOWORK=off the root module has the lowest, those of its own go.mod.
+with_oldest_go=(env GOWORK=off GOTOOLCHAIN=go1.24.13)
+driver_packages=(./store/redisstore ./store/mysqlstore ./store/sqlitestore)
+parser_packages=(./config ./dedup/key)
+
+# compile_oldest fills the build cache for the oldest versions with the processor time that the broker tests leave.
+# Linux may share that time out by session, so it gets a session of its own with the lowest weight.
+compile_oldest() {
+  GOGC=400 setsid --wait chrt --idle 0 bash -c "echo 19 >/proc/self/autogroup; ${with_oldest_go[*]} go build ./...
+    GOWORK=off go list -export -deps -test ${driver_packages[*]} ${parser_packages[*]}" >/dev/null 2>&1 || true
+}
+broker_tests_and_compile() { side_by_side broker_tests compile_oldest; }
+
+lowest_drivers() { GOWORK=off go_test -parallel 4 -run '^TestContract(WithADefault.*)?$' "${driver_packages[@]}"; }
+lowest_parsers() { GOWORK=off go_test "${parser_packages[@]}"; }
+lowest_versions() { side_by_side lowest_drivers lowest_parsers; }
+old_service() { go_test -run TestAnOldService ./scripts/install; }
+oldest_versions() { side_by_side lowest_versions old_service; }
+
 newest_services() { DEDUP_SERVICES_REDIS=$1 scripts/services.sh "${@:2}"; }
 
 # on_newest SERVER runs the tests of redisstore on the newest redis or valkey. The race detector is off, because
@@ -184,7 +203,13 @@ servers=$(scripts/services.sh env strict)
 eval "$servers"
 phase race_with_servers "$@"
 phase without_race "$@"
-phase broker_tests "$@"
+if [ $# = 0 ]; then
+  phase broker_tests_and_compile
+  timed 'build with the oldest Go' "${with_oldest_go[@]}" go build ./...
+  phase oldest_versions
+else
+  phase broker_tests "$@"
+fi
 [ -z "$newest_redis" ] || phase newest_redis_and_valkey
 
 report

@@ -30,16 +30,7 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 		modules[module] = dir
 		publish(t, proxy, module, version, dir)
 	}
-	// The module cache is private, so that the user's cache never holds a false release. The user's cache only
-	// serves as a second proxy, for the dependencies.
-	downloads := filepath.Join(goCommand(t, ".", nil, "env", "GOMODCACHE"), "cache", "download")
-	env := []string{
-		"GOENV=off", "GOPRIVATE=", "GONOPROXY=", // the user's settings must not bypass the proxy
-		"GOWORK=off", "GOSUMDB=off", "GOBIN=" + bin, "GOMODCACHE=" + t.TempDir(),
-		"GOPROXY=" + fileURL(proxy) + "," + fileURL(downloads) + "," + goCommand(t, ".", nil, "env", "GOPROXY"),
-		// -trimpath lets the build cache serve dependencies that were compiled in another module cache.
-		"GOFLAGS=-modcacherw -trimpath",
-	}
+	env := append(userEnv(t, proxy), "GOBIN="+bin)
 	for module, dir := range modules {
 		t.Run(filepath.Base(module), func(t *testing.T) {
 			if text := readFile(t, filepath.Join(dir, "go.mod")); regexp.MustCompile(`(?m)^replace\b`).Match(text) {
@@ -63,6 +54,21 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 			goCommand(t, user, env, get...)
 			goCommand(t, user, env, append([]string{"build"}, packages...)...)
 		})
+	}
+}
+
+// userEnv returns the environment in which the go command finds our modules in the folder proxy.
+func userEnv(t *testing.T, proxy string) []string {
+	t.Helper()
+	// The module cache is private, so that the user's cache never holds a false release. The user's cache only
+	// serves as a second proxy, for the dependencies.
+	downloads := filepath.Join(goCommand(t, ".", nil, "env", "GOMODCACHE"), "cache", "download")
+	return []string{
+		"GOENV=off", "GOPRIVATE=", "GONOPROXY=", // the user's settings must not bypass the proxy
+		"GOWORK=off", "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(),
+		"GOPROXY=" + fileURL(proxy) + "," + fileURL(downloads) + "," + goCommand(t, ".", nil, "env", "GOPROXY"),
+		// -trimpath lets the build cache serve dependencies that were compiled in another module cache.
+		"GOFLAGS=-modcacherw -trimpath",
 	}
 }
 

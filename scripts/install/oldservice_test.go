@@ -1,0 +1,149 @@
+package install_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+)
+
+// oldModule is the go.mod of a service that has upgraded nothing for years, with the replace line of getting started.
+const oldModule = `module example.com/oldservice
+
+go 1.24
+
+require (
+	github.com/apache/rocketmq-client-go/v2 v2.1.2
+	github.com/go-sql-driver/mysql v1.6.0
+	github.com/redis/go-redis/v9 v9.5.5
+	github.com/spf13/viper v1.12.0
+)
+
+replace github.com/apache/rocketmq-client-go/v2 => github.com/apache/rocketmq-client-go/v2 v2.1.2
+`
+
+func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {
+	const orders, interrupted = 50, "7"
+	if testing.Short() {
+		t.Skip("compiles the library with Go 1.24")
+	}
+	args := []string{
+		"-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"), "-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"),
+		"-name", "oldservice-" + rand.Text(), "-orders", strconv.Itoa(orders),
+	}
+	service := buildOldService(t)
+
+	runs := runAndKill(t, exec.Command(service, append(args, "-hang", interrupted)...), func(runs, acks counts) bool {
+		return runs[interrupted] > 0 && acks.atLeast(2) == orders-1
+	})
+	if runs.atLeast(1) != orders || runs.atLeast(2) != 0 {
+		t.Errorf("before the kill: got the runs %v, want one for each of %d orders", runs, orders)
+	}
+	// The interrupted order has four messages by now, and every other order at least two new ones.
+	runs = runAndKill(t, exec.Command(service, args...), func(_, acks counts) bool {
+		return acks[interrupted] >= 4 && acks.atLeast(2) == orders
+	})
+	if !maps.Equal(runs, counts{interrupted: 1}) {
+		t.Errorf("after the kill: got the runs %v, want one of order %s", runs, interrupted)
+	}
+}
+
+// buildOldService adds the library to oldModule as a user would, checks the versions, and returns the executable.
+func buildOldService(t *testing.T) string {
+	t.Helper()
+	proxy, dir, version := t.TempDir(), t.TempDir(), releaseVersion(t)
+	publish(t, proxy, root, version, "../..")
+	imports := "package main\n" // every package must compile with the old versions, too
+	for p := range strings.FieldsSeq(goCommand(t, "../..", nil, "list", "-f",
+		`{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")) {
+		if !strings.Contains(p, "/internal/") {
+			imports += fmt.Sprintf("import _ %q\n", p)
+		}
+	}
+	if err := errors.Join(
+		os.CopyFS(dir, os.DirFS("testdata/oldservice")),
+		os.WriteFile(filepath.Join(dir, "go.mod"), []byte(oldModule), 0o644),
+		os.WriteFile(filepath.Join(dir, "imports.go"), []byte(imports), 0o644),
+	); err != nil {
+		t.Fatal(err)
+	}
+	goRoot := goCommand(t, "../..", []string{"GOWORK=off", "GOTOOLCHAIN=go1.24.13"}, "env", "GOROOT")
+	env := append(userEnv(t, proxy), "GOTOOLCHAIN=local", "GOROOT="+goRoot)
+	t.Setenv("PATH", filepath.Join(goRoot, "bin")+string(os.PathListSeparator)+os.Getenv("PATH"))
+	if got := goCommand(t, dir, env, "env", "GOVERSION"); !strings.HasPrefix(got, "go1.24") {
+		t.Fatalf("the go command is %s, want Go 1.24", got)
+	}
+	goCommand(t, dir, env, "get", root+"@"+version)
+	goCommand(t, dir, env, "mod", "tidy")
+	tidied := string(readFile(t, filepath.Join(dir, "go.mod")))
+	for line := range strings.Lines(oldModule) {
+		// Go raises this line to our commit, but the replace line decides what is compiled.
+		if line != "\tgithub.com/apache/rocketmq-client-go/v2 v2.1.2\n" && !strings.Contains(tidied, line) {
+			t.Errorf("go.mod has lost the line %q:\n%s", line, tidied)
+		}
+	}
+	if strings.Contains(tidied, "toolchain") {
+		t.Errorf("go.mod has got a toolchain line:\n%s", tidied)
+	}
+	goCommand(t, dir, env, "build")
+	return filepath.Join(dir, "oldservice")
+}
+
+// counts says for each order how often something has happened.
+type counts map[string]int
+
+// atLeast returns how many orders have a count of n or more.
+func (c counts) atLeast(n int) (orders int) {
+	for _, count := range c {
+		if count >= n {
+			orders++
+		}
+	}
+	return orders
+}
+
+// runAndKill runs the service until its runs and acknowledgements are enough, and then sends it SIGKILL.
+func runAndKill(t *testing.T, service *exec.Cmd, enough func(runs, acks counts) bool) counts {
+	t.Helper()
+	var log bytes.Buffer
+	service.Stderr = &log
+	out, err := service.StdoutPipe()
+	if err == nil {
+		err = service.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, kill := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer kill()
+	context.AfterFunc(ctx, func() { _ = service.Process.Kill() }) // It may have ended by itself.
+	seen := map[string]counts{"run": {}, "acknowledged": {}}
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if what, order, _ := strings.Cut(lines.Text(), " "); seen[what] != nil {
+			seen[what][order]++
+		}
+		if enough(seen["run"], seen["acknowledged"]) {
+			kill()
+		}
+	}
+	err = service.Wait()
+	if !enough(seen["run"], seen["acknowledged"]) {
+		t.Fatalf("the service ended (%v) after %v:\n%s", err, seen, &log)
+	}
+	if n := strings.Count(log.String(), "v2.1.2 loses a message"); n != 1 {
+		t.Errorf("got %d warnings about v2.1.2, want one:\n%s", n, &log)
+	}
+	return seen["run"]
+}
