@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -24,8 +25,12 @@ import (
 type Options struct {
 	Application string       // only keys and counts of this application; "" for all
 	Topics      []string     // optional: where Find looks for a key that only a cache has, besides the reported topics
-	Broker      Broker       // needed for Replay only
+	Broker      Broker       // needed for Messages and Replay only
 	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
+
+	// Retentions has the consumers' Policy.Retention by topic. It is optional, and only shown: it tells a person who
+	// finds no record after how long one expires.
+	Retentions map[string]time.Duration
 }
 
 // Admin reads and changes the records of one store. It is safe for concurrent use.
@@ -55,6 +60,13 @@ func New(s store.Store, o Options) (*Admin, error) {
 
 // Application returns Options.Application.
 func (a *Admin) Application() string { return a.options.Application }
+
+// Retentions returns the entry of Options.Retentions for a topic, or all entries if topic is "".
+func (a *Admin) Retentions(topic string) map[string]time.Duration {
+	known := maps.Clone(a.options.Retentions)
+	maps.DeleteFunc(known, func(name string, _ time.Duration) bool { return topic != "" && name != topic })
+	return known
+}
 
 // Get returns the entry of k; its Status is Absent if there is no record. A key of another application
 // than Options.Application is [store.ErrInvalid].

@@ -127,6 +127,32 @@ var (
 	replay     = admin.Change{Action: admin.Replay}
 )
 
+func TestMessagesAreMergedAndBounded(t *testing.T) {
+	inShop(t, func(s *shop) {
+		sent, tagged := time.Now(), key("A")
+		tagged.Tag = "paid"
+		s.messages = []admin.Message{
+			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent.Add(time.Hour), Retries: 2, Dead: true},
+			{Key: tagged, Number: 2, ID: "n", Sent: sent.Add(time.Minute)},
+			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent},
+			{Key: key("B"), Number: 3},
+		}
+		got, err := s.Messages(s.Context(), key("A"), 0)
+		if err != nil || len(got) != 2 || got[0].ID != `m\x1b` || got[0].Retries != 2 || !got[0].Dead || got[1].Dead {
+			t.Errorf("got %+v, %v; want a dead letter, then a message with a tag", got, err)
+		}
+		if got, _ := s.Messages(s.Context(), tagged, 0); len(got) != 1 {
+			t.Errorf("got %+v, want only the message with the tag", got)
+		}
+		for n := range uint64(200) {
+			s.messages = append(s.messages, admin.Message{Key: key("B"), Number: n})
+		}
+		if got, err := s.Messages(s.Context(), key("B"), 0); len(got) != 100 || err == nil {
+			t.Errorf("got %d messages and %v, want 100 and that there are more", len(got), err)
+		}
+	})
+}
+
 func TestSelectionsAndTheSurvey(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("old", 1, dedup.Permanent(errBug))

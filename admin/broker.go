@@ -31,7 +31,7 @@ func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 	refusals := map[string]error{} // by topic
 	for i := range changes {
 		s, topic := &changes[i], changes[i].Entry.Key.Topic
-		if s.Err != nil {
+		if s.Err != nil && s.message == nil { // if a message was found, choosing it with its ID would not help either
 			continue
 		}
 		if _, asked := refusals[topic]; !asked {
@@ -48,6 +48,10 @@ type Search struct {
 	Keys      []store.Key
 	MessageID string // optional
 	Depth     int    // how many of the latest messages to read in each queue or partition
+
+	// All asks for retries and dead letters as well as their originals. The search then reads the group's retry topic
+	// too, and reports with ErrIncomplete whatever it leaves out, such as the messages beyond Depth.
+	All bool
 }
 
 // Topics returns the topics of the keys, each once.
@@ -67,6 +71,11 @@ type Message struct {
 	ID     string    // RocketMQ's message id, or partition@offset
 	Sent   time.Time
 
+	Retries int    // how often it has come again through the retry topic, or had when it became a dead letter
+	Dead    bool   // it is in the dead-letter queue, where it also stays after a replay
+	Body    []byte // decompressed; never log it
+	Size    int    // of the whole body, in bytes; set by Admin.Messages, which shortens Body
+
 	// Send publishes the message again, to this consumer group only.
 	Send func(ctx context.Context) error
 }
@@ -74,16 +83,16 @@ type Message struct {
 // ErrNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
 var ErrNoMessage = errors.New("its message was not found")
 
-// ErrIncomplete is wrapped by [Broker.Search] when it has searched only some of the servers. The messages that
-// it has found can be replayed.
-var ErrIncomplete = errors.New("not all brokers could be searched")
+// ErrIncomplete is wrapped by [Broker.Search] when it has searched only some of the servers or, with Search.All, only
+// some of the messages. The messages that it has found can be replayed.
+var ErrIncomplete = errors.New("not everything could be searched")
 
 // findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
 // record nor the operator names a message.
 func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange) error {
-	if a.options.Broker == nil {
-		return fmt.Errorf("admin: replay needs Options.Broker: %w", errors.ErrUnsupported)
+	if !a.HasBroker() {
+		return errNoBroker
 	}
 	search := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet

@@ -52,6 +52,21 @@ func LoadStore(file string) (Store, error) {
 	return c.Store, nil
 }
 
+// LoadWithoutBroker is [Load] for tools that manage the records of a consumer with any client. The file needs only
+// the section store. It may name the application or a group, and topics with their retention. Keys must be known and
+// values must have their type, but only the store is checked further.
+func LoadWithoutBroker(file string) (Config, error) {
+	c, r, err := readConfig(file, func(tree map[string]any) map[string]any { return tree })
+	if err != nil {
+		return Config{}, err
+	}
+	c.Store.check(r)
+	if err := r.err(); err != nil {
+		return Config{}, err
+	}
+	return c, nil
+}
+
 // readConfig decodes the file and the environment without validating the result. The function part selects the
 // sections of the file to decode. The returned report lists the values that could not be decoded.
 func readConfig(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {

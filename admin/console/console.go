@@ -32,6 +32,9 @@ type Options struct {
 
 	// Retention is how long a key stays done after "Mark as done" on the page; 0 means 24 hours.
 	Retention time.Duration
+
+	// ShowBodies lets every visitor ask for the body of a message. Set it only if the page is behind a login.
+	ShowBodies bool
 }
 
 //go:embed static pages
@@ -46,6 +49,8 @@ type console struct {
 	census  *cache[admin.Census]
 	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
+
+	searches chan struct{} // semaphore for the searches of the broker
 }
 
 // Limits of one request.
@@ -60,9 +65,10 @@ const (
 func New(a *admin.Admin, o Options) http.Handler {
 	c := &console{
 		admin: a, options: o, pages: map[language]*template.Template{}, slots: make(chan struct{}, 4),
-		stats:  newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
-		survey: newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
-		census: newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
+		searches: make(chan struct{}, 2),
+		stats:    newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
+		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
+		census:   newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
 	}
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
@@ -73,7 +79,7 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.Handle("GET /{$}", c.page("home", c.home))
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
 	mux.Handle("GET /storage", c.page("storage", c.storage))
-	mux.Handle("GET /find", c.page("find", c.queued(c.find)))
+	mux.HandleFunc("GET /find", c.lookUp)
 	mux.Handle("GET /keys", c.page("keys", c.keys))
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
 	mux.Handle("POST /confirm", c.page("confirm", c.queued(c.confirm))) // a selection is too long for a URL
@@ -144,6 +150,8 @@ type view struct {
 	List    list
 	Tabs    []tab
 	Change  change
+
+	Messages messages
 }
 
 func (c *console) view(r *http.Request) *view {
@@ -175,23 +183,28 @@ func (v *view) Translation() string {
 	return "?" + q.Encode()
 }
 
-// page returns a handler that calls fill and renders the named template, or the error page if fill fails.
+// page returns a handler that calls respond.
 func (c *console) page(name string, fill func(*view) error) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v, name, status := c.view(r), name, http.StatusOK
-		if err := fill(v); err != nil {
-			v.Err, name, status = err, "error", statusOf(err)
-		}
-		v.Page = name
-		text, err := c.render(name, v)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		w.WriteHeader(status)
-		_, _ = io.WriteString(w, text) // fails only if the visitor has left
-	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.respond(w, r, name, fill) })
+}
+
+// respond calls fill and writes the named template. If that fails, it writes an error page and sets the view's Err.
+func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, fill func(*view) error) *view {
+	v, status := c.view(r), http.StatusOK
+	if err := fill(v); err != nil {
+		v.Err, name, status = err, "error", statusOf(err)
+	}
+	v.Page = name
+	text, err := c.render(name, v)
+	if err != nil {
+		v.Err = err
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return v
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text) // fails only if the visitor has left
+	return v
 }
 
 func (c *console) render(name string, v *view) (string, error) {

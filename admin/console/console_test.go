@@ -140,6 +140,37 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 	})
 }
 
+// silentBroker finds one message, and then does not answer.
+type silentBroker struct{ admin.Broker }
+
+func (silentBroker) Search(ctx context.Context, _ admin.Search, found func(admin.Message) bool) error {
+	found(admin.Message{Key: dead, Number: 7, ID: hostile, Body: []byte(hostile)})
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: silentBroker{}})
+		page, w := console.New(a, console.Options{ShowBodies: true}), httptest.NewRecorder()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			page.ServeHTTP(w, httptest.NewRequest("GET", "/find?body=7&q="+url.QueryEscape(hostile), nil))
+		}()
+		synctest.Wait()
+		if got := w.Body.String(); !w.Flushed || !strings.Contains(got, "is a dead letter") {
+			t.Errorf("got\n%s\nwant the record while the search runs", got)
+		}
+		time.Sleep(time.Minute)
+		<-done
+		if got := w.Body.String(); !strings.Contains(got, "is incomplete") || strings.Contains(got, "<evil") ||
+			!strings.Contains(got, `class="body">&#34;&#39;&gt;&lt;evil`) {
+			t.Errorf("got\n%s\nwant an incomplete list with an escaped body", got)
+		}
+	})
+}
+
 func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")

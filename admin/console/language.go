@@ -45,7 +45,9 @@ func (l language) funcs() template.FuncMap {
 		"full":      func(ratio float64) bool { return ratio >= settings.FilterAlarm },
 		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
 		"statuses":  admin.Statuses,
-		"splitKey":  splitKey,
+
+		"defaultRetention": func() time.Duration { return settings.Retention },
+		"splitKey":         splitKey,
 	}
 }
 
@@ -129,6 +131,7 @@ var words = map[string]string{
 	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",
 
 	admin.ErrNotRun.Error():  "已发送，尚未执行",
+	errBusy.Error():          "其他查找正在进行，请刷新页面",
 	errReadOnly.Error():      "你只有只读权限",
 	errStale.Error():         "这些幂等键的状态已经变化，本次未做任何修改，请刷新后重试",
 	admin.ErrChanged.Error(): "记录已经变化，请刷新后重试",

@@ -28,8 +28,8 @@ type changeFlags struct {
 
 func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	o := &changeFlags{Change: admin.Change{Action: action}}
-	c, op := t.operate(string(action)+" [KEY]", short, o.run)
-	c.Long = short + ". Name one KEY, or select keys by flags.\n" + action.Effect()
+	c, op := t.operate(string(action)+" [ID|KEY]", short, o.run)
+	c.Long = short + ". Name a business ID or a whole KEY, or select keys by flags.\n" + action.Effect()
 	o.keys.selectionFlags(c)
 	o.keys.tagFlag(c)
 	op.auditFlag(c)
@@ -52,6 +52,10 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 func (o *changeFlags) run(ctx context.Context, op *operator, args []string) error {
 	o.Who, o.Retention = operatorName(), cmp.Or(o.Retention, op.longestRetention())
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
+	args, err := o.keys.takeID(args)
+	if err != nil {
+		return err
+	}
 	if err := o.prepare(ctx, op, args); err != nil {
 		return err
 	}
@@ -62,8 +66,8 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	case err != nil:
 		return err
 	case len(entries) == 0:
-		return errors.New("no record matches; to name a key without a record, give it as KEY")
-	case entries[0].Status == admin.Absent && op.incomplete == nil && !op.consumes(entries[0].Key):
+		return errors.New("no record matches; to name a key without a record, give it as application:topic:tag:id")
+	case entries[0].Status == admin.Absent && len(op.config.Topics) > 0 && !op.consumes(entries[0].Key):
 		return usageError("KEY has no record, and its application, topic or tag is not in the file: check its spelling")
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
@@ -98,7 +102,7 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the audit line")
-	case o.Action == admin.MarkDone && o.Retention == 0 && !op.onlyStore():
+	case o.Action == admin.MarkDone && o.Retention == 0 && !op.noBroker:
 		return usageError("--retention is missing: the file has mistakes, which dedupctl config validate shows")
 	case len(args) == 0 && o.keys != keySelector{} && op.application == "":
 		return errNoApplication

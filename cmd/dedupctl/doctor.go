@@ -55,9 +55,10 @@ func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 	}
 	problems, _ := errors.AsType[config.Problems](op.incomplete)
 	switch {
-	case op.onlyStore():
-		all = append(all, diag.Found(check, "it describes only a store").
-			If(true, diag.Warning, "broker, leases and retries are not checked", "use the file of a consumer"))
+	case op.noBroker:
+		all = append(all, diag.Found(check, "it describes only a store, and no broker").
+			If(true, diag.Warning, "broker, leases and retries are not checked, and consume and replay do not work",
+				"nothing, if your consumer uses another client; otherwise "+addBroker))
 	case problems != nil:
 		list(problems, diag.Problem, "consumers refuse to start")
 	default:

@@ -8,36 +8,106 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 var errNoRecord = errors.New("no record: a message with this key would run")
 
+// getFlags are the flags of "dedupctl get".
+type getFlags struct {
+	keys    keySelector
+	bodies  bool
+	timeout time.Duration
+	depth   int
+}
+
 func (t *tool) get() *cobra.Command {
-	var ks keySelector
-	c, _ := t.operate("get [KEY]", "Show the record of a key, and what its next delivery will get",
-		func(ctx context.Context, op *operator, args []string) error {
-			if len(args) == 0 && ks.ID == "" {
-				return errNoKeyGiven
-			}
-			_, entries, err := op.selectEntries(ctx, &ks, args)
-			if err == nil && (len(entries) == 0 || entries[0].Status == admin.Absent && entries[0].Cached == "") {
-				return errNoRecord
-			}
-			for i := 0; i < len(entries) && err == nil; i++ {
-				err = op.print(entries[i], func(w io.Writer) { describe(w, entries[i]) })
-			}
-			return err
-		})
-	c.Example = "  dedupctl get -c consumer.yaml billing:orders:paid:A42\n  dedupctl get -c consumer.yaml --id A42"
-	ks.keyFlags(c)
-	ks.tagFlag(c)
+	var g getFlags
+	c, _ := t.operate("get [ID|KEY]", "Show what happened to an order: its record and its messages", g.run)
+	c.Example = "  dedupctl get -c consumer.yaml A42\n  dedupctl get -c consumer.yaml billing:orders:paid:A42 --body"
+	g.keys.keyFlags(c)
+	g.keys.tagFlag(c)
+	f := c.Flags()
+	f.BoolVar(&g.bodies, "body", false, "also print the first 64 KiB of each message's body")
+	f.DurationVar(&g.timeout, "timeout", settings.SearchTimeout, "how long to search for messages; 0: only the record")
+	f.IntVar(&g.depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 	return c
+}
+
+// run prints the record before it contacts the broker, which may be slow or down.
+func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
+	args, err := g.keys.takeID(args)
+	switch {
+	case err != nil:
+		return err
+	case len(args) == 0 && g.keys.ID == "":
+		return errNoKeyGiven
+	case g.timeout < 0 || g.depth < 1:
+		return usageError("--timeout must not be below 0, and --depth not below 1")
+	}
+	_, entries, err := op.selectEntries(ctx, &g.keys, args)
+	if errors.Is(err, errors.ErrUnsupported) && g.timeout > 0 && op.openBroker(ctx) == nil {
+		_, entries, err = op.selectEntries(ctx, &g.keys, args) // the store cannot be listed, but a message has the tag
+	}
+	if err != nil {
+		return err
+	}
+	k := store.Key{Topic: g.keys.Topic, Tag: g.keys.tag, ID: g.keys.ID}
+	switch {
+	case len(args) > 0:
+		k = entries[0].Key
+	case op.application != everyApplication:
+		k.Application = op.application
+	}
+	err = op.printRecords(entries, k.Topic)
+	if g.timeout == 0 || err != nil && !errors.Is(err, errNoRecord) {
+		return err
+	}
+	return cmp.Or(g.listMessages(ctx, op, k), err)
+}
+
+// printRecords prints the entries of a business ID. If none has a record, it says so and returns errNoRecord.
+func (op *operator) printRecords(entries []admin.Entry, topic string) error {
+	if len(entries) == 0 || entries[0].Status == admin.Absent && entries[0].Cached == "" {
+		fmt.Fprintf(op.stderr, "dedupctl: %v. A record may have expired: a done key is kept for %s.\n",
+			errNoRecord, op.describeRetention(topic))
+		return errNoRecord
+	}
+	for i, e := range entries {
+		err := op.print(e, func(w io.Writer) {
+			if i > 0 {
+				fmt.Fprintln(w)
+			}
+			describe(w, e)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeRetention says how long the records of a topic are kept, or those of each topic of the file if topic is "".
+func (op *operator) describeRetention(topic string) string {
+	var known []string
+	for _, t := range op.config.Topics {
+		if topic == "" || topic == t.Name {
+			known = append(known, fmt.Sprintf("%v in %s", op.config.PolicyOf(t).Retention, t.Name))
+		}
+	}
+	if len(known) == 0 {
+		return fmt.Sprintf("the retention of its topic, %v by default", op.config.PolicyOf(config.Topic{}).Retention)
+	}
+	return strings.Join(known, ", ")
 }
 
 // describe prints an entry for "dedupctl get", with one line for each field that has a value.

@@ -2,8 +2,9 @@
 // and manages their records. Use this when you are on call, want to run a command in any
 // language for each message, or want to check a configuration:
 //
-//	dedupctl get | ls | stuck | stats | doctor | serve   -c FILE
-//	dedupctl replay | release | mark-done | forget       -c FILE KEY --reason WHY
+//	dedupctl get                                     -c FILE ID
+//	dedupctl ls | stuck | stats | doctor | serve     -c FILE
+//	dedupctl replay | release | mark-done | forget   -c FILE ID --reason WHY
 //	dedupctl consume -c FILE --exec COMMAND
 //	dedupctl produce -c FILE --topic TOPIC --key KEY
 //	dedupctl config validate FILE

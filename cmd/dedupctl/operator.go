@@ -26,8 +26,9 @@ type operator struct {
 	file, application, format string
 	auditFile                 string
 
-	config     config.Config // if the file is incomplete, only its Store is loaded
+	config     config.Config // if the file has mistakes, only its Store is loaded
 	incomplete error         // why the file is not a valid consumer configuration, or nil
+	noBroker   bool          // the file has no mistakes, but names no broker
 	broker     broker        // nil until openBroker
 	closers    []func() error
 	records    store.Store
@@ -38,10 +39,14 @@ type operator struct {
 const everyApplication = "*"
 
 const (
-	errNoKeyGiven    usageError = "KEY is missing: copy it from the log, or use --id"
-	errNoApplication usageError = "--application is missing: the file describes no valid consumer, " +
+	errNoKeyGiven    usageError = "KEY is missing: give a business ID such as an order number, or a key from the log"
+	errNoApplication usageError = "--application is missing: the file names no group or has mistakes, " +
 		"and others may share the store"
+	errNoBroker usageError = "replay needs the broker, and the file names none: " + addBroker + ". If the consumer " +
+		"uses another client, replay cannot reach it: run dedupctl forget, then publish the message again"
 )
+
+const addBroker = "add rocketmq.name_servers or kafka.brokers, and the topics with their keys"
 
 // operation is the body of a subcommand that reads or changes keys, such as get or replay.
 type operation func(ctx context.Context, op *operator, args []string) error
@@ -64,7 +69,7 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		return run(ctx, s, args)
 	}, "config")
 	c.GroupID, c.PreRunE = "operate", refuseEmpty
-	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only replay needs more than its store")
+	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; its store is enough, except to list or replay messages")
 	c.Flags().StringVar(&s.application, "application", "",
 		"first part of the keys, or '*' for all (default: that of the configuration)")
 	c.Flags().StringVarP(&s.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
@@ -86,20 +91,15 @@ func (op *operator) load() (err error) {
 	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
 	op.config, op.incomplete = config.Load(op.file)
 	if op.incomplete != nil {
+		op.config, err = config.LoadWithoutBroker(op.file)
+		op.noBroker = err == nil && len(op.config.RocketMQ.NameServers)+len(op.config.Kafka.Brokers) == 0
+	}
+	if op.incomplete != nil && !op.noBroker {
 		op.config = config.Default()
 		op.config.Store, err = config.LoadStore(op.file)
 	}
 	op.application = cmp.Or(op.application, op.config.KeyApplication())
 	return err
-}
-
-// onlyStore reports whether the configuration has neither topics nor a group, and so is meant only to name a store.
-func (op *operator) onlyStore() bool {
-	problems, _ := errors.AsType[config.Problems](op.incomplete)
-	missing := func(field string) bool {
-		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Field == field && p.Value == "" })
-	}
-	return missing("topics") && missing("rocketmq.group")
 }
 
 // consumes reports whether the key's application, topic and tag match the configured consumer.
@@ -126,7 +126,7 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 	if op.application != everyApplication {
 		o.Application = op.application
 	}
-	o.Topics = topicNames(op.config)
+	o.Topics, o.Retentions = topicNames(op.config), op.retentions()
 	if op.auditFile != "" {
 		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 		if err != nil {
@@ -158,11 +158,20 @@ func (op *operator) auditFlag(c *cobra.Command) {
 }
 
 // longestRetention returns the longest retention of all topics. By default, mark-done keeps its record that long.
-func (op *operator) longestRetention() (retention time.Duration) {
-	for _, t := range op.config.Topics {
-		retention = max(retention, op.config.PolicyOf(t).Retention)
+func (op *operator) longestRetention() (longest time.Duration) {
+	for _, retention := range op.retentions() {
+		longest = max(longest, retention)
 	}
-	return retention
+	return cmp.Or(longest, op.config.Defaults.Retention)
+}
+
+// retentions returns the retention of each topic of the file.
+func (op *operator) retentions() map[string]time.Duration {
+	byTopic := map[string]time.Duration{}
+	for _, t := range op.config.Topics {
+		byTopic[t.Name] = op.config.PolicyOf(t).Retention
+	}
+	return byTopic
 }
 
 // broker is the administration client of RocketMQ or Kafka.
@@ -172,14 +181,21 @@ type broker interface {
 }
 
 func (op *operator) openBroker(ctx context.Context) error {
-	if op.incomplete != nil {
+	switch {
+	case op.broker != nil:
+		return nil
+	case op.noBroker:
+		return errNoBroker
+	case op.incomplete != nil:
 		return op.incomplete
 	}
 	records, _ := op.openStore(ctx) // the broker works without it, and admin reports the error
 	if op.config.UsesKafka() {
 		return op.openKafka(records)
 	}
-	var err error
-	op.broker, err = open.Broker(op.config, records, open.Options{Decompress: decompress})
+	b, err := open.Broker(op.config, records, open.Options{Decompress: decompress})
+	if err == nil {
+		op.broker = b
+	}
 	return err
 }

@@ -210,7 +210,7 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 		{"redis: {addrs: ['127.0.0.1:1']}", "g:t::1", 1, "store.redis.addrs: "},
 		{"type: mysql, mysql: {address: '127.0.0.1:1', database: d, username: u}", "g:t::1", 1, "store.mysql.address: "},
 		{"redis: {addr: x}", "g:t::1", 2, "store.redis.addr: "},
-		{"type: memory", "A1001", 2, "three colons"},
+		{"type: memory", "g:t::%", 2, "three colons"},
 		{"type: memory", "", 2, "KEY is missing"},
 	} {
 		for _, verb := range []string{"get", "forget --dry-run"} {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -60,8 +61,17 @@ func (t *tool) root() *cobra.Command {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetOut(t.stdout)
 	root.SetErr(t.stderr)
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usageError(c.Name() + ": " + err.Error()) })
+	root.SetFlagErrorFunc(flagError)
 	return root
+}
+
+// flagError turns a mistake in the flags into a usageError.
+func flagError(c *cobra.Command, err error) error {
+	text := c.Name() + ": " + err.Error()
+	if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown && c.Flag("id") != nil {
+		text += "; for an ID that begins with a dash, use --id"
+	}
+	return usageError(text)
 }
 
 // run executes the command line and returns the exit code.
@@ -166,6 +176,7 @@ func (t *tool) report(err error, secrets *strings.Replacer) int {
 	var usage usageError
 	var problems config.Problems
 	switch {
+	case errors.Is(err, errNoRecord): // get has said so before it searched the broker
 	case errors.As(err, &usage):
 		fmt.Fprintln(t.stderr, "dedupctl: "+secrets.Replace(usage.Error()))
 		return exitUsage

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,11 +19,11 @@ type keySelector struct {
 
 func (ks *keySelector) keyFlags(c *cobra.Command) {
 	c.Flags().StringVar(&ks.Topic, "topic", "", "only keys of this `TOPIC`")
-	c.Flags().StringVar(&ks.ID, "id", "", "only keys with this business `ID`, such as an order number")
+	c.Flags().StringVar(&ks.ID, "id", "", "the business `ID` as a flag, for one with three colons or a leading dash")
 }
 
 func (ks *keySelector) tagFlag(c *cobra.Command) {
-	c.Flags().StringVar(&ks.tag, "tag", "", "with --topic and --id: the `TAG`, which saves a search")
+	c.Flags().StringVar(&ks.tag, "tag", "", "with --topic and an ID: the `TAG`, which saves a search")
 }
 
 func (ks *keySelector) selectionFlags(c *cobra.Command) {
@@ -35,6 +36,21 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	complete(c, "status", admin.Statuses()...)
 }
 
+// takeID treats an argument that is not a whole key as the value of --id, and returns the arguments that are left.
+// A whole key has exactly three colons.
+func (ks *keySelector) takeID(args []string) ([]string, error) {
+	switch {
+	case len(args) == 0 || strings.Count(args[0], ":") == 3:
+		return args, nil
+	case args[0] == "": // an unset variable in a script must not select all keys
+		return nil, usageError("the ID is empty")
+	case ks.ID != "":
+		return nil, usageError("give an ID or --id, not both")
+	}
+	ks.ID = args[0]
+	return nil, nil
+}
+
 // key returns the one key that the argument or the flags spell out, or the zero key if the flags are only filters.
 func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 	switch {
@@ -42,13 +58,17 @@ func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 		return store.Key{}, usageError("give a KEY or flags that select keys, not both")
 	case len(args) > 0:
 		op.application = everyApplication
-		return store.ParseKey(args[0])
+		k, err := store.ParseKey(args[0])
+		if err != nil {
+			return k, fmt.Errorf("%w; if this is a business ID with three colons, use --id", err)
+		}
+		return k, nil
 	case *ks == keySelector{}:
 		return store.Key{}, errNoKeyGiven
 	case ks.tag == "":
 		return store.Key{}, ks.Validate()
 	case !ks.byID() || ks.Topic == "" || op.application == "" || op.application == everyApplication:
-		return store.Key{}, usageError("--tag needs one --application, --topic and --id, and no other selection")
+		return store.Key{}, usageError("--tag needs one --application, --topic and an ID, and no other selection")
 	}
 	return store.Key{Application: op.application, Topic: ks.Topic, Tag: ks.tag, ID: ks.ID}, nil
 }

@@ -40,14 +40,14 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	o := console.Options{Retention: op.longestRetention()}
+	o := console.Options{Retention: op.longestRetention(), ShowBodies: password != ""}
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}
 	switch {
 	case op.incomplete == nil:
 		o.Configuration, err = op.config.String(), op.openBroker(ctx)
-	case p.writes && !op.onlyStore():
+	case p.writes && !op.noBroker:
 		err = op.incomplete
 	case p.writes && op.application == "":
 		err = errNoApplication

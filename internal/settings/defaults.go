@@ -72,5 +72,8 @@ const (
 	ReplayWait      = 45 * time.Second // proxies in front of the console often time out after a minute
 )
 
+// SearchTimeout is how long dedupctl get and the console search the broker for the messages of a key.
+const SearchTimeout = 10 * time.Second
+
 // FilterAlarm is the filter_fill_ratio from which dedupctl doctor and the console warn of a nearly full filter.
 const FilterAlarm = 0.8

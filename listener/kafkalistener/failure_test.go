@@ -437,6 +437,32 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 	}
 }
 
+func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
+	const n, depth = 6000, 5500
+	r := newFakeFixture(t, 1)
+	records := make([]*kgo.Record, n)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: r.orders, Value: fmt.Append(nil, i)}
+	}
+	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
+	if err = errors.Join(err, r.client.ProduceSync(t.Context(), records...).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	var ids []string
+	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: depth, All: true}
+	err = l.Broker(r.client).Search(t.Context(), search, func(m admin.Message) bool {
+		ids = append(ids, m.ID)
+		return true
+	})
+	if !errors.Is(err, admin.ErrIncomplete) || len(ids) != depth {
+		t.Fatalf("got %d records and %v, want %d and that the search is incomplete", len(ids), err, depth)
+	}
+	newest, oldest := slices.Index(ids, "0@5999"), slices.Index(ids, "0@500")
+	if distinct := len(slices.Compact(slices.Sorted(slices.Values(ids)))); distinct != depth || newest > oldest {
+		t.Errorf("got %d distinct records, the newest at %d and the oldest at %d", distinct, newest, oldest)
+	}
+}
+
 func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 	var cluster *kfake.Cluster
 	r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })

@@ -28,14 +28,16 @@ type search struct {
 	wanted admin.Search
 	found  func(admin.Message) bool
 	down   map[string]error // the errors of brokers that did not answer, by broker name if it is known
+	unread map[string]error // why a part of a topic was left out, by topic
 }
 
 // Search looks in the broker's index of KEYS and message ids, then in the group's dead-letter queue, then in
 // the topics from their ends. A message is sent again through the group's retry topic. If a master is down, the
-// other brokers are searched, and the error wraps [admin.ErrIncomplete].
+// other brokers are searched, and the error wraps [admin.ErrIncomplete]. A proxy has no index.
 func (b *Broker) Search(ctx context.Context, wanted admin.Search, found func(admin.Message) bool) error {
-	s := search{b, wanted, found, map[string]error{}}
+	s := search{b, wanted, found, map[string]error{}, map[string]error{}}
 	err := s.run(ctx)
+	maps.Copy(s.down, s.unread)
 	if err == nil && len(s.down) > 0 {
 		err = fmt.Errorf("%w: %w", admin.ErrIncomplete, errors.Join(slices.Collect(maps.Values(s.down))...))
 	}
@@ -51,6 +53,9 @@ func (s search) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.wanted.All {
+		return s.readAll(ctx)
+	}
 	// The dead-letter queue may be missing, or closed to this account, as it is to all before RocketMQ 4.9.
 	if err := s.read(ctx, rmq.DeadLetterPrefix+s.servers.Group); err != nil && !rmq.IsRefused(err) {
 		return err
@@ -59,6 +64,36 @@ func (s search) run(ctx context.Context) error {
 		if err := s.read(ctx, s.named(topic)); err != nil && !rmq.IsTopicMissing(err) {
 			return err
 		}
+	}
+	return nil
+}
+
+// readAll scans the dead-letter queue, the retry topic and the topics side by side, so that a search that runs out of
+// time has seen the newest messages of each.
+func (s search) readAll(ctx context.Context) error {
+	topics := []string{rmq.DeadLetterPrefix + s.servers.Group, rmq.RetryPrefix + s.servers.Group}
+	for _, topic := range s.wanted.Topics() {
+		topics = append(topics, s.named(topic))
+	}
+	var all []offsetRange
+	for _, topic := range topics {
+		queues, err := s.queues(ctx, topic)
+		if err := s.skipIfRefused(topic, err); err != nil {
+			return err
+		}
+		all = append(all, queues...)
+	}
+	return s.scan(ctx, all)
+}
+
+// skipIfRefused swallows a server's refusal to read a topic if all messages are wanted, and reports it at the end of
+// the search. A missing topic has no messages, so it is not reported.
+func (s search) skipIfRefused(topic string, err error) error {
+	if !s.wanted.All || !rmq.IsRefused(err) {
+		return err
+	}
+	if !rmq.IsTopicMissing(err) {
+		s.unread[topic] = fmt.Errorf("%s cannot be read: check the account's rights and the topic's perm: %w", topic, err)
 	}
 	return nil
 }
@@ -113,9 +148,16 @@ type offsetRange struct {
 // chunkSize is how many messages a search reads in one queue before it turns to the next queue.
 const chunkSize = 256
 
-// read scans all queues of a topic in turn, from the newest messages to the oldest.
 func (s search) read(ctx context.Context, topic string) error {
 	queues, err := s.queues(ctx, topic)
+	if err != nil {
+		return err
+	}
+	return s.scan(ctx, queues)
+}
+
+// scan reads the queues in turn, from the newest messages to the oldest.
+func (s search) scan(ctx context.Context, queues []offsetRange) (err error) {
 	for err == nil && len(queues) > 0 {
 		q, last := queues[0], queues[0]
 		last.from = max(q.from, q.to-chunkSize)
@@ -123,9 +165,10 @@ func (s search) read(ctx context.Context, topic string) error {
 			err = s.skipIfDown(ctx, q.set, s.pull(ctx, last))
 		}
 		q.to, queues = last.from, queues[1:]
-		if q.to > q.from {
+		if err == nil && q.to > q.from {
 			queues = append(queues, q)
 		}
+		err = s.skipIfRefused(q.set.Topic, err)
 	}
 	return err
 }
@@ -133,9 +176,15 @@ func (s search) read(ctx context.Context, topic string) error {
 func (s search) queues(ctx context.Context, topic string) (all []offsetRange, _ error) {
 	sets, err := s.servers.QueueSets(ctx, topic)
 	for _, set := range sets {
+		if s.wanted.All && !set.Readable {
+			s.unread[topic] = fmt.Errorf("%s is closed for reading: give it perm 6 with mqadmin updateTopicPerm", topic)
+		}
 		for id := 0; id < set.Read && set.Readable && err == nil && s.down[set.Broker] == nil; id++ {
 			p, _, failure := s.servers.Position(ctx, set, id)
 			all = append(all, offsetRange{set, id, max(p.Oldest, p.End-int64(s.wanted.Depth)), p.End})
+			if s.wanted.All && p.End-p.Oldest > int64(s.wanted.Depth) {
+				s.unread[topic] = fmt.Errorf("only the latest %d messages of each queue of %s were read", s.wanted.Depth, topic)
+			}
 			err = s.skipIfDown(ctx, set, failure)
 		}
 	}
@@ -160,8 +209,9 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 func (s search) report(body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
-		if strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix) {
-			m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
+		dead, retries := strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix), int(m.ReconsumeTimes)
+		if dead { // the broker counts the move to the dead-letter queue as one more retry
+			m.Topic, retries = m.GetProperty(primitive.PropertyRetryTopic), max(retries-1, 0)
 		}
 		d, err := s.listener.Delivery(m)
 		send := func(ctx context.Context) error {
@@ -169,6 +219,7 @@ func (s search) report(body []byte) error {
 		}
 		if err == nil && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
+			Retries: retries, Dead: dead, Body: m.Body,
 		}) {
 			return errStopSearch
 		}

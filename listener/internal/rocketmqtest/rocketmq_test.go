@@ -5,6 +5,7 @@ package rocketmqtest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -52,6 +53,7 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 		{"only the failed message of a batch becomes a dead letter", all, false, onlyFailedIsDead},
 		{"a busy message on its last try runs", all, false, busyOnLastTry},
 		{"a dead letter is replayed without its original", all, false, replayFromDeadLetters},
+		{"a key's message is listed with its retries and its dead letter", all, false, listedMessages},
 		{"a consumer that can get nothing does not start", all, false, refusedAtStart},
 		{"a group is deleted under a consumer", []deployment{v5}, false, groupDeleted},
 		{"a master is down", direct, true, masterDown},
@@ -269,6 +271,31 @@ func replayFromDeadLetters(f *brokertest.Fixture, d *driver) {
 	f.Delete(orders)
 	f.Replay("dead-0")
 	f.AwaitRuns(2, "dead-0")
+}
+
+func listedMessages(f *brokertest.Fixture, d *driver) {
+	f.Handle = brokertest.FailByKey
+	f.Create(orders, 1)
+	f.Consume()
+	f.AwaitDeadLetter(f.SendOrders("dead", 2)[0])
+	d.await("the route of the dead letters", func() bool { return d.queues(d.endpoint, d.Name(brokertest.DeadLetters)) > 0 })
+	list := func() (admin.Message, error) {
+		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options)})
+		f.Must(err)
+		found, err := a.Messages(f.Context(), store.Key{Topic: d.Name(orders), ID: "dead-0"}, 0)
+		if len(found) != 1 || found[0].Retries != f.Options.Retries {
+			f.Fatalf("got %+v, %v; want one message with %d retries", found, err, f.Options.Retries)
+		}
+		return found[0], err
+	}
+	// The accounts of RocketMQ 4.9 may read every topic.
+	if _, err := list(); d.on != v4 && (!errors.Is(err, admin.ErrIncomplete) || !strings.Contains(err.Error(), "%DLQ%")) {
+		f.Errorf("without the right to read dead letters: got %v, want to be told so", err)
+	}
+	d.credentials = d.account(withDeadLetters)
+	if m, err := list(); err != nil || !m.Dead {
+		f.Errorf("got %+v, %v; want a dead letter", m, err)
+	}
 }
 
 func refusedAtStart(f *brokertest.Fixture, d *driver) {

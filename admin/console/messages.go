@@ -1,0 +1,81 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"html"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// messages is the data of the list of a key's messages.
+type messages struct {
+	Found  []admin.Message
+	Err    error // why there may be more
+	Bodies bool  // visitors may ask for a body
+}
+
+var errBusy = errors.New("other searches are running: reload the page")
+
+// lookUp serves the page of one key. It sends the record first, so that a slow broker delays only the list of
+// messages below it.
+func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from holding back the first part
+	v := c.respond(w, r, "find", c.queued(c.find))
+	if v.Err != nil {
+		return
+	}
+	if v.Searches() {
+		_ = http.NewResponseController(w).Flush() // without it, the page arrives in one piece
+		v.Messages.Bodies = c.options.ShowBodies
+		v.Messages.Found, v.Messages.Err = c.search(r.Context(), v.wanted())
+	}
+	text, err := c.render("messages", v)
+	if err != nil {
+		text = html.EscapeString(err.Error())
+	}
+	_, _ = io.WriteString(w, text) // fails only if the visitor has left
+}
+
+// search lists the messages of a key. It has its own semaphore, so that a broker that is down blocks no other page.
+func (c *console) search(ctx context.Context, k store.Key) ([]admin.Message, error) {
+	ctx, cancel := context.WithTimeout(ctx, settings.SearchTimeout)
+	defer cancel()
+	select {
+	case c.searches <- struct{}{}:
+		defer func() { <-c.searches }()
+		return c.admin.Messages(ctx, k, 0)
+	case <-ctx.Done():
+		return nil, errBusy
+	}
+}
+
+// wanted returns the key in the search box. Only its ID is set if the text is not a whole key.
+func (v *view) wanted() store.Key {
+	text := strings.TrimSpace(v.Form.Get("q"))
+	if k, err := store.ParseKey(text); err == nil {
+		return k
+	}
+	return store.Key{ID: text}
+}
+
+// HasBroker reports whether the page can list and replay messages.
+func (v *view) HasBroker() bool { return v.admin.HasBroker() }
+
+// Searches reports whether the page lists messages below the record.
+func (v *view) Searches() bool { return v.HasBroker() && v.wanted().ID != "" }
+
+// ShowsBody reports whether the visitor has asked for the body of m, and may see it.
+func (v *view) ShowsBody(m admin.Message) bool {
+	return v.Messages.Bodies && v.Form.Get("body") == strconv.FormatUint(m.Number, 10)
+}
+
+// Retentions returns the known retention of each topic that the key in the search box may belong to.
+func (v *view) Retentions() map[string]time.Duration { return v.admin.Retentions(v.wanted().Topic) }

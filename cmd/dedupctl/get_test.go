@@ -1,0 +1,167 @@
+//go:build unix
+
+package main_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func matches(t *testing.T, text string, patterns ...string) {
+	t.Helper()
+	for _, p := range patterns {
+		if !regexp.MustCompile(p).MatchString(text) {
+			t.Errorf("got\n%.3000s\nwant %q", text, p)
+		}
+	}
+}
+
+// No index of a broker knows a key from the body. The body is long enough for RocketMQ's client to compress it.
+func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		const body = `{"no":"订单1","card":"<b>4111`
+		s.produce(t, "K", "--body", body+"\u009b2J\xff\"}"+strings.Repeat(" ", 70_000))
+		s.produce(t, "K", "--count", "4", "--body", `{"no":"{key}"}`)
+		s.says(t, 1, "get 订单1", "expired: a done key is kept for 24h0m0s in "+s.topic)
+		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n$`)
+		s.says(t, 1, "get 订单2", "has no message")
+		s.says(t, 1, "get 订单2 --depth 1", "only the latest 1 ")
+
+		s.consume(t, `test $DEDUP_KEY != 订单1 || test -e fixed`)
+		s.answers(t, "get 订单1", `status: +dead since`, ` 1 +yes +\S+::订单1\n$`)
+		s.write(t, "fixed", "")
+		s.produce(t, "K", "--body", body+`"}`)
+		s.answers(t, "get 订单1", `status: +done since`, ` 1 +yes .*\n.* 0 +no .*\n$`)
+		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70037 bytes:\n`+body+`\\u009b2J\\xff"\}`)
+		matches(t, s.ctl(t, 0, "get", "订单1", "--body", "-o", "json"), `"status":"done".*\n\{"messages":`,
+			`"retries":1,"dead_letter":true,"body_bytes":70037,"body_base64":"eyJ`, `"body":"\{.*"complete":true`)
+
+		open := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
+			"--password-file", s.write(t, "password", "a-long-password"))
+		v, find := visitor{t, "http://ann:a-long-password@" + server.address(t)}, "find?q="+url.QueryEscape("订单1")
+		page := v.text(http.Get(v.site + find))
+		matches(t, page, `(?s)will be skipped.*retries<dd>1.*in the dead-letter queue.*retries<dd>0`)
+		matches(t, v.click(page, "body="), `&lt;b&gt;4111\\u009b2J\\xff`)
+		for _, text := range []string{
+			page, server.stderr.String(), s.ctl(t, 0, "get", "订单1"), s.ctl(t, 0, "get", "订单1", "-o", "json"),
+			open.click(page, "body="),
+		} {
+			if regexp.MustCompile(`(>|&gt;|u003e)4111|base64`).MatchString(text) {
+				t.Errorf("got a body without a request or a login in\n%.3000s", text)
+			}
+		}
+	}, "key: keys", "key: json:no")
+}
+
+func TestGetAnswersWhileTheBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
+	_, records := inUse(t, section)
+	markAsDone(t, records, "A42")
+	for _, broker := range []string{"rocketmq: {name_servers", "kafka: {brokers"} {
+		silent := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+		silent.BlackHole(true)
+		f := file(t, broker+": ['"+silent.Addr()+"'], group: g}\ntopics: [{name: t, key: keys}]\nstore: {"+section+"}")
+		waiting := call(t, nil, "get", "A42", "-c", f, "--timeout", "1h")
+		shows(t, waiting.stdout.String, "will be skipped")
+		fixture{file: f}.says(t, 0, "get A42 --timeout 200ms", "incomplete")
+	}
+}
+
+func markAsDone(t *testing.T, s store.Store, ids ...string) {
+	for _, id := range ids {
+		k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: id}
+		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, `prefix: "OWN:"`, "java_compatible: true")
+	s.consume(t, "true")
+	s.produce(t, "K", "--tag", "paid")
+	s.answers(t, "get K", `key: +\S+:paid:K\n`, "will be skipped")
+	s.says(t, 0, "forget -y --reason=r "+s.topic+":"+s.topic+":paid:K", "1 of 1")
+}
+
+func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
+	t.Parallel()
+	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
+	_, records := inUse(t, section)
+	for _, head := range []string{"application: g", "kafka: {group: g}\ntopics: [{name: t, retention: 1h}]"} {
+		s := fixture{file: file(t, head+"\nstore: {"+section+"}")}
+		for id, args := range map[string][]string{
+			"订单 1": {"订单 1"}, "a:b": {"a:b", "--topic", "t"}, "-42": {"--", "-42"}, "a:b:c:d": {"--id", "a:b:c:d"},
+		} {
+			markAsDone(t, records, id)
+			stdout, stderr := once(t, 0, append([]string{"get", "-c", s.file}, args...)...)
+			matches(t, stdout+stderr, "will be skipped", "not listed: the file names no broker")
+			once(t, 0, append([]string{"forget", "-y", "--reason=r", "-c", s.file}, args...)...)
+			once(t, 1, append([]string{"get", "-c", s.file}, args...)...)
+		}
+		claim := store.Claim{
+			Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Owner: store.NewOwner(),
+			Lease: time.Hour, AttemptRetention: time.Hour,
+		}
+		if _, err := single.Of(records).Claim(t.Context(), claim); err != nil {
+			t.Fatal(err)
+		}
+		s.says(t, 0, "stuck --older-than 0s", "1 running")
+		s.says(t, 0, "release -y --reason=r "+claim.Key.ID, "1 of 1")
+		s.says(t, 2, "replay -y --reason=r "+claim.Key.ID, "publish the message again")
+		s.says(t, 0, "mark-done -y --reason=r "+claim.Key.ID, "1 of 1")
+		s.says(t, 0, "ls", claim.Key.ID)
+		s.says(t, 0, "stats", "consumers: 0")
+		s.says(t, 0, "doctor", "no broker")
+		s.says(t, 2, "get -42", "use --id")
+		s.ctl(t, 2, "forget", "", "--topic", "t", "-y", "--reason=r")
+		v := visitor{t, "http://ann:a-long-password@" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
+			"--allow-changes", "--password-file", file(t, "a-long-password")).address(t)}
+		page := v.text(http.Get(v.site + "find?q=" + claim.Key.ID))
+		matches(t, page, "cannot list or replay messages")
+		v.confirm(v.click(page, "action=forget"), "1 of 1 changed")
+		matches(t, v.text(http.Get(v.site+"find?q=A1")), `(?s)may have expired.*(24 h by default|t <b>60 min)`)
+		matches(t, v.text(http.Get(v.site+"find?q=g:t::A1&lang=zh")), `(?s)可能已经过期.*(默认 24 小时|t <b>60 分钟)`)
+	}
+}
+
+func TestAllTimesAreInOneLabelledZone(t *testing.T) {
+	t.Parallel()
+	s, nepal := fixture{file: withDeadKeys(t, 2)}, []string{"TZ=Asia/Kathmandu"}
+	call(t, []string{"TZ=America/Chicago"}, "mark-done", "g:t::0", "-y", "--reason=r", "-c", s.file).exits(t, 0)
+	inNepal := func(args ...string) string {
+		p := call(t, nepal, append(args, "-c", s.file)...)
+		p.exits(t, 0)
+		return p.stdout.String()
+	}
+	v := visitor{t, "http://" + call(t, nepal, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+	for _, text := range []string{
+		inNepal("get", "0"), inNepal("get", "0", "-o", "json"), inNepal("ls"), inNepal("stuck"), inNepal("stats"),
+		v.text(http.Get(v.site + "find?q=0")), v.overview(),
+	} {
+		text = strings.ReplaceAll(text, "&#43;", "+")
+		clocks := regexp.MustCompile(`\d\d:\d\d:\d\d`).FindAllString(text, -1)
+		labelled := regexp.MustCompile(`\d{4}-\d\d-\d\d.\d\d:\d\d:\d\d( UTC)?\+05:45`).FindAllString(text, -1)
+		if len(clocks) == 0 || len(labelled) != len(clocks) {
+			t.Errorf("got %d times, %d of them with a date and the zone, in\n%s", len(clocks), len(labelled), text)
+		}
+	}
+	var record struct{ Since, Expires time.Time }
+	if err := json.Unmarshal([]byte(inNepal("get", "0", "-o", "json")), &record); err != nil ||
+		record.Since.After(time.Now()) || record.Expires.Sub(record.Since).Round(time.Minute) != 24*time.Hour {
+		t.Errorf("got %+v, %v; want a record that has begun and is kept for a day", record, err)
+	}
+}

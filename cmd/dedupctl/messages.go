@@ -1,0 +1,126 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// messageList is the last line of "dedupctl get -o json".
+type messageList struct {
+	Messages []listedMessage `json:"messages"`
+	Complete bool            `json:"complete"`
+	Error    string          `json:"error,omitempty"` // why the list is not complete
+}
+
+type listedMessage struct {
+	ID         string    `json:"id"`
+	Key        string    `json:"key"`
+	Sent       time.Time `json:"sent"`
+	Retries    int       `json:"retries"`
+	DeadLetter bool      `json:"dead_letter"`
+	Size       int       `json:"body_bytes"`
+	Text       string    `json:"body,omitempty"`
+	Binary     []byte    `json:"body_base64,omitempty"` // instead of Text, if the body is not UTF-8
+	Truncated  bool      `json:"body_truncated,omitempty"`
+}
+
+// listMessages prints the messages that the broker has with a key. It returns an error only if the output fails,
+// because the exit code of "dedupctl get" tells about the record.
+func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) error {
+	if why := op.cannotSearch(k); why != "" {
+		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed: "+why)
+		return nil
+	}
+	found, err := g.search(ctx, op, k)
+	list := messageList{Messages: []listedMessage{}, Complete: err == nil}
+	if err != nil {
+		list.Error = err.Error()
+	}
+	for _, m := range found {
+		list.Messages = append(list.Messages, g.listed(m))
+	}
+	if err := op.print(list, func(w io.Writer) { printMessages(w, list) }); err != nil {
+		return err
+	}
+	if !g.bodies || op.format == "json" {
+		return nil
+	}
+	for _, m := range found { // not through op.print, which would replace the tabs of a body
+		_, err := fmt.Fprintf(op.stdout, "\nbody of %s, %d of %d bytes:\n%s\n", m.ID, len(m.Body), m.Size, m.Text())
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// cannotSearch returns why the configuration file cannot find the messages of k, or "".
+func (op *operator) cannotSearch(k store.Key) string {
+	own := op.config.KeyApplication()
+	switch {
+	case op.noBroker:
+		return "the file names no broker: " + addBroker + ", or use your broker's own tools"
+	case op.incomplete != nil:
+		return "the file has mistakes, which dedupctl config validate shows"
+	case cmp.Or(k.Application, own) != own, k.Topic != "" && !slices.Contains(topicNames(op.config), k.Topic):
+		return "the file describes another application or topic: use the file of that consumer"
+	}
+	return ""
+}
+
+func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]admin.Message, error) {
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
+	if err := op.openBroker(ctx); err != nil {
+		return nil, err
+	}
+	op.application = op.config.KeyApplication() // the broker knows the topics and retries of this consumer only
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return a.Messages(ctx, k, g.depth)
+}
+
+func (g *getFlags) listed(m admin.Message) listedMessage {
+	l := listedMessage{
+		ID: m.ID, Key: m.Key.String(), Sent: report.Local(m.Sent), Retries: m.Retries, DeadLetter: m.Dead, Size: m.Size,
+		Truncated: g.bodies && len(m.Body) < m.Size,
+	}
+	switch {
+	case g.bodies && utf8.Valid(m.Body):
+		l.Text = string(m.Body)
+	case g.bodies:
+		l.Binary = m.Body
+	}
+	return l
+}
+
+func printMessages(w io.Writer, list messageList) {
+	if len(list.Messages) > 0 {
+		fmt.Fprintln(w, "\nMESSAGE ID\tSENT\tRETRIES\tDEAD LETTER\tKEY")
+	}
+	for _, m := range list.Messages {
+		dead := "no"
+		if m.DeadLetter {
+			dead = "yes"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, report.FormatTime(m.Sent), m.Retries, dead, m.Key)
+	}
+	switch {
+	case !list.Complete:
+		fmt.Fprintf(w, "\nThe search for messages is incomplete (see --timeout and --depth): %s\n", list.Error)
+	case len(list.Messages) == 0:
+		fmt.Fprintln(w, "\nThe broker has no message with this key. It was never sent, the broker has deleted it, "+
+			"or the consumer makes its keys in another way than the file says.")
+	}
+}
