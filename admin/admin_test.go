@@ -133,7 +133,7 @@ func TestMessagesAreMergedAndBounded(t *testing.T) {
 		tagged.Tag = "paid"
 		s.messages = []admin.Message{
 			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent.Add(time.Hour), Retries: 2, Dead: true},
-			{Key: tagged, Number: 2, ID: "n", Sent: sent.Add(time.Minute)},
+			{Key: tagged, Number: 2, ID: "n", Sent: sent.Add(time.Minute), Body: []byte(strings.Repeat("单", 30_000))},
 			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent},
 			{Key: key("B"), Number: 3},
 		}
@@ -141,8 +141,8 @@ func TestMessagesAreMergedAndBounded(t *testing.T) {
 		if err != nil || len(got) != 2 || got[0].ID != `m\x1b` || got[0].Retries != 2 || !got[0].Dead || got[1].Dead {
 			t.Errorf("got %+v, %v; want a dead letter, then a message with a tag", got, err)
 		}
-		if got, _ := s.Messages(s.Context(), tagged, 0); len(got) != 1 {
-			t.Errorf("got %+v, want only the message with the tag", got)
+		if got, _ := s.Messages(s.Context(), tagged, 0); len(got) != 1 || got[0].Text() != strings.Repeat("单", 64<<10/3) {
+			t.Errorf("got %d messages, want only the one with the tag, and 64 KiB of whole characters", len(got))
 		}
 		for n := range uint64(200) {
 			s.messages = append(s.messages, admin.Message{Key: key("B"), Number: n})

@@ -54,7 +54,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) (found []M
 		case len(found) == maxMessages:
 			full = true
 		default:
-			m.Send, m.Size, m.Body = nil, len(m.Body), bytes.Clone(m.Body[:min(len(m.Body), maxBody)])
+			m.Send, m.Size, m.Body = nil, len(m.Body), shortened(m.Body)
 			m.ID = printable(m.ID, "") // a producer can choose the ID
 			found = append(found, m)
 		}
@@ -68,6 +68,15 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) (found []M
 	}
 	slices.SortFunc(found, func(a, b Message) int { return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.ID, b.ID)) })
 	return found, err
+}
+
+// shortened returns a copy of up to maxBody bytes of a body. It does not cut a UTF-8 character in two.
+func shortened(body []byte) []byte {
+	n := min(len(body), maxBody)
+	for n < len(body) && n > maxBody-utf8.UTFMax && !utf8.RuneStart(body[n]) {
+		n--
+	}
+	return bytes.Clone(body[:n])
 }
 
 // keysInTopics returns k if it has a topic, and otherwise a key with its ID for each known topic.

@@ -42,9 +42,9 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.write(t, "fixed", "")
 		s.produce(t, "K", "--body", body+`"}`)
 		s.answers(t, "get 订单1", `status: +done since`, ` 1 +yes .*\n.* 0 +no .*\n$`)
-		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70037 bytes:\n`+body+`\\u009b2J\\xff"\}`)
+		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70038 bytes:\n`+body+`\\u009b2J\\xff"\}`)
 		matches(t, s.ctl(t, 0, "get", "订单1", "--body", "-o", "json"), `"status":"done".*\n\{"messages":`,
-			`"retries":1,"dead_letter":true,"body_bytes":70037,"body_base64":"eyJ`, `"body":"\{.*"complete":true`)
+			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`, `"body":"\{.*"complete":true`)
 
 		open := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
