@@ -58,7 +58,13 @@ func topics(ctx context.Context) {
 	check(rmqadmin.CreateTopic(ctx, "orders", 4, nameServers, rmqadmin.Options{}))
 }
 
-func wrap(l *listener.DedupConcurrentListener, c rocketmq.PushConsumer, charge listener.Callback) {
+func wrap(rdb *redis.Client, nameServers []string, yourOptions []consumer.Option, charge listener.Callback) {
+	records, err := redisstore.New(rdb, redisstore.Options{}) // rdb is your go-redis v9 client
+	check(err)
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
+	check(err)
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers, yourOptions...)...)
+	check(err)
 	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Wrap(charge)))
 }
 

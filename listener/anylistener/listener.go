@@ -3,6 +3,7 @@ package anylistener
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -150,6 +151,11 @@ func (l *Listener) stopCalls(failure error) {
 
 // Ready returns a channel that is closed when Run has checked the store and messages can run.
 func (l *Listener) Ready() <-chan struct{} { return l.ready }
+
+// Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
+// always answers 200. The second answers 200 from [Listener.Ready] until the drain begins, and 503 otherwise.
+// It calls no server, and it does not know whether your client has reached the broker.
+func (l *Listener) Probes() http.Handler { return l.consumer.Probes(l.ready) }
 
 // Stats returns the gauges of the engine.
 func (l *Listener) Stats() dedup.Stats { return l.consumer.Guard.Stats() }

@@ -1,4 +1,4 @@
-//go:build go1.25
+//go:build go1.26
 
 package anylistener_test
 
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -295,6 +296,22 @@ func TestHandle(t *testing.T) {
 			f.want(<-slow, dedup.ErrDraining)
 			f.want(<-f.handle(f.Context(), order("C"), returns(nil)), dedup.ErrDraining)
 			f.wantCounts(2, 0)
+		},
+		"it is ready only while Run accepts messages": func(f *fixture) {
+			wantReadyz := func(want int) {
+				synctest.Wait()
+				answer := httptest.NewRecorder()
+				f.Probes().ServeHTTP(answer, httptest.NewRequest("GET", "/readyz", nil))
+				if answer.Code != want {
+					f.Errorf("got %d, want %d", answer.Code, want)
+				}
+			}
+			f.create()
+			wantReadyz(503)
+			stop := f.run()
+			wantReadyz(200)
+			f.want(stop(), nil)
+			wantReadyz(503)
 		},
 		"Handle waits for Run and says so": func(f *fixture) {
 			f.create()
