@@ -103,7 +103,7 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 	dir := tree(t, map[string]string{
 		"a.go":              "package a\n\nfunc a() {\n\tprintln(1) // one\n\tprintln(2)\n\tprintln(3)\n}\n",
 		"README.md":         strings.Repeat("word ", 901) + "\n## Links\nfree\n",
-		"README.zh.md":      "字\n## 更多\n",
+		"README.zh.md":      "主题\n## 更多\n",
 		"docs/code.md":      "```go\nprintln(1)\n…\nprintln(3)\n```\n```go\nprintln(1)\nprintln(3)\n```\n",
 		"docs/code.zh.md":   "```go\nprintln(1) // 一\nprintln(2)\n```\n```go\nprintln(3)\n```\n",
 		"docs/lonely.md":    "",
@@ -115,6 +115,7 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 		"elsewhere/code.md": "```go\nnobody compiles this\n```\n",
 	})
 	want := []string{
+		"README.zh.md says 主题: write Topic, Tag, Broker, NameServer, 死信 or 控制台",
 		"docs/code.md: no Go file has the code that begins with println(1)",
 		"docs/lonely.md has no Chinese translation",
 		`docs/table.md and its Chinese translation differ: nothing more there, "| c |" here`,

@@ -12,8 +12,8 @@ import (
 const maxWords = 900
 
 // checkPages checks the user documentation: each Go code block also occurs in a Go file (and so compiles),
-// README.md is short, each page has a Chinese translation of the same structure, and the table of settings
-// matches the code.
+// README.md is short, each page has a Chinese translation of the same structure and with the usual terms, and the
+// table of settings matches the code.
 func checkPages(dir string) ([]string, error) {
 	code, pages, err := readTree(dir)
 	if err != nil {
@@ -40,6 +40,9 @@ func checkPages(dir string) ([]string, error) {
 				}
 			}
 		}
+		if word := literalWord.FindString(text); word != "" {
+			findings = append(findings, page+" says "+word+": write Topic, Tag, Broker, NameServer, 死信 or 控制台")
+		}
 		if translation, has := pages[base+".zh.md"]; has {
 			findings = append(findings, differences(page, text, translation)...)
 		} else if !strings.HasSuffix(base, ".zh") && page != "docs/versions.md" { // it has no prose
@@ -57,6 +60,9 @@ var (
 	goBlock   = regexp.MustCompile("(?s)```go\n(.*?)```")
 	comment   = regexp.MustCompile(`(^|\s+)//.*`)
 	generated = regexp.MustCompile(`(?s)<!-- (\S+):begin -->.*?<!-- \S+:end -->`)
+
+	// literalWord matches word-for-word translations that Chinese engineers do not use for these things.
+	literalWord = regexp.MustCompile(`主题|标签|消息代理|代理节点|名称服务器|搁置|网页`)
 )
 
 // normalize removes comments, blank lines and indentation from Go code, so that a page may comment
