@@ -1,12 +1,18 @@
+//go:build go1.26
+
 package console_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -103,20 +109,35 @@ for (const e of document.body.querySelectorAll('*')) {
 }
 return faults;`
 
+// echoBroker has one dead letter for every key, with a long ID and body.
+type echoBroker struct{ admin.Broker }
+
+func (echoBroker) Search(_ context.Context, s admin.Search, found func(admin.Message) bool) error {
+	long := strings.Repeat("W", 300)
+	found(admin.Message{Key: s.Keys[0], Number: 1, ID: long, Body: []byte(long), Dead: true})
+	return nil
+}
+
 func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, strings.Repeat("W", 100))
+	s := newSite(t, "")
 	long := store.Key{Application: "billing", Topic: strings.Repeat("W", 255), ID: strings.Repeat("华东仓订单", 17)}
 	s.add(t, store.StatusRunning, long)
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
+	a, _ := admin.New(s, admin.Options{
+		Application: "billing", Broker: echoBroker{}, Retentions: map[string]time.Duration{long.Topic: time.Hour},
+	})
+	s.handler = console.New(a, console.Options{
+		Configuration: long.Topic, ShowBodies: true, Authorize: func(*http.Request) string { return long.Topic },
+	})
 	b, address := browse(t, s)
 	key := url.QueryEscape(long.String())
 	for language, scheme := range map[string]string{"en": "light", "zh": "dark"} {
 		b.Emulate(360, scheme)
 		for path, last := range map[string]string{
-			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?q=" + key: ".actions", "storage?": ".badge",
-			"change?action=release&key=" + key: ".badge", "configuration?": "pre",
+			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&q=" + key: ".body", "storage?": ".badge",
+			"change?action=release&key=" + key: ".badge", "configuration?": "pre", "find?q=missing": ".group",
 		} {
 			b.Open(address + path + "&lang=" + language)
 			b.Await("html[lang=" + language + "] " + last)
