@@ -165,7 +165,7 @@ func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 		time.Sleep(time.Minute)
 		<-done
 		if got := w.Body.String(); !strings.Contains(got, "is incomplete") || strings.Contains(got, "<evil") ||
-			!strings.Contains(got, `class="body">&#34;&#39;&gt;&lt;evil`) {
+			!strings.Contains(got, "<dd>not seen") || !strings.Contains(got, `class="body">&#34;&#39;&gt;&lt;evil`) {
 			t.Errorf("got\n%s\nwant an incomplete list with an escaped body", got)
 		}
 	})

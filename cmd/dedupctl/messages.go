@@ -111,8 +111,11 @@ func printMessages(w io.Writer, list messageList) {
 	}
 	for _, m := range list.Messages {
 		dead := "no"
-		if m.DeadLetter {
+		switch {
+		case m.DeadLetter:
 			dead = "yes"
+		case !list.Complete:
+			dead = "not seen"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, report.FormatTime(m.Sent), m.Retries, dead, m.Key)
 	}

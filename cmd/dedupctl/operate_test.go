@@ -236,7 +236,7 @@ func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {
 	s.produce(t, "K", "--count", "40", "--resend", "50")
 	v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 	s.answers(t, "stats -o json", `"ran":40,.*"duplicates_prevented":20`)
-	shows(t, v.overview, `"big">20<`)
+	shows(t, v.overview, `Duplicates prevented<dd>20<`)
 	shows(t, func() string { return v.text(http.Get("http://" + consumer.address(t) + "metrics")) },
 		`dedup_duplicates_prevented_total\{.*\} 20\n`, `dedup_running\{`)
 	consumer.signal(t, syscall.SIGTERM)

@@ -118,12 +118,13 @@ func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 	defer cancel()
 	for r := range kafka.PollFetches(ctx).RecordsAll() {
 		k := store.Key{Application: s.topic, Topic: r.Topic, ID: string(r.Key)}
-		if _, err := guard.Do(ctx, k, dedup.Policy{}, func(context.Context) error { return nil }); err != nil {
-			t.Fatal(err)
+		d := dedup.Delivery{Key: k, Message: 7} // another client has its own numbers for messages
+		if got := guard.Deliver(ctx, d, func(context.Context) error { return nil }); got.Outcome != dedup.Ran {
+			t.Fatal(got)
 		}
 	}
 	s.says(t, 1, replayK, "another client")
-	s.says(t, 0, "get --id K", "will be skipped")
+	s.answers(t, "get K", "will be skipped", `\d@0 .*::K\n`)
 }
 
 func TestAFileThatLacksTheConsumersLayerChangesNoDoneKey(t *testing.T) {

@@ -463,6 +463,33 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	}
 }
 
+func TestASearchEndsAtATransactionMarkerAndSkipsAbortedRecords(t *testing.T) {
+	r := newFakeFixture(t, 1)
+	producer, err := kgo.NewClient(append(slices.Clip(r.kafka), kgo.TransactionalID("search"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+		record := &kgo.Record{Topic: r.orders, Value: fmt.Append(nil, end)}
+		err = errors.Join(err, producer.BeginTransaction(), producer.ProduceSync(t.Context(), record).FirstErr(),
+			producer.EndTransaction(t.Context(), end))
+	}
+	l, errNew := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
+	if err = errors.Join(err, errNew); err != nil {
+		t.Fatal(err)
+	}
+	var ids []string
+	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 10, All: true}
+	err = l.Broker(r.client).Search(t.Context(), search, func(m admin.Message) bool {
+		ids = append(ids, m.ID)
+		return true
+	})
+	if err != nil || !slices.Equal(ids, []string{"0@0"}) {
+		t.Errorf("got %v, %v; want only the committed record", ids, err)
+	}
+}
+
 func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 	var cluster *kfake.Cluster
 	r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })

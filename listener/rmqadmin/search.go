@@ -25,6 +25,7 @@ var errStopSearch = errors.New("rmqadmin: search stopped")
 // search holds the state of one call of Broker.Search.
 type search struct {
 	*Broker
+	reader rmq.GroupClient // keeps its connections, because a broker gives only 32 messages at a time
 	wanted admin.Search
 	found  func(admin.Message) bool
 	down   map[string]error // the errors of brokers that did not answer, by broker name if it is known
@@ -35,7 +36,9 @@ type search struct {
 // the topics from their ends. A message is sent again through the group's retry topic. If a master is down, the
 // other brokers are searched, and the error wraps [admin.ErrIncomplete]. A proxy has no index.
 func (b *Broker) Search(ctx context.Context, wanted admin.Search, found func(admin.Message) bool) error {
-	s := search{b, wanted, found, map[string]error{}, map[string]error{}}
+	s := search{b, b.servers, wanted, found, map[string]error{}, map[string]error{}}
+	s.reader.Pool = new(remoting.Pool)
+	defer s.reader.Pool.Close()
 	err := s.run(ctx)
 	maps.Copy(s.down, s.unread)
 	if err == nil && len(s.down) > 0 {
@@ -180,7 +183,7 @@ func (s search) queues(ctx context.Context, topic string) (all []offsetRange, _ 
 			s.unread[topic] = fmt.Errorf("%s is closed for reading: give it perm 6 with mqadmin updateTopicPerm", topic)
 		}
 		for id := 0; id < set.Read && set.Readable && err == nil && s.down[set.Broker] == nil; id++ {
-			p, _, failure := s.servers.Position(ctx, set, id)
+			p, _, failure := s.reader.Position(ctx, set, id)
 			all = append(all, offsetRange{set, id, max(p.Oldest, p.End-int64(s.wanted.Depth)), p.End})
 			if s.wanted.All && p.End-p.Oldest > int64(s.wanted.Depth) {
 				s.unread[topic] = fmt.Errorf("only the latest %d messages of each queue of %s were read", s.wanted.Depth, topic)
@@ -193,7 +196,7 @@ func (s search) queues(ctx context.Context, topic string) (all []offsetRange, _ 
 
 func (s search) pull(ctx context.Context, q offsetRange) error {
 	for q.from < q.to {
-		body, next, err := s.servers.Read(ctx, q.set, q.id, q.from, q.to-q.from)
+		body, next, err := s.reader.Read(ctx, q.set, q.id, q.from, q.to-q.from)
 		if err == nil {
 			err = s.report(body)
 		}
