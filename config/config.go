@@ -79,6 +79,7 @@ type Redis struct {
 	WriteTimeout  time.Duration `yaml:"write_timeout"`
 	Prefix        string        `yaml:"prefix"`         // begins the name of every record; empty with JavaCompatible
 	AllowEviction bool          `yaml:"allow_eviction"` // accept a server that may drop records
+	NoInfo        bool          `yaml:"no_info"`        // never send INFO, for proxies that refuse it
 	NoPipelining  bool          `yaml:"no_pipelining"`  // send every request by itself
 
 	JavaCompatible bool `yaml:"java_compatible"` // share records with the Java library

@@ -120,6 +120,7 @@
 //	store.redis.write_timeout           1s            time to send a request
 //	store.redis.prefix                  dedup:        prefix of all records; leave it out with java_compatible
 //	store.redis.allow_eviction          false         accept a server that drops records when its memory is full
+//	store.redis.no_info                 false         never send INFO, for proxies that refuse it; hides evictions
 //	store.redis.no_pipelining           false         send each request alone instead of in a pipeline
 //	store.redis.java_compatible         false         share records with consumers that use the Java library
 //

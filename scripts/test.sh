@@ -7,6 +7,7 @@
 #   scripts/test.sh -run TestResend     arguments go to "go test"
 #   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulation than 50,000
 #   DEDUP_TEST_NEWEST_REDIS=1 scripts/test.sh   redisstore on the newest Redis and Valkey, too; writes docs/versions.md
+#   DEDUP_TEST_KVROCKS=127.0.0.1:6666 scripts/test.sh -run Kvrocks   the contract suite on a Kvrocks of your own
 #   DEDUP_TEST_FULL=1 scripts/test.sh -timeout 60m   stores and listener on every combination of servers
 #   DEDUP_TEST_DOWN=1 scripts/test.sh   stop the servers at the end; by default they stay for the next run
 #

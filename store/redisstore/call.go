@@ -34,10 +34,11 @@ type call struct {
 	lookUp bool  // the fast command only reads (PTTL and GETEX), so every Redis version supports it
 	ttl    int64 // the reply to PTTL, in milliseconds
 
+	sent *script // the variant of the script that the last try sent, or nil
+
 	reply        []int64
 	err          error
 	needsScript  bool  // the fast path could not decide, so the script must run
-	sentPlain    bool  // the last try sent the script without script flags
 	invalid      bool  // the caller's arguments were invalid, so nothing was sent
 	maybeApplied bool  // a failed try may have changed the record
 	earlierErr   error // the error of the last try that was retried, or nil
@@ -170,6 +171,9 @@ func (c *call) result() ([]int64, error) {
 		class = store.MaybeApplied
 	}
 	cause := redacted(c.cause())
+	if c.sent != nil {
+		cause = withCommandName(cause, c.sent.source)
+	}
 	if c.name != "" && strings.Contains(cause.Error(), c.name) { // A server or proxy has echoed the key.
 		cause = errors.New(strings.ReplaceAll(cause.Error(), c.name, "…"))
 	}
@@ -203,9 +207,13 @@ func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
 
 func (c *call) lacksScript() bool { return errorCode(c.err) == "NOSCRIPT" }
 
-// flagsRejected reports whether the script failed to compile because Redis before 7.0 rejects its "#!lua" line.
+// flagsRejected reports whether the server has rejected the script's "#!lua" line. Redis before 7.0 cannot compile
+// it, and Kvrocks does not support the flag.
 func (c *call) flagsRejected() bool {
-	return c.err != nil && c.script.plain != nil && !c.sentPlain && strings.Contains(c.err.Error(), "compiling script")
+	if c.err == nil || c.sent == nil || !strings.HasPrefix(c.sent.source, allowOOM) {
+		return false
+	}
+	return strings.Contains(c.err.Error(), "compiling script") || strings.Contains(c.err.Error(), "allow-oom")
 }
 
 // redacted removes the arguments that Redis echoes in an "unknown command" error. They may include a password.

@@ -56,12 +56,23 @@ func (s *Store) Check(ctx context.Context) error {
 func (s *Store) Inspect(ctx context.Context) ([]*Problem, error) {
 	problems, errServers := s.inspectServers(ctx)
 	scripts, errScripts := s.checkScripts(ctx)
+	if p := s.inspectHandshake(ctx, errScripts); p != nil {
+		return []*Problem{p}, nil
+	}
 	fast, errFast := s.inspectFastPath(ctx)
 	return slices.Concat(problems, scripts, fast), errors.Join(errServers, errScripts, errFast)
 }
 
 // inspectServers returns the problems in the settings of every master.
 func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
+	if s.options.NoInfo {
+		return []*Problem{{
+			Field:  "INFO",
+			Text:   "it is not used, so eviction and persistence are not checked, and evicted records go unnoticed",
+			Remedy: "make sure that the server has maxmemory-policy noeviction and appendonly yes",
+			Advice: true,
+		}}, nil
+	}
 	var problems []*Problem
 	var errInfo error
 	if err := s.await(ctx, func() { problems, errInfo = s.inspectInfo(ctx) }); err != nil {
@@ -76,10 +87,20 @@ func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
 	var all []*Problem
 	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {
 		text, err := client.Info(ctx).Result()
-		if err != nil {
+		var found []*Problem
+		switch {
+		case err == nil:
+			found = s.checkInfo(server, parseInfo(text))
+		case refusesInfo(err):
+			found = []*Problem{{
+				Server: server,
+				Field:  "INFO",
+				Text:   fmt.Sprintf("the server refuses this command (%v)", redacted(err)),
+				Remedy: "allow INFO, or set Options.NoInfo and make sure that maxmemory-policy is noeviction",
+			}}
+		default:
 			return storeError("info of "+server, err)
 		}
-		found := s.checkInfo(server, parseInfo(text))
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, found...)
@@ -97,6 +118,14 @@ func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
 	})
 	slices.SortStableFunc(all, func(a, b *Problem) int { return strings.Compare(a.Server, b.Server) })
 	return all, err
+}
+
+// refusesInfo reports whether the error of an INFO is about that command, and not about the password or the state of
+// the server. Every proxy has its own words for it.
+func refusesInfo(err error) bool {
+	text, ok := serverError(err)
+	class, _ := classify(err)
+	return ok && (class == store.MaybeApplied || strings.Contains(strings.ToLower(text), "info"))
 }
 
 // testKeyName returns a new Redis key name for a test record. It cannot collide with a real record, whose name
@@ -153,7 +182,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
 	}
 	return []*Problem{{
 		Field:  "redis_version",
-		Text:   "the server is older than 7.0, so done keys cannot be recorded when its memory is full",
+		Text:   "the server is not Redis 7.0 or later, so done keys cannot be recorded when it is full",
 		Remedy: "use Redis 7.0 or later, or keep memory free",
 		Advice: true,
 	}}, nil

@@ -1,17 +1,23 @@
 package redisstore_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
+	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func hasFinding(findings []*redisstore.Problem, field string, advice bool) bool {
@@ -102,15 +108,94 @@ func TestCheckFailsWhenItCannotLook(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t, "--appendonly", "yes")
 	s := open(t, connect(t, server.Addr(), fewRetries))
-	if err := connect(t, server.Addr(), nil).Do(t.Context(), "acl", "setuser", "default", "-info").Err(); err != nil {
-		t.Fatal(err)
-	}
-	wantFailure(t, s.Check(within(t, ample)), store.NotRetryable, "info")
 	server.Kill()
 	if err := s.Check(within(t, ample)); err == nil {
 		t.Error("check of a server that is gone: got no error")
 	}
 }
+
+func TestAMissingCommandIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"INFO", "EVAL", "TIME", "PEXPIRE", "PTTL", "HSET", "HGETALL", "DEL"} {
+		for how, args := range map[string][]string{
+			"renamed":   {"--rename-command", command, ""},
+			"forbidden": {"--user", "default", "on", "nopass", "~*", "+@all", "-" + command},
+		} {
+			t.Run(command+" "+how, func(t *testing.T) {
+				t.Parallel()
+				ctx, s := within(t, ample), open(t, connect(t, testserver.Redis(t, args...).Addr(), nil))
+				k := newKey()
+				_, errComplete := s.Complete(ctx, k, store.NewOwner(), time.Hour)
+				_, errGet := s.Store.GetMetadata(ctx, []string{"group"})
+				err := errors.Join(s.Check(ctx), errComplete, errGet, s.Store.Forget(ctx, k),
+					s.Store.PutMetadata(ctx, []store.Metadata{{Group: "group", Name: "a", Text: "b", Retention: time.Minute}}))
+				named := regexp.MustCompile(`command ` + command + ` in|(?i:['` + "`]" + command + "['`])")
+				if err == nil || !named.MatchString(err.Error()) {
+					t.Errorf("got %v, want an error that names the command", err)
+				}
+			})
+		}
+	}
+}
+
+func TestAServerWithoutInfoNeedsASetting(t *testing.T) {
+	t.Parallel()
+	ctx, server := within(t, ample), testserver.Redis(t, "--rename-command", "INFO", "")
+	client := connect(t, server.Addr(), nil)
+	if err := open(t, client).Check(ctx); err == nil || !strings.Contains(err.Error(), "Options.NoInfo") {
+		t.Errorf("got %v, want an error that names the setting", err)
+	}
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, NoInfo: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if findings, err := s.Inspect(ctx); err != nil || len(findings) != 1 || !hasFinding(findings, "INFO", true) {
+		t.Errorf("inspect: got %v, %v, want only advice about INFO", findings, err)
+	}
+	completes(t, singleOf(s), newKey(), store.NewOwner(), store.Recreated)
+	if page, err := s.Scan(ctx, store.Query{Application: "app", Limit: 100}); err != nil || len(page.Records) != 1 {
+		t.Errorf("scan: got %v, %v, want one record", page, err)
+	}
+	beat := store.Heartbeat{Application: "app", Node: store.NewOwner()}
+	for _, before := range []int64{0, 1, 0} { // The third heartbeat shows that the restart has lost the records.
+		beat.Number++
+		if beat.Number == 3 {
+			server.Restart()
+		}
+		replies, err := s.Heartbeat(ctx, beat)
+		if err != nil || replies[0].Before != before || replies[0].Run != server.Addr() {
+			t.Fatalf("heartbeat %d: got %+v, %v, want %d before it", beat.Number, replies, err, before)
+		}
+	}
+	if full {
+		storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(client)})
+	}
+}
+
+func TestAProxyThatHangsUpAtHelloIsNamed(t *testing.T) {
+	t.Parallel()
+	// Like twemproxy, this server answers PING and closes the connection at a command that it does not know.
+	twemproxy := func(context.Context, string, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			request := make([]byte, 4096)
+			for n, _ := server.Read(request); bytes.Contains(request[:n], []byte("PING")); n, _ = server.Read(request) {
+				_, _ = io.WriteString(server, "+PONG\r\n") // After an error the next read fails, too.
+			}
+		}()
+		return neverClosedPipe{client}, nil
+	}
+	err := open(t, connect(t, "proxy:6379", func(o *redis.Options) { o.Dialer = twemproxy })).Check(within(t, ample))
+	if err == nil || !strings.HasPrefix(err.Error(), "redisstore: HELLO on proxy:6379: ") {
+		t.Errorf("got %v, want only the problem with HELLO", err)
+	}
+}
+
+// neverClosedPipe accepts a deadline after the other end has closed, as a TCP connection does.
+type neverClosedPipe struct{ net.Conn }
+
+func (neverClosedPipe) SetReadDeadline(time.Time) error { return nil }
 
 func TestCheckFindsAServerWhoseScriptsDecideOtherwise(t *testing.T) {
 	t.Parallel()

@@ -46,6 +46,9 @@ var errorReplies = []struct {
 	{"ERR Client sent AUTH", store.NotRetryable, false},
 	{"ERR invalid password", store.NotRetryable, false},
 	{"ERR unknown command", store.NotRetryable, false},
+	{"ERR Unknown Redis command called from", store.NotRetryable, false},
+	{"ERR Unknown command called from", store.NotRetryable, false},   // Valkey
+	{"Unknown Redis command called from", store.NotRetryable, false}, // Redis 6.2, Kvrocks
 	{"ERR DB index is out of range", store.NotRetryable, false},
 	{"ERR SELECT is not allowed in cluster mode", store.NotRetryable, false},
 	{"ERR This instance has cluster support disabled", store.NotRetryable, false},
@@ -100,7 +103,7 @@ func errorCode(err error) string {
 }
 
 // serverError returns the text of err if err is an error reply from Redis. It strips the script name and line
-// number that Redis 6.2 puts before an error raised inside a script.
+// number that Redis 6.2 and Kvrocks put before an error raised inside a script.
 func serverError(err error) (text string, ok bool) {
 	e, ok := backport.AsType[redis.Error](err)
 	if !ok {
@@ -108,9 +111,14 @@ func serverError(err error) (text string, ok bool) {
 	}
 	text = e.Error()
 	const line = "@user_script:"
-	if i := strings.LastIndex(text, line); i >= 0 && strings.HasPrefix(text, "ERR Error running script ") {
+	inScript := strings.HasPrefix(text, "ERR Error running script ") || strings.HasPrefix(text, "ERR running script ")
+	if i := strings.LastIndex(text, line); i >= 0 && inScript {
 		_, text, _ = strings.Cut(text[i+len(line):], ": ")
 		text = strings.TrimPrefix(text, "-")
+	}
+	const kvrocks = "Invalid argument: " // Kvrocks puts this before WRONGTYPE.
+	if i := strings.Index(text, kvrocks+"WRONGTYPE "); i >= 0 {
+		text = text[i+len(kvrocks):]
 	}
 	return text, true
 }

@@ -81,6 +81,14 @@ var replyRows = []struct {
 	{"ERR Error running script (call to f_a2e69d): @user_script:8: @user_script: 8: The user executing the script" +
 		" can't access at least one of the keys mentioned in the command arguments", store.NotRetryable, false}, // 6.2
 
+	{"ERR Unknown Redis command called from script script: 104a, on @user_script:1.", store.NotRetryable, false},
+	{"ERR Unknown command called from script script: 104a, on @user_script:1.", store.NotRetryable, false}, // Valkey
+	{"ERR running script (call to f_1996): @user_script:1: Unknown Redis command called from Lua script",
+		store.NotRetryable, false}, // Kvrocks
+	{"ERR running script (call to f_620c): @user_script:1: Invalid argument: WRONGTYPE Operation against a key",
+		store.NotRetryable, false}, // Kvrocks
+	{"ERR Invalid argument: WRONGTYPE Operation against a key", store.NotRetryable, false}, // Kvrocks
+
 	{"ERR something that nobody has seen yet", store.MaybeApplied, false},
 	{"ERR Error running script ", store.MaybeApplied, false},
 	{"", store.MaybeApplied, false},

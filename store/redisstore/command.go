@@ -44,13 +44,13 @@ func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 		return c.fast
 	}
 	script := c.script
-	c.sentPlain = s.noFlags.Load()
-	if c.sentPlain && script.plain != nil {
+	if s.noFlags.Load() && script.plain != nil {
 		script = script.plain
 	}
 	if s.compat {
 		script = script.compat
 	}
+	c.sent = script
 	text := script.sha
 	if verb == "eval" {
 		text = script.source

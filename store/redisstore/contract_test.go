@@ -2,6 +2,7 @@ package redisstore_test
 
 import (
 	"context"
+	"os"
 	"testing"
 	"time"
 
@@ -64,6 +65,21 @@ func contract(t *testing.T, client redis.UniversalClient, connect func(testing.T
 		return open(t, connect(t, hole.Addr())).Store
 	}
 	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: h})
+}
+
+// CI has no Kvrocks. Start one, and set DEDUP_TEST_KVROCKS to its address.
+func TestContractOnKvrocks(t *testing.T) {
+	t.Parallel()
+	addr := os.Getenv("DEDUP_TEST_KVROCKS")
+	if addr == "" {
+		t.Skip("set DEDUP_TEST_KVROCKS to the address of a Kvrocks server")
+	}
+	client := connect(t, addr, nil)
+	s := open(t, client).Store
+	if err := s.Check(within(t, ample)); err != nil {
+		t.Fatal(err)
+	}
+	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(client)})
 }
 
 func TestContractByScriptsAlone(t *testing.T) {

@@ -21,7 +21,7 @@
 // that timeout. A round trip that was given up sends nothing more, but keeps its goroutine and
 // connection until the client's own timeout; [Store.Wait] waits for it.
 //
-// The goroutine costs a few microseconds. You save them with the options of [ClientOptions]:
+// This costs 15 allocations for each round trip. You save that with the options of [ClientOptions]:
 // ContextTimeoutEnabled, and a ReadTimeout that, multiplied by MaxRetries + 1 (for a cluster,
 // MaxRedirects + 1), is less than a third of MinLease.
 //
@@ -120,6 +120,21 @@
 // after a restart or a failover. To count records, count their keys.
 //
 // Records that are shared with the Java original cannot be listed.
+//
+// # Servers without INFO
+//
+// Check refuses a server or proxy that refuses INFO, unless [Options].NoInfo is set. Claims,
+// leases and records do not depend on INFO. Without it:
+//
+//   - Check does not see maxmemory-policy, appendonly, the version, or that the server belongs
+//     to a cluster.
+//   - Heartbeats do not report evicted keys. They report a restart or failover only if it has
+//     lost a heartbeat, or if a cluster's master has changed its address. Records that were
+//     written after the last heartbeat can be lost unnoticed.
+//   - A scan of a single server can miss records if the server restarts or fails over meanwhile.
+//
+// Kvrocks has INFO and never evicts, but shows no run_id: the limits on restarts apply to it, too.
+// twemproxy does not work, because it closes the connection at HELLO, which go-redis v9 always sends.
 //
 // # Rights
 //

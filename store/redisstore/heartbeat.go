@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +20,8 @@ import (
 )
 
 // Heartbeat returns a reply for the server, or for every master of a cluster that has 64 slots in a row. It
-// asks all masters at the same time and does not retry. Do not use a proxy that sends INFO to changing
-// servers: every heartbeat would look like a failover.
+// asks all masters at the same time and does not retry. If a proxy sends INFO to changing servers, set
+// Options.NoInfo: every heartbeat would look like a failover. Without a run ID, a reply's Run is the server's address.
 func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("redisstore: heartbeat: %w", err)
@@ -109,11 +110,11 @@ func (s *Store) sendHeartbeat(ctx context.Context, at shard, q heartbeatCmds) (*
 // heartbeatCmds holds the Redis commands of one heartbeat to one shard. INFO is sent twice, because Redis 6.2
 // accepts only one section per command.
 type heartbeatCmds struct {
-	sequence              *redis.StringCmd
-	markLoss              *redis.StatusCmd // nil unless the heartbeat reports a suspected loss
-	lossTTL               *redis.DurationCmd
-	clock                 *redis.TimeCmd
-	serverInfo, statsInfo *redis.StringCmd
+	sequence *redis.StringCmd
+	markLoss *redis.StatusCmd // nil unless the heartbeat reports a suspected loss
+	lossTTL  *redis.DurationCmd
+	clock    *redis.TimeCmd
+	info     []*redis.StringCmd // empty with Options.NoInfo
 }
 
 func (s *Store) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
@@ -122,10 +123,11 @@ func (s *Store) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartb
 	q := heartbeatCmds{
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
 			"px", contract.HeartbeatRetention.Milliseconds(), "get"),
-		lossTTL:    redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
-		clock:      redis.NewTimeCmd(ctx, "time"),
-		serverInfo: redis.NewStringCmd(ctx, "info", "server"),
-		statsInfo:  redis.NewStringCmd(ctx, "info", "stats"),
+		lossTTL: redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
+		clock:   redis.NewTimeCmd(ctx, "time"),
+	}
+	if !s.options.NoInfo {
+		q.info = []*redis.StringCmd{redis.NewStringCmd(ctx, "info", "server"), redis.NewStringCmd(ctx, "info", "stats")}
 	}
 	if p.LossSuspected {
 		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", contract.SuspectedLossRetention.Milliseconds())
@@ -134,7 +136,10 @@ func (s *Store) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartb
 }
 
 func (q heartbeatCmds) all() []redis.Cmder {
-	all := []redis.Cmder{q.sequence, q.lossTTL, q.clock, q.serverInfo, q.statsInfo}
+	all := []redis.Cmder{q.sequence, q.lossTTL, q.clock}
+	for _, cmd := range q.info {
+		all = append(all, cmd)
+	}
 	if q.markLoss != nil {
 		all = slices.Insert(all, 0, redis.Cmder(q.markLoss))
 	}
@@ -154,11 +159,14 @@ func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	fields := parseInfo(q.serverInfo.Val() + q.statsInfo.Val())
+	fields := info{}
+	for _, cmd := range q.info {
+		maps.Copy(fields, parseInfo(cmd.Val()))
+	}
 	evicted, _ := strconv.ParseInt(fields["evicted_keys"], 10, 64) // 0 if a managed service hides the field
 	b := &store.HeartbeatReply{
-		Part: at.tag, Server: at.server, Before: before, Run: fields["run_id"], Evicted: evicted, Time: q.clock.Val(),
-		SinceLossSuspected: -1,
+		Part: at.tag, Server: at.server, Before: before, Run: cmp.Or(fields["run_id"], at.server),
+		Evicted: evicted, Time: q.clock.Val(), SinceLossSuspected: -1,
 	}
 	if left := q.lossTTL.Val(); left >= 0 {
 		b.SinceLossSuspected = max(0, contract.SuspectedLossRetention-left)

@@ -22,7 +22,10 @@ func parseInfo(text string) info {
 
 // checkInfo returns the problems that the INFO reply of a server shows.
 func (s *Store) checkInfo(server string, i info) []*Problem {
-	all := []*Problem{s.checkEviction(i), s.checkClusterMode(i), checkVersion(i), checkPersistence(i)}
+	all := []*Problem{s.checkClusterMode(i), checkRunID(i)}
+	if i["kvrocks_version"] == "" { // Kvrocks keeps all keys on disk, and calls itself Redis 4.0.
+		all = append(all, s.checkEviction(i), checkVersion(i), checkPersistence(i))
+	}
 	all = slices.DeleteFunc(all, func(p *Problem) bool { return p == nil })
 	for _, p := range all {
 		p.Server = server
@@ -57,6 +60,18 @@ func (s *Store) checkClusterMode(i info) *Problem {
 		Field:  "client",
 		Text:   "the server is a node of a cluster, but the client is not a cluster client",
 		Remedy: "use redis.NewClusterClient, or redis.UniversalOptions with IsClusterMode",
+	}
+}
+
+func checkRunID(i info) *Problem {
+	if i["run_id"] != "" {
+		return nil
+	}
+	return &Problem{
+		Field:  "run_id",
+		Text:   "INFO does not show it, so a restart or failover is noticed only if it loses a heartbeat",
+		Remedy: "watch restarts and failovers with the server's own monitoring",
+		Advice: true,
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var putMetadataLua, getMetadataLua = lua("put_metadata"), lua("master") + lua("get_metadata")
+var putMetadataLua, getMetadataLua = lua("put_metadata"), lua("get_metadata")
 
 // PutMetadata saves the items in one round trip. The Redis user needs the right to HSET.
 func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
@@ -24,7 +24,7 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 	}
 	if err := s.sendAll(ctx, cmds); err != nil {
 		s.closeIdleConns(s.metadataKey(items[0].Group), err)
-		return storeError("put metadata", err)
+		return storeError("put metadata", withCommandName(err, putMetadataLua))
 	}
 	return nil
 }
@@ -37,7 +37,7 @@ func (s *Store) GetMetadata(ctx context.Context, groups []string) (items []store
 	}
 	if err := s.sendAll(ctx, cmds); err != nil {
 		s.closeIdleConns(s.metadataKey(groups[0]), err)
-		return nil, storeError("get metadata", err)
+		return nil, storeError("get metadata", withCommandName(err, getMetadataLua))
 	}
 	for i, answer := range cmds {
 		fields, err := answer.StringSlice()

@@ -29,6 +29,11 @@ type Options struct {
 	// memory is full. Keys whose records were removed run again.
 	AllowEviction bool
 
+	// NoInfo is for servers and proxies that refuse the command INFO: the Store never
+	// sends it. Deduplication works as before, but Check cannot see whether the server
+	// evicts records; see "Servers without INFO" in the package comment.
+	NoInfo bool
+
 	// NoPipelining sends every call alone, with its caller's context. Set it if a
 	// hook of your client must see single commands, or values of the context. By
 	// default concurrent calls are sent together, which costs less. Renewals and

@@ -67,7 +67,7 @@ func (s *Store) readSlots(ctx context.Context, cluster clusterClient, left []*sl
 		}
 		for _, r := range left {
 			if _, retry := classify(r.err); !retry && errorCode(r.err) != "MOVED" {
-				return storeError("scan", r.err)
+				return storeError("scan", withCommandName(r.err, slotScript.source))
 			}
 		}
 		s.reloadSlots(ctx)

@@ -36,14 +36,18 @@ func (s *Store) scanServer(ctx context.Context, p *cursor, prefix string) ([]str
 }
 
 // scanStep sends INFO and SCAN in one pipeline, so that the run ID and the key names come from the same Redis
-// process. It retries temporary failures.
+// process. With Options.NoInfo the run ID is empty. It retries temporary failures.
 func (s *Store) scanStep(ctx context.Context, p *cursor, prefix string) (run string, names []string, next uint64,
 	err error) {
 	match := globEscaper.Replace(prefix) + "*}"
 	for try := 0; ; try++ {
 		info := redis.NewStringCmd(ctx, "info", "server")
 		scan := redis.NewScanCmd(ctx, nil, "scan", p.position, "match", match, "count", p.step)
-		err := s.send(ctx, s.client, noRetry{info}, noRetry{scan})
+		cmds := []redis.Cmder{noRetry{info}, noRetry{scan}}
+		if s.options.NoInfo {
+			cmds = cmds[1:]
+		}
+		err := s.send(ctx, s.client, cmds...)
 		if err == nil {
 			err = cmp.Or(scan.Err(), info.Err())
 		}

@@ -4,6 +4,10 @@ import (
 	"crypto/sha1"
 	"embed"
 	"encoding/hex"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
 )
 
 // script is a Lua script for one record. It begins with shared code that fails on a replica and parses the record.
@@ -49,6 +53,27 @@ func newScript(flags, prelude, compatPrelude, body string, numArgs, replyLen int
 func compile(source string, numArgs, replyLen int) *script {
 	sum := sha1.Sum([]byte(source))
 	return &script{source: source, sha: hex.EncodeToString(sum[:]), numArgs: numArgs, replyLen: replyLen}
+}
+
+var (
+	refusedCommand = regexp.MustCompile(`(?i)unknown (redis )?command called from|can't run this command`)
+	errorLine      = regexp.MustCompile(`@user_script:(\d+)`)
+	luaCommand     = regexp.MustCompile(`redis\.call\('(\w+)'`)
+)
+
+// withCommandName adds the name of the command to the error of a script that has called an unknown or forbidden
+// command. The server gives only the line number, so no line of a script may call two different commands.
+func withCommandName(err error, source string) error {
+	at := errorLine.FindStringSubmatch(err.Error())
+	if at == nil || !refusedCommand.MatchString(err.Error()) {
+		return err
+	}
+	number, _ := strconv.ParseInt(at[1], 10, 64) // A number that is too large finds no line.
+	command := luaCommand.FindStringSubmatch(elementOrZero(strings.Split(source, "\n"), number-1))
+	if command == nil {
+		return err
+	}
+	return fmt.Errorf("the server refuses the command %s in a script: %w", command[1], err)
 }
 
 //go:embed lua/*.lua

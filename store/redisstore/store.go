@@ -24,7 +24,7 @@ type Store struct {
 	settings clientSettings
 	compat   bool // records are shared with the Java original
 
-	noFlags  atomic.Bool  // the server has rejected script flags, so it is older than Redis 7.0
+	noFlags  atomic.Bool  // the server has rejected script flags, as Redis before 7.0 and Kvrocks do
 	fastPath atomic.Int32 // whether the server supports the fast path; see fastPathUnknown
 
 	hasSlotMap atomic.Bool // the cluster client has read the slot map at least once

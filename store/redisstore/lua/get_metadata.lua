@@ -1,7 +1,17 @@
 -- Reads the metadata of one group and changes nothing.
 -- KEYS   1 the group's hash
 -- Result {name, age, text, …} for each item that has not expired; age is in milliseconds
-local time, fields, answer = redis.call('TIME'), redis.call('HGETALL', KEYS[1]), {}
+
+-- A replica, whose data may be stale, refuses a PEXPIRE that keeps the expiry as it is. The SET of master.lua cannot
+-- be used here, because Kvrocks lets SET NX replace a hash.
+local ttl = redis.call('PTTL', KEYS[1])
+local refusal = ttl ~= -1 and redis.pcall('PEXPIRE', KEYS[1], math.max(ttl, 1))
+if type(refusal) == 'table' and string.find(refusal.err or '', 'READONLY', 1, true) then
+  return {err = "READONLY You can't write against a read only replica."}
+end
+
+local time = redis.call('TIME')
+local fields, answer = redis.call('HGETALL', KEYS[1]), {}
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 for i = 1, #fields, 2 do
   local saved, expires, text = string.match(fields[i + 1], '^(%d+)|(%d+)|(.*)$')

@@ -6,5 +6,7 @@
 local time, retention = redis.call('TIME'), tonumber(ARGV[3])
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 redis.call('HSET', KEYS[1], ARGV[1], now .. '|' .. (now + retention) .. '|' .. ARGV[2])
-if redis.call('PTTL', KEYS[1]) < retention then redis.call('PEXPIRE', KEYS[1], ARGV[3]) end
+if redis.call('PTTL', KEYS[1]) < retention then
+  redis.call('PEXPIRE', KEYS[1], ARGV[3])
+end
 return 1
