@@ -24,6 +24,22 @@ type cause struct {
 	why     string
 }
 
+// settingError is a server error together with its cause.
+type settingError struct {
+	cause
+	err error
+}
+
+func (e *settingError) Error() string { return fmt.Sprintf("%s: %s: %v", e.setting, e.why, e.err) }
+
+func (e *settingError) Unwrap() error { return e.err }
+
+// These explanations mean that the server is down or cannot be reached, so the setting may well be right.
+const (
+	noAnswer   = "no server answers there"
+	noSentinel = "no sentinel answers"
+)
+
 // redisCauses explain the errors of Redis. The first match is used.
 var redisCauses = slices.Concat([]cause{
 	{both(sentinelsUnreachable, hasText("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
@@ -32,6 +48,8 @@ var redisCauses = slices.Concat([]cause{
 		"store.redis.sentinel.master_name", "the sentinels do not know this master"},
 	{redisProblem("maxmemory-policy"),
 		"store.redis.allow_eviction", "the server may drop records when its memory is full"},
+	{redisProblem("INFO"), "store.redis.no_info", "set this to true for a server without INFO"},
+	{redisProblem("HELLO"), "store.redis.addrs", "this proxy cannot be used"},
 	{redisProblem("client"), "store.redis.cluster", "the server belongs to a cluster: set this to true"},
 	{hasText("cluster support disabled"), "store.redis.cluster", "the server belongs to no cluster: leave this out"},
 	{hasText("READONLY ", "MASTERDOWN "), "store.redis.addrs", "the server is a replica"},
@@ -40,12 +58,13 @@ var redisCauses = slices.Concat([]cause{
 		"store.redis.password", "the server refused the user or the password"},
 	{hasText("NOPERM ", "ERR ACL failure", "The user executing the script"),
 		"store.redis.username", "the user lacks a right; the comment of package redisstore has the list"},
+	{hasText("unknown command", "command called from"), "store.redis.addrs", "the server lacks a command"},
 	{hasText("DB index is out of range", "SELECT is not allowed"), "store.redis.db", "the server has no such database"},
 }, tlsCauses("store.redis.tls."), []cause{
-	{either(is(io.EOF), is(syscall.ECONNRESET)), "store.redis.tls.enabled", "the server hung up; it may expect TLS"},
-	{sentinelsUnreachable, "store.redis.addrs", "no sentinel answers"},
+	{hungUp, "store.redis.tls.enabled", "the server hung up: it expects TLS, or is a proxy whose Redis is down"},
+	{sentinelsUnreachable, "store.redis.addrs", noSentinel},
 	{hasText("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
-	{either(is(context.DeadlineExceeded), as[net.Error]), "store.redis.addrs", "no server answers there"},
+	{either(is(context.DeadlineExceeded), as[net.Error]), "store.redis.addrs", noAnswer},
 })
 
 // tlsCauses explain TLS errors. path is the TLS section with a final dot, such as "store.redis.tls.".
@@ -59,11 +78,12 @@ func tlsCauses(path string) []cause {
 	}
 }
 
-// silentHandshake explains a timeout when TLS is on. A Redis server without TLS reads the handshake as the start of
-// a long command and never answers.
-var silentHandshake = []cause{{
-	is(context.DeadlineExceeded), "store.redis.tls.enabled", "no answer in time; the server may not speak TLS here",
-}}
+// failedHandshake explains a timeout or a closed connection when TLS is on. A Redis server without TLS reads the
+// handshake as the start of a long command and never answers.
+var failedHandshake = []cause{
+	{is(context.DeadlineExceeded), "store.redis.tls.enabled", "no answer: the server is down, or does not speak TLS"},
+	{hungUp, "store.redis.tls.enabled", "the server hung up: it does not speak TLS, or is a proxy whose Redis is down"},
+}
 
 // rocketCauses explain the errors of RocketMQ. The first match is used.
 var rocketCauses = []cause{
@@ -87,7 +107,7 @@ func explained(err error, causes []cause) error {
 		}
 		if c := causes[i]; mysqlProblem("table ")(e) || !slices.Contains(seen, c.setting) {
 			seen = append(seen, c.setting)
-			errs = append(errs, fmt.Errorf("%s: %s: %w", c.setting, c.why, e))
+			errs = append(errs, &settingError{c, e})
 		}
 	}
 	return errors.Join(errs...)
@@ -147,5 +167,7 @@ func netOperation(name string) func(error) bool {
 		return errors.As(err, &e) && e.Op == name
 	}
 }
+
+var hungUp = either(is(io.EOF), is(syscall.ECONNRESET))
 
 var sentinelsUnreachable = hasText("all sentinels specified in configuration are unreachable")

@@ -1,7 +1,6 @@
 package open
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -22,53 +21,45 @@ import (
 // persistence and replicas of its servers. It creates no table. It writes test records, so it needs the
 // rights of a consumer.
 func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
-	ctx, cancel := withStartTimeout(ctx)
-	defer cancel()
-	if c.Uses("mysql") {
-		all = append(all, examineMySQL(ctx, c.MySQL)...)
+	examine := func(kind string, check func(context.Context) []admin.Finding) {
+		if !c.Uses(kind) {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, startTimeout) // a silent server must leave time for the next one
+		defer cancel()
+		all = append(all, check(ctx)...)
 	}
-	if c.Uses("sqlite") {
-		all = append(all, examineSQLite(ctx, c.SQLite)...)
-	}
-	if c.Uses("redis") {
-		all = append(all, examineRedis(ctx, c.Redis, c.Type == "layered")...)
-	}
-	return all
-}
-
-// startFindings turns the error of a store's start-up checks into lines for dedupctl doctor: one problem for each
-// joined error, or one "ok" if there is no error.
-func startFindings(server string, err error) (all []admin.Finding) {
-	if err == nil {
-		return []admin.Finding{diag.Found(server, "passes the checks that a consumer makes at its start")}
-	}
-	for _, err := range splitErrors(err) {
-		what, fix, _ := strings.Cut(err.Error(), "; ")
-		all = append(all, diag.Found(server, "%s", what).
-			If(true, diag.Problem, "consumers cannot use this store", cmp.Or(fix, "correct that setting")))
-	}
+	examine("mysql", func(ctx context.Context) []admin.Finding { return examineMySQL(ctx, c.MySQL) })
+	examine("sqlite", func(ctx context.Context) []admin.Finding { return examineSQLite(ctx, c.SQLite) })
+	examine("redis", func(ctx context.Context) []admin.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
 	return all
 }
 
 // examineRedis checks a Redis store. If Redis is only the cache of a layered store, it skips the checks of eviction,
 // persistence and replicas.
 func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Finding {
-	c.AllowEviction = c.AllowEviction || isCache
+	server := storeServer{"redis", "Redis", storeUnusable}
+	if c.Cluster {
+		server.name = "a node of the Redis cluster"
+	}
+	if isCache {
+		c.AllowEviction, server.why = true, "consumers work without the cache, so all duplicates go to the database"
+	}
 	client, s, err := newRedis(c, store.MaxDuration)
 	if err != nil {
-		return startFindings("redis", err)
+		return server.findings(err)
 	}
 	defer client.Close()
-	if err = client.Ping(ctx).Err(); err != nil {
-		return startFindings("redis", explained(err, redisCausesOf(c.TLS.Enabled)))
+	if err = pingRedis(ctx, client, s, c.TLS.Enabled); err != nil {
+		return server.findings(err)
 	}
-	all := startFindings("redis", explained(s.Check(ctx), redisCausesOf(c.TLS.Enabled)))
+	all := server.findings(explained(s.Check(ctx), redisCausesOf(c.TLS.Enabled)))
 	if isCache {
 		return all
 	}
 	var mu sync.Mutex // guards all
 	look := func(ctx context.Context, master *redis.Client) error {
-		found, err := examineMaster(ctx, master)
+		found, err := examineMaster(ctx, master, c.NoInfo)
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, found...)
@@ -86,37 +77,52 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Fin
 	return all
 }
 
-func examineMaster(ctx context.Context, master *redis.Client) ([]admin.Finding, error) {
-	info, err := master.InfoMap(ctx).Result()
+func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]admin.Finding, error) {
+	at, again := master.Options().Addr, ", and their keys run again"
+	clock := func() admin.Finding {
+		return checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() })
+	}
+	if noInfo {
+		return []admin.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
+			If(true, diag.Warning, "a full memory or a crash can lose records unnoticed"+again,
+				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica")}, nil
+	}
+	text, err := master.Info(ctx).Result()
 	if err != nil {
 		return nil, err
 	}
-	at, again := master.Options().Addr, ", and their keys run again"
-	policy, evicted := info["Memory"]["maxmemory_policy"], info["Stats"]["evicted_keys"]
-	logs, replicas := info["Persistence"]["aof_enabled"], info["Replication"]["connected_slaves"]
-	return []admin.Finding{
-		checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() }),
-		diag.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, evicted).
-			If(policy != "noeviction", diag.Warning, "a full memory loses records"+again,
-				"redis-cli CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE"),
-		diag.Found("persistence", "%s has aof_enabled %s", at, logs).
-			If(logs != "1", diag.Warning, "a crash loses records"+again,
-				"redis-cli CONFIG SET appendonly yes, then CONFIG REWRITE"),
-		diag.Found("replicas", "%s has %s", at, replicas).
-			If(replicas == "0", diag.Warning, "while this server is down, all messages wait",
-				"on a second server: redis-cli REPLICAOF HOST PORT"),
-	}, nil
+	field := func(name string) string {
+		_, rest, _ := strings.Cut(text, "\n"+name+":")
+		value, _, _ := strings.Cut(rest, "\n")
+		return strings.TrimSpace(value)
+	}
+	all := []admin.Finding{clock()}
+	if field("kvrocks_version") == "" { // Kvrocks keeps all keys on disk
+		policy, logs := field("maxmemory_policy"), field("aof_enabled")
+		all = append(all,
+			diag.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, field("evicted_keys")).
+				If(policy != "noeviction", diag.Warning, "a full memory loses records"+again,
+					"redis-cli CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE"),
+			diag.Found("persistence", "%s has aof_enabled %s", at, logs).
+				If(logs != "1", diag.Warning, "a crash loses records"+again,
+					"redis-cli CONFIG SET appendonly yes, then CONFIG REWRITE"))
+	}
+	replicas := field("connected_slaves")
+	return append(all, diag.Found("replicas", "%s has %s", at, replicas).
+		If(replicas == "0", diag.Warning, "while this server is down, all messages wait",
+			"on a second server: redis-cli REPLICAOF HOST PORT")), nil
 }
 
 func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
 	var address string // from the DSN, if there is one
+	server := storeServer{"mysql", "MySQL", storeUnusable}
 	db, s, err := newMySQL(c, func(o *mysql.Config) { address = o.Addr })
 	if err != nil {
-		return startFindings("mysql", err)
+		return server.findings(err)
 	}
 	defer db.Close()
 	c.Migrate = false
-	all := startFindings("mysql", startMySQL(ctx, db, s, c))
+	all := server.findings(startMySQL(ctx, db, s, c))
 	if db.PingContext(ctx) != nil {
 		return all
 	}
@@ -157,7 +163,7 @@ func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
 	if err == nil {
 		err = errors.Join(explained(s.(interface{ Check(context.Context) error }).Check(ctx), sqliteCauses), closeStore())
 	}
-	return startFindings("sqlite", err)
+	return storeServer{"sqlite", "SQLite", storeUnusable}.findings(err)
 }
 
 // checkClock compares a server's clock with ours. A difference is only a warning, because no decision about a

@@ -174,7 +174,7 @@ func mysqlCauses(c config.MySQL) []cause {
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
 		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), as[net.Error]),
-			address, "no server answers there"},
+			address, noAnswer},
 	)...)
 }
 

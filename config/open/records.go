@@ -39,8 +39,8 @@ func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() erro
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := client.Ping(ctx).Err(); err != nil {
-		return nil, nil, errors.Join(explained(err, redisCausesOf(c.TLS.Enabled)), client.Close())
+	if err := pingRedis(ctx, client, s, c.TLS.Enabled); err != nil {
+		return nil, nil, errors.Join(err, client.Close())
 	}
 	return s, client.Close, nil
 }

@@ -120,6 +120,7 @@ func newRedis(c config.Redis, minLease time.Duration) (redis.UniversalClient, *r
 		Prefix:        c.Prefix,
 		MinLease:      minLease,
 		AllowEviction: c.AllowEviction,
+		NoInfo:        c.NoInfo,
 		NoPipelining:  c.NoPipelining,
 	})
 	if err != nil {
@@ -178,9 +179,21 @@ func checkRedis(ctx context.Context, s *redisstore.Store, encrypted bool) error 
 	return explained(errors.Join(errs...), redisCausesOf(encrypted))
 }
 
+// pingRedis returns an error if Redis cannot be reached, or refuses the account.
+func pingRedis(ctx context.Context, client redis.UniversalClient, s *redisstore.Store, encrypted bool) error {
+	err := client.Ping(ctx).Err()
+	switch {
+	case err == nil, both(hasText("NOPERM "), hasText("'ping'"))(err): // consumers need no right to PING
+		return nil
+	case hungUp(err):
+		err = s.Check(ctx) // it recognizes a proxy that go-redis cannot use
+	}
+	return explained(err, redisCausesOf(encrypted))
+}
+
 func redisCausesOf(encrypted bool) []cause {
 	if encrypted {
-		return slices.Concat(silentHandshake, redisCauses)
+		return slices.Concat(failedHandshake, redisCauses)
 	}
 	return redisCauses
 }

@@ -51,8 +51,12 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 
 // requestFailed turns the error of a Kafka request into a problem report for dedupctl doctor and the log.
 func requestFailed(check string, err error) admin.Finding {
-	return diag.Found(check, "Kafka refuses or does not answer: %v", err).
-		If(true, diag.Problem, noRecords, checkAccess)
+	what, fix := diag.Unreachable("Kafka", err)
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		what, fix = "Kafka refused the user or the password", "check the SASL mechanism, the user and the password"
+	}
+	return diag.Found(check, "%s: %v", cmp.Or(what, "Kafka refuses or hangs up"), err).
+		If(true, diag.Problem, noRecords, cmp.Or(fix, checkAccess))
 }
 
 // examineSources checks that the topics exist and that the user may read them.

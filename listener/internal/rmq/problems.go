@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -53,8 +54,11 @@ func routeProblem(topic string, err error) *Problem {
 	case IsRefused(err):
 		return newProblem(err, "topic", noMessages, fixAccount, "the route of %s is refused: %v", topic, err)
 	}
-	return newProblem(err, "topic", "consumers cannot find their brokers", "check the addresses of the name servers",
-		"no route for %s: %v", topic, err)
+	const why = "consumers cannot find their brokers"
+	if what, fix := diag.Unreachable("the name server", err); what != "" {
+		return newProblem(err, "topic", why, fix, "%s: %v", what, err)
+	}
+	return newProblem(err, "topic", why, "check the addresses of the name servers", "no route for %s: %v", topic, err)
 }
 
 // BrokerProblem turns the error of a request to a broker into a problem with advice for operators.
