@@ -43,8 +43,8 @@ import (
 
 // They are compiled and never run.
 var _ = []any{
-	topics, wrap, configured, keys, tags, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onCluster,
-	onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker,
+	topics, wrap, configured, keys, tags, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
+	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker,
 }
 
 func check(err error) {
@@ -215,13 +215,11 @@ func verify(ctx context.Context, records *redisstore.Store, charged func(ctx con
 	check(r.Run(ctx))
 }
 
-func onCluster() (*redisstore.Store, error) {
-	client := redis.NewClusterClient(&redis.ClusterOptions{
-		Addrs:                 []string{"10.0.0.1:6379", "10.0.0.2:6379"},
-		ContextTimeoutEnabled: true,
-		ReadTimeout:           time.Second,
-	})
-	return redisstore.New(client, redisstore.Options{})
+func onRedis() store.Store {
+	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"})
+	records, err := redisstore.New(client, redisstore.Options{})
+	check(err)
+	return records
 }
 
 func onMySQL(ctx context.Context) {
