@@ -69,7 +69,7 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		return run(ctx, s, args)
 	}, "config")
 	c.GroupID, c.PreRunE = "operate", refuseEmpty
-	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; its store is enough, except to list or replay messages")
+	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only messages need more than its store")
 	c.Flags().StringVar(&s.application, "application", "",
 		"first part of the keys, or '*' for all (default: that of the configuration)")
 	c.Flags().StringVarP(&s.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
