@@ -141,17 +141,22 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 }
 
 // silentBroker finds one message, and then does not answer.
-type silentBroker struct{ admin.Broker }
+type silentBroker struct {
+	admin.Broker
+	looked chan struct{} // closed when the test has read the first part of the page
+}
 
-func (silentBroker) Search(ctx context.Context, _ admin.Search, found func(admin.Message) bool) error {
+func (b silentBroker) Search(ctx context.Context, _ admin.Search, found func(admin.Message) bool) error {
 	found(admin.Message{Key: dead, Number: 7, ID: hostile, Body: []byte(hostile)})
+	<-b.looked
 	<-ctx.Done()
 	return ctx.Err()
 }
 
 func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: silentBroker{}})
+		looked := make(chan struct{})
+		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: silentBroker{looked: looked}})
 		page, w := console.New(a, console.Options{ShowBodies: true}), httptest.NewRecorder()
 		done := make(chan struct{})
 		go func() {
@@ -162,6 +167,7 @@ func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 		if got := w.Body.String(); !w.Flushed || !strings.Contains(got, "is a dead letter") {
 			t.Errorf("got\n%s\nwant the record while the search runs", got)
 		}
+		close(looked)
 		time.Sleep(time.Minute)
 		<-done
 		if got := w.Body.String(); !strings.Contains(got, "is incomplete") || strings.Contains(got, "<evil") ||

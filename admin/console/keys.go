@@ -63,7 +63,7 @@ type change struct {
 	Failed      []admin.Result // at most maxShown
 }
 
-// choose returns the entries that a change form selects: the keys that it names, or all dead keys with one class of error.
+// choose returns the entries that a change form selects: the named keys, or all dead keys with one class of error.
 func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
 	if v.Who == "" {
 		return nil, errReadOnly
