@@ -3,6 +3,7 @@ package open
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -120,7 +122,11 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 		}
 	}
 	if encryption != nil {
-		o.TLS = encryption
+		o.TLSConfig = rand.Text() // Old versions of the driver take TLS settings only by a registered name.
+		if err := mysql.RegisterTLSConfig(o.TLSConfig, encryption); err != nil {
+			return nil, fmt.Errorf("store.mysql.tls: %w", err)
+		}
+		backport.SetField(o, "TLS", encryption) // New versions prefer this field, which the DSN may have set.
 	}
 	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
