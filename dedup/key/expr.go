@@ -82,13 +82,14 @@ func parsePiece(piece string) (Func, error) {
 // A message that lacks a piece has no key. At least one piece must differ between
 // messages. Put an ASCII punctuation character other than '%', or a blank, between two
 // pieces. Different values never give the same key: in every piece but the last, '%' and
-// the first character of the text behind it are written as %XX.
-func Template(template string) (Func, error) {
+// the first character of the text behind it are written as %XX. The listener refuses a
+// template that breaks these rules.
+func Template(template string) Func {
 	key, err := parseTemplate(template)
 	if err != nil {
-		return nil, fmt.Errorf("key %q: %w", template, err)
+		return invalid(fmt.Sprintf("key.Template %q: %v", template, err))
 	}
-	return key, nil
+	return key
 }
 
 // compiled is a parsed key template. A key alternates literal texts and values taken from the message: texts[0],

@@ -125,13 +125,12 @@ func FuzzTemplate(f *testing.F) {
 }
 
 func ExampleTemplate() {
-	number, err := key.Template("{topic}:{json:order.no}")
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
+	number := key.Template("{topic}:{json:order.no}")
 	fmt.Println(number(&key.Message{Topic: "orders", Body: []byte(`{"order":{"no":"A:1"}}`)}))
-	// Output: orders:A:1 <nil>
+	fmt.Println(key.Template("{topic}{keys}").Expression())
+	// Output:
+	// orders:A:1 <nil>
+	//  key.Template "{topic}{keys}": two pieces need a separator before {keys}, such as a colon
 }
 
 func ExampleParse() {

@@ -82,10 +82,12 @@ func validJSON(body []byte) bool {
 	return json.Valid(body) // encoding/json is slower, but limits the nesting depth
 }
 
-// MessageID takes the message id of the client. Use it only to share records with the Java
-// library, whose default it is. It loses messages if a Java producer sends batches: up to
-// broker 5.3.3 all messages of a batch have the same id, so one runs and the others are
-// skipped. A message without UNIQ_KEY gets a new id with every retry.
+// MessageID takes the ID of the message. With package anylistener that is its Message.ID: use it for messages that
+// have no business key, so that only redeliveries are skipped.
+//
+// With package listener, use it only to share records with the Java library, whose default it is. There it loses
+// messages if a Java producer sends batches: up to broker 5.3.3 all messages of a batch have the same id, so one
+// runs and the others are skipped. A message without UNIQ_KEY gets a new id with every retry.
 func MessageID() Func {
 	return builtin{"message_id", func(m *Message) (string, error) { return m.ID, nil }}.extract
 }
@@ -110,7 +112,7 @@ func (b builtin) extract(m *Message) (string, error) {
 func invalid(reason string) Func { return builtin{expression: reason}.extract }
 
 // Expression returns the key expression from which [Parse] builds f, or "" for a function of your
-// own, which is not called. It fails if f was made with an empty name or path.
+// own, which is not called. It fails if f was made with an empty name or path, or a bad template.
 func (f Func) Expression() (string, error) {
 	// All built-in functions are method values of builtin.extract, so they have the same code pointer.
 	if f == nil || reflect.ValueOf(f).Pointer() != reflect.ValueOf(builtin{}.extract).Pointer() {

@@ -202,8 +202,7 @@ func changedKey(f *Fixture) {
 	if err == nil || !hasAll(err.Error(), []string{"property:customer", "same_key_as", "v2:{property:" + IDHeader + "}"}) {
 		f.Fatalf("got %v, want a refusal with both choices", err)
 	}
-	f.Options.Key, err = key.Template("v2:{property:" + IDHeader + "}")
-	f.Must(err)
+	f.Options.Key = key.Template("v2:{property:" + IDHeader + "}")
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("new", 2)...)
 }

@@ -84,8 +84,8 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 func (o Options) validate(shared consumer.Options, s store.Store) error {
 	errs := []error{shared.Validate(name, s), shared.ValidateRetries(name, o.Retries)}
 	if topic := shared.TopicWithoutKey(); topic != "" {
-		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no")`,
-			name, topic))
+		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no"), `+
+			"or to key.MessageID() to skip only redeliveries", name, topic))
 	}
 	if o.DeadLetter == nil {
 		errs = append(errs, errors.New(name+": Options.DeadLetter is nil: set a function that saves the messages "+
