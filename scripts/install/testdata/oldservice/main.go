@@ -19,6 +19,7 @@ import (
 	_ "github.com/spf13/viper"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -55,7 +56,8 @@ func main() {
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: *address}), redisstore.Options{})
 	check(err)
 	l, err := listener.NewDedupConcurrentListener(*name, records, listener.Options{
-		Policy: dedup.Policy{Lease: 5 * time.Second}, Observer: dedup.ObserverFunc(observe),
+		Key: key.Keys(), Policy: dedup.Policy{Lease: 5 * time.Second},
+		Guard: dedup.Options{Observer: dedup.ObserverFunc(observe)},
 	})
 	check(err)
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers)...)
