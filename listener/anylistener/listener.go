@@ -1,6 +1,7 @@
 package anylistener
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -72,12 +73,13 @@ func (l *Listener) Run(ctx context.Context, consume func(context.Context) error)
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New(name + ": run was called before")
 	}
-	defer l.stopCalls(nil) // If the check fails, the calls of Handle that wait for it must end.
 	var topics []string
 	for _, t := range l.options.Topics {
 		topics = append(topics, t.Name)
 	}
-	return l.consumer.Run(ctx, topics, func() error { return l.consume(ctx, consume) })
+	err := l.consumer.Run(ctx, topics, func() error { return l.consume(ctx, consume) })
+	l.stopCalls(err) // If the check has failed, the calls of Handle that wait for it must end.
+	return err
 }
 
 // consume runs the user's loop until it returns or ctx ends, and drains.
@@ -134,8 +136,8 @@ func (l *Listener) leave() {
 	}
 }
 
-// stopCalls refuses further calls of Handle and ends those that are waiting. Run returns the failure that is given
-// to the first call.
+// stopCalls refuses further calls of Handle and ends those that are waiting. They and Run return the failure that
+// is given first.
 func (l *Listener) stopCalls(failure error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +145,7 @@ func (l *Listener) stopCalls(failure error) {
 		return
 	}
 	l.failure = failure
-	l.stop(dedup.ErrDraining)
+	l.stop(cmp.Or(failure, dedup.ErrDraining))
 	if l.calls == 0 {
 		close(l.idle)
 	}

@@ -328,7 +328,7 @@ func TestHandle(t *testing.T) {
 			handled := f.handle(f.Context(), order("A"), returns(nil))
 			synctest.Wait()
 			f.want(f.Listener.Run(f.Context(), nil), errTry)
-			f.want(<-handled, dedup.ErrDraining)
+			f.want(<-handled, errTry)
 			f.wantCounts(0, 0)
 		},
 		"Run returns the error of the loop, and runs only once": func(f *fixture) {

@@ -48,7 +48,7 @@ type Options struct {
 	// the same Application and store skip each other's messages.
 	Application string
 
-	Topics     []Topic      // topics that need settings of their own
+	Topics     []Topic      // Run checks their key settings at its start; other topics work, too
 	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault, which takes Message.ID
 	Policy     dedup.Policy // for all other topics; its BusyWait is 1 s if it is 0
 

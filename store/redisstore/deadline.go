@@ -117,11 +117,7 @@ func (s *Store) sendByMaster(ctx context.Context, cluster clusterClient, calls [
 	}
 	var wg backport.WaitGroup
 	for _, part := range byMaster {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			s.sendPipeline(ctx, part, verb)
-		}()
+		wg.Go(func() { s.sendPipeline(ctx, part, verb) })
 	}
 	wg.Wait()
 }

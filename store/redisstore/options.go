@@ -129,7 +129,7 @@ func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 	l.timeout, l.background = l.read, !l.contextTimeout
 	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {
 		if clientRepeats() && !l.background {
-			l.retries = 0 // The client makes these tries by itself.
+			l.retries = 0 // The client retries by itself, and further tries would not fit into the lease.
 		}
 		return l
 	}

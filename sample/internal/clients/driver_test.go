@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// recipe consumes the orders of a driver with one client, until ctx ends.
+// recipe runs a listener on the orders of a driver with one client, until ctx ends.
 type recipe func(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error
 
 var recipes = map[string]recipe{"Sarama": withSarama, "kafka-go": withKafkaGo, "kq": withKQ}
@@ -54,10 +54,12 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		}
 		return h(ctx, m)
 	}}
-	for err == nil && ctx.Err() == nil {
-		err = group.Consume(ctx, []string{d.Name(brokertest.Orders)}, handler)
-	}
-	return err
+	return l.Run(ctx, func(ctx context.Context) (err error) {
+		for err == nil && ctx.Err() == nil {
+			err = group.Consume(ctx, []string{d.Name(brokertest.Orders)}, handler)
+		}
+		return err
+	})
 }
 
 func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
@@ -66,13 +68,14 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 		MaxWait: time.Second, MaxBytes: 10 << 20, HeartbeatInterval: 500 * time.Millisecond,
 	})
 	defer reader.Close()
-	return clients.ConsumeKafkaGo(ctx, reader, l, func(ctx context.Context, r kafka.Message) error {
+	charge := func(ctx context.Context, r kafka.Message) error {
 		m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
 		for _, header := range r.Headers {
 			m.Headers[header.Key] = string(header.Value)
 		}
 		return h(ctx, m)
-	})
+	}
+	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, reader, l, charge) })
 }
 
 func withKQ(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
@@ -80,7 +83,7 @@ func withKQ(ctx context.Context, d *driver, l *anylistener.Listener, h brokertes
 		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), Group: d.group, Offset: "first",
 		MinBytes: 1, MaxBytes: 10 << 20, Consumers: 8, Processors: 8, ForceCommit: true, // kq's defaults
 	}
-	return clients.ConsumeKQ(ctx, c, l, kq.WithHandle(func(ctx context.Context, key, value string) error {
+	return clients.RunKQ(ctx, c, l, kq.WithHandle(func(ctx context.Context, key, value string) error {
 		return h(ctx, brokertest.Message{Body: []byte(value), Headers: map[string]string{brokertest.IDHeader: key}})
 	}))
 }
@@ -192,9 +195,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() {
-		ended <- l.Run(ctx, func(ctx context.Context) error { return recipes[d.client](ctx, d, l, h) })
-	}()
+	go func() { ended <- recipes[d.client](ctx, d, l, h) }()
 	select {
 	case <-l.Ready():
 		return consumer{l, func() error { cancel(); return <-ended }}, nil

@@ -30,15 +30,24 @@ func ExampleConsumeKafkaGo() {
 		return clients.ConsumeKafkaGo(ctx, reader, l, charge)
 	}
 
-	dead := &kafka.Writer{Addr: kafka.TCP(brokers...), Topic: "billing-dead", RequiredAcks: kafka.RequireAll}
+	dead := &kafka.Writer{
+		Addr: kafka.TCP(brokers...), Topic: "billing-dead", RequiredAcks: kafka.RequireAll,
+		BatchSize: 1, BatchBytes: 100 << 20, Compression: kafka.Zstd,
+	}
 	saveDeadLetter := func(ctx context.Context, m anylistener.Message, cause error) error {
-		return dead.WriteMessages(ctx, kafka.Message{Key: []byte(m.Key), Value: m.Body})
+		r := kafka.Message{Key: []byte(m.Key), Value: m.Body}
+		for name, value := range m.Headers {
+			r.Headers = append(r.Headers, kafka.Header{Key: name, Value: []byte(value)})
+		}
+		return dead.WriteMessages(ctx, r)
 	}
 
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
 	check(err)
 	l, err := anylistener.New("billing", records, anylistener.Options{
-		Key: key.JSON("order.no"), DeadLetter: saveDeadLetter,
+		Topics:     []anylistener.Topic{{Name: "orders", Key: key.JSON("order.no")}},
+		MissingKey: key.MissingDeadLetter,
+		DeadLetter: saveDeadLetter,
 	})
 	check(err)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)

@@ -3,6 +3,7 @@ package clients
 import (
 	"context"
 	"fmt"
+	"log"
 
 	"github.com/segmentio/kafka-go"
 
@@ -24,7 +25,9 @@ func ConsumeKafkaGo(ctx context.Context, reader *kafka.Reader, l *anylistener.Li
 		if err := l.Handle(ctx, m, func(ctx context.Context) error { return charge(ctx, r) }); err != nil {
 			return err
 		}
-		_ = reader.CommitMessages(ctx, r) // It fails during a rebalance. The record then comes again and is skipped.
+		if err := reader.CommitMessages(ctx, r); err != nil {
+			log.Print("commit: ", err) // It fails during a rebalance. The record then comes again and is skipped.
+		}
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 )
 
-// ConsumeKQ charges each order once, until ctx ends. The process must end afterwards.
-func ConsumeKQ(ctx context.Context, c kq.KqConf, l *anylistener.Listener, charge kq.ConsumeHandler) error {
+// RunKQ runs the listener and charges each order once, until ctx ends. The process must end afterwards.
+func RunKQ(ctx context.Context, c kq.KqConf, l *anylistener.Listener, charge kq.ConsumeHandler) error {
 	c.Consumers, c.Processors = 1, 1 // With more, kq commits past unfinished records. Raise Conns instead.
 	queue := kq.MustNewQueue(c, kq.WithHandle(func(ctx context.Context, key, value string) error {
 		m := anylistener.Message{Topic: c.Topic, Key: key, Body: []byte(value)}
@@ -19,7 +19,6 @@ func ConsumeKQ(ctx context.Context, c kq.KqConf, l *anylistener.Listener, charge
 		return nil
 	}))
 	go queue.Start()
-	<-ctx.Done()
-	queue.Stop()
-	return nil
+	defer queue.Stop()
+	return l.Run(ctx, nil)
 }
