@@ -2,8 +2,8 @@
 # Installs and starts the real servers and runs every test against them. A missing server is a failure.
 # It prints the time of each phase, and leaves the output of "go test -json" in bin/test-results.
 #
-#   scripts/test.sh                     all tests; needs Debian or Ubuntu with Go
-#   scripts/test.sh install             only install gcc, spin and certificates; every run begins with this
+#   scripts/test.sh                     all tests; needs Debian with Go, or Ubuntu with Go and chromedriver
+#   scripts/test.sh install             only install gcc, git, spin and certificates; every run begins with this
 #   scripts/test.sh -run TestResend     arguments go to "go test"
 #   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulation than 50,000
 #   DEDUP_TEST_NEWEST_REDIS=1 scripts/test.sh   redisstore on the newest Redis and Valkey, too; writes docs/versions.md
@@ -36,12 +36,13 @@ cpu_bound='/(internal/protocol|scripts)(/|$)'
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 
-# The race detector and the model of a record need a C compiler, the model needs spin, and the go command
-# needs certificates. services.sh installs what the servers need.
+# The race detector and the model of a record need a C compiler, the model needs spin, the test of the release
+# script needs git, and the go command needs certificates. services.sh installs what the servers need.
 install_tools() {
   local missing=()
   command -v gcc >/dev/null || missing+=(gcc)
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
+  command -v git >/dev/null || missing+=(git)
   command -v spin >/dev/null || missing+=(spin)
   [ -e /etc/ssl/certs/ca-certificates.crt ] || missing+=(ca-certificates)
   [ ${#missing[@]} -gt 0 ] || return 0
