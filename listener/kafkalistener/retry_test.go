@@ -32,6 +32,20 @@ func TestARetryIsDueInSpiteOfRestarts(t *testing.T) {
 	})
 }
 
+// A handler that uses a Guard for another key can return ErrBusy. That must not retry the record for ever.
+func TestAHandlersOwnBusyErrorUsesARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Second}}
+		r.start(o, func(context.Context, *kgo.Record) error { ran.add("a"); return dedup.ErrBusy })
+		r.send("a")
+		r.eventually("it is a dead letter", func() bool { return len(ran.all()) >= 2 && r.end(r.group+"-dead") == 1 })
+		if got := len(ran.all()); got != 2 {
+			t.Errorf("got %d runs, want 2", got)
+		}
+	})
+}
+
 // transacting is a store with transactions that protect nothing. While it is down, it cannot read notes.
 type transacting struct {
 	store.Store
