@@ -8,28 +8,32 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Options tune an [Admin]. The zero value works.
 type Options struct {
 	Application string       // only keys and counts of this application; "" for all
-	Topics      []string     // optional: where Find looks for a key that only a cache has, besides the reported topics
 	Broker      Broker       // needed for Messages and Replay only
 	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
 
+	// Topics are the topics of the consumer. If they are set, Messages and Replay read no others from the broker.
+	// Find looks in them for a key that only a cache has, besides the reported topics.
+	Topics []string
+
 	// Retentions has the consumers' Policy.Retention by topic. It is optional, and only shown: it tells a person who
-	// finds no record after how long one expires.
+	// finds no record after how long one expires. The entry "" is for all other topics.
 	Retentions map[string]time.Duration
 }
 
@@ -61,10 +65,18 @@ func New(s store.Store, o Options) (*Admin, error) {
 // Application returns Options.Application.
 func (a *Admin) Application() string { return a.options.Application }
 
-// Retentions returns the entry of Options.Retentions for a topic, or all entries if topic is "".
+// Retentions returns the entry of Options.Retentions for a topic, or those of all topics if topic is "". If there is
+// none, it returns the default retention under the name "".
 func (a *Admin) Retentions(topic string) map[string]time.Duration {
-	known := maps.Clone(a.options.Retentions)
-	maps.DeleteFunc(known, func(name string, _ time.Duration) bool { return topic != "" && name != topic })
+	known := map[string]time.Duration{}
+	for name, retention := range a.options.Retentions {
+		if name != "" && (topic == "" || name == topic) {
+			known[name] = retention
+		}
+	}
+	if len(known) == 0 {
+		known[""] = cmp.Or(a.options.Retentions[""], settings.Retention)
+	}
 	return known
 }
 

@@ -72,7 +72,8 @@ func inShop(t *testing.T, test func(*shop)) {
 
 func (s *shop) use(records store.Store) {
 	s.Admin, _ = admin.New(records, admin.Options{
-		Application: "billing", Broker: s, Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
+		Application: "billing", Topics: []string{"orders"}, Broker: s,
+		Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
 	})
 }
 
@@ -149,6 +150,28 @@ func TestMessagesAreMergedAndBounded(t *testing.T) {
 		}
 		if got, err := s.Messages(s.Context(), key("B"), 0); len(got) != 100 || err == nil {
 			t.Errorf("got %d messages and %v, want 100 and that there are more", len(got), err)
+		}
+	})
+}
+
+func TestTheMessagesOfOtherConsumersAreNotSearched(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		foreign := store.Key{Application: "billing", Topic: "salaries", ID: "1"}
+		s.messages = append(s.messages, admin.Message{Key: foreign, Send: s.messages[0].Send})
+		for _, o := range []admin.Options{{Broker: s}, {Broker: s, Topics: []string{"orders"}}} {
+			a, _ := admin.New(s.records, o)
+			for _, k := range []store.Key{foreign, {Application: "shipping", Topic: "orders", ID: "1"}} {
+				if got, err := a.Messages(s.Context(), k, 0); len(got) > 0 || err == nil {
+					s.Errorf("%v with topics %v: got %d messages and %v, want a refusal", k, o.Topics, len(got), err)
+				}
+			}
+			if got, err := a.Messages(s.Context(), store.Key{ID: "1"}, 0); len(got) != 1 || err != nil {
+				s.Errorf("topics %v: got %d messages and %v, want only that of orders", o.Topics, len(got), err)
+			}
+		}
+		if err := s.apply(replay, []admin.Entry{{Key: foreign, Status: admin.Absent}}); err == nil || len(s.sent) > 0 {
+			s.Errorf("got %v and %v, want no replay from another topic", err, s.sent)
 		}
 	})
 }

@@ -50,7 +50,8 @@ type Search struct {
 	Depth     int    // how many of the latest messages to read in each queue or partition
 
 	// All asks for retries and dead letters as well as their originals. The search then reads the group's retry topic
-	// too, and reports with ErrIncomplete whatever it leaves out, such as the messages beyond Depth.
+	// too, and reports with ErrIncomplete whatever it leaves out, such as the messages beyond Depth. A message
+	// whose key cannot be computed is passed on too, with an empty Key.ID.
 	All bool
 }
 
@@ -97,7 +98,11 @@ func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange)
 	search := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
 	for i := range changes {
-		if s := &changes[i]; s.Err == nil {
+		s := &changes[i]
+		if s.Err == nil && len(a.options.Topics) > 0 && !slices.Contains(a.options.Topics, s.Entry.Key.Topic) {
+			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
+		}
+		if s.Err == nil {
 			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s
 		}
 	}

@@ -54,7 +54,7 @@ type Entry struct {
 	Cached Cached       // lists have only CachedInMemory
 
 	// Age is how long the key has had its status. Of running keys this is known for the ten oldest of each
-	// process; the others have the time since their lease was renewed.
+	// process; the others have the time since their lease was renewed, and a zero Since.
 	Age time.Duration
 
 	// These times are the store's durations, counted from the clock of this process. They are zero if unknown.
@@ -74,13 +74,17 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 	if e.Status == Retrying && r.Owner.IsDead() {
 		e.Status = Dead
 	}
+	startKnown := e.Status != Running
 	if n := nodes[r.Owner.Node()]; n != nil {
 		e.Owner, e.OwnerGone = n.Process, !n.Alive()
 		if e.Status == Running && n.Longest[k.String()] > 0 {
-			e.Age = n.Longest[k.String()] + n.Age
+			e.Age, startKnown = n.Longest[k.String()]+n.Age, true
 		}
 	}
-	e.Since, e.LeaseEnds, e.Expires = fromNow(-e.Age), fromNow(max(r.LeaseLeft, 0)), fromNow(r.ExpiresIn)
+	if startKnown {
+		e.Since = fromNow(-e.Age)
+	}
+	e.LeaseEnds, e.Expires = fromNow(max(r.LeaseLeft, 0)), fromNow(r.ExpiresIn)
 	return e
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -140,7 +139,8 @@ func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more 
 
 // Find returns the entries with a business key; topic may be "". It answers at once if the key has a record
 // and the consumers report that they use no tags. Otherwise it lists the whole store. A key without a record
-// is found if a cache may still call it done. If the store cannot be listed, the tags are taken from the broker.
+// is found if a cache may still call it done. If the store cannot be listed, the error wraps
+// [errors.ErrUnsupported]: try [Admin.FindByMessages] then.
 func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
 	reports, err := a.reports(ctx)
 	if err != nil {
@@ -158,9 +158,6 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 	}
 	if !slices.ContainsFunc(found, hasRecord) || !complete {
 		listed, _, err := a.Select(ctx, Selection{Topic: topic, ID: id})
-		if errors.Is(err, errors.ErrUnsupported) && len(found) == 0 && a.HasBroker() {
-			listed, err = a.entriesOfMessages(ctx, store.Key{Topic: topic, ID: id})
-		}
 		switch {
 		case err == nil:
 			found = append(listed, slices.DeleteFunc(found, hasRecord)...)
@@ -175,27 +172,6 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 		found[i], err = a.Get(ctx, found[i].Key)
 	}
 	return found, err
-}
-
-// entriesOfMessages returns the entries with a record among the keys of the messages that Messages finds for k.
-func (a *Admin) entriesOfMessages(ctx context.Context, k store.Key) (found []Entry, _ error) {
-	search, cancel := context.WithTimeout(ctx, settings.SearchTimeout)
-	defer cancel()
-	messages, incomplete := a.Messages(search, k, 0)
-	for _, m := range messages {
-		e, err := a.Get(ctx, m.Key)
-		if err != nil {
-			return nil, err
-		}
-		if hasRecord(e) && !slices.ContainsFunc(found, func(f Entry) bool { return f.Key == e.Key }) {
-			found = append(found, e)
-		}
-	}
-	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
-		return nil, errors.Join(incomplete, fmt.Errorf("this store cannot be listed, and no message tells the tag: "+
-			"give the whole key: %w", errors.ErrUnsupported))
-	}
-	return found, nil
 }
 
 func hasRecord(e Entry) bool { return e.Status != Absent }

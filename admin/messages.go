@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,26 +26,82 @@ const (
 
 var errNoBroker = fmt.Errorf("admin: this needs Options.Broker: %w", errors.ErrUnsupported)
 
+// ErrOtherConsumer is returned instead of a search for messages that the consumer of Options.Broker does not get.
+var ErrOtherConsumer = errors.New("the key has another application or topic than this consumer: " +
+	"use the configuration of its own consumer")
+
 // HasBroker reports whether Options.Broker is set, which Messages and a Replay need.
 func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 
 // Messages searches the broker for the messages with the business key k.ID, and returns up to 100, the oldest first.
 // The other parts of k narrow the search if they are set. It reads the latest depth messages of each queue; 0 means
-// 100,000. That can take minutes, so give ctx a deadline.
+// 100,000. That can take minutes, so give ctx a deadline. Only Options.Topics are searched or, if there are none, the
+// topics that the consumers report. Any other topic or application is [ErrOtherConsumer].
 //
 // A message and its retries, replays and dead letters are returned as one Message, without Send and with the first
 // 64 KiB of the body. An error means that there may be more messages: those found so far are returned with it.
-func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) (found []Message, _ error) {
-	if !a.HasBroker() {
-		return nil, errNoBroker
+func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message, error) {
+	found, keyless, err := a.search(ctx, k, depth)
+	if keyless > 0 {
+		err = errors.Join(err, fmt.Errorf("dead letters and retries with no readable key, which may be this order's; "+
+			"look at them with the broker's tools: %d", keyless))
 	}
+	return found, err
+}
+
+// FindByMessages is [Admin.Find] for a store that cannot be listed. It takes the tags from the messages that
+// [Admin.Messages] finds for k, and returns the entries that have a record. If that search was incomplete, it returns
+// those found so far with an error that wraps [ErrIncomplete].
+func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
+	messages, _, incomplete := a.search(ctx, k, depth) // a message without a key has no record
+	const remedy = "this store cannot be listed, so give the whole key"
+	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
+		return nil, errors.Join(fmt.Errorf("no message tells the tag; %s: %w", remedy, errors.ErrUnsupported), incomplete)
+	}
+	reading, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // the search may have used up ctx
+	defer cancel()
+	for _, m := range messages {
+		e, err := a.Get(reading, m.Key)
+		if err != nil {
+			return nil, err
+		}
+		if hasRecord(e) && !slices.ContainsFunc(found, func(f Entry) bool { return f.Key == e.Key }) {
+			found = append(found, e)
+		}
+	}
+	if incomplete != nil && !errors.Is(incomplete, ErrIncomplete) {
+		incomplete = fmt.Errorf("%w: %w", ErrIncomplete, incomplete)
+	}
+	if incomplete != nil {
+		return found, fmt.Errorf("the ID may have more records; %s: %w", remedy, incomplete)
+	}
+	return found, nil
+}
+
+// search returns the messages of k, and how many dead letters and retries in its topics have no key.
+func (a *Admin) search(ctx context.Context, k store.Key, depth int) (found []Message, keyless int, _ error) {
+	if !a.HasBroker() {
+		return nil, 0, errNoBroker
+	}
+	k.Application = cmp.Or(k.Application, a.Application())
 	keys, err := a.keysInTopics(ctx, k)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	search, full := Search{Keys: keys, Depth: cmp.Or(depth, settings.ReplayDepth), All: true}, false
+	search := Search{Keys: keys, Depth: cmp.Or(depth, settings.ReplayDepth), All: true}
+	topics, withoutKey := search.Topics(), map[uint64]bool{}
+	var full, foreign bool
 	err = a.options.Broker.Search(ctx, search, func(m Message) bool {
-		if !m.has(k) {
+		switch {
+		case k.Application != "" && m.Key.Bounded().Application != k.Bounded().Application:
+			foreign = true // a Broker gives all keys the application of its consumer
+			return false
+		case !slices.Contains(topics, m.Key.Topic):
+			return true
+		case m.Key.ID == "" && (m.Dead || m.Retries > 0):
+			withoutKey[m.Number] = true
+			return true
+		case !m.has(k):
 			return true
 		}
 		i := slices.IndexFunc(found, func(f Message) bool { return f.Number == m.Number && f.Key == m.Key })
@@ -60,6 +117,9 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) (found []M
 		}
 		return true
 	})
+	if foreign {
+		return nil, 0, ErrOtherConsumer
+	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("the time is over; the broker is down or slow, or has many messages: %w", err)
 	}
@@ -67,7 +127,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) (found []M
 		err = errors.Join(err, fmt.Errorf("more than %d messages have this key", maxMessages))
 	}
 	slices.SortFunc(found, func(a, b Message) int { return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.ID, b.ID)) })
-	return found, err
+	return found, len(withoutKey), err
 }
 
 // shortened returns a copy of up to maxBody bytes of a body. It does not cut a UTF-8 character in two.
@@ -79,21 +139,40 @@ func shortened(body []byte) []byte {
 	return bytes.Clone(body[:n])
 }
 
-// keysInTopics returns k if it has a topic, and otherwise a key with its ID for each known topic.
-func (a *Admin) keysInTopics(ctx context.Context, k store.Key) ([]store.Key, error) {
-	if k.Topic != "" {
-		return []store.Key{k}, nil
-	}
-	reports, err := a.reports(ctx)
+// keysInTopics returns k for each topic of the consumer that it may belong to.
+func (a *Admin) keysInTopics(ctx context.Context, k store.Key) (keys []store.Key, _ error) {
+	topics, err := a.ownTopics(ctx, k.Application)
 	if err != nil {
 		return nil, err
 	}
-	keys, _ := a.candidateKeys(reports, "", k.ID)
-	keys = slices.DeleteFunc(keys, func(k store.Key) bool { return k.Topic == report.OtherTopics })
-	if len(keys) == 0 {
-		return nil, errors.New("no topic is known: name the topic, or give the whole key")
+	for _, topic := range topics {
+		if k.Topic == "" || k.Topic == topic {
+			keys = append(keys, store.Key{Application: k.Application, Topic: topic, Tag: k.Tag, ID: k.ID})
+		}
+	}
+	switch {
+	case len(topics) == 0:
+		return nil, errors.New("no consumer of this application reports a topic: set admin.Options.Topics")
+	case len(keys) == 0 || !a.covers(k.Application):
+		return nil, ErrOtherConsumer
 	}
 	return keys, nil
+}
+
+// ownTopics returns Options.Topics or, if there are none, the topics that the consumers of an application report.
+func (a *Admin) ownTopics(ctx context.Context, application string) ([]string, error) {
+	if len(a.options.Topics) > 0 {
+		return a.options.Topics, nil
+	}
+	reports, err := a.reports(ctx)
+	topics := map[string]report.Counts{}
+	for _, r := range reports {
+		if application == "" || application == r.Application {
+			maps.Copy(topics, r.Topics)
+		}
+	}
+	delete(topics, report.OtherTopics)
+	return slices.Sorted(maps.Keys(topics)), err
 }
 
 // has reports whether the key of m has the ID of k, and those other parts of k that are set.

@@ -126,7 +126,8 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
 	a, _ := admin.New(s, admin.Options{
-		Application: "billing", Broker: echoBroker{}, Retentions: map[string]time.Duration{long.Topic: time.Hour},
+		Application: "billing", Broker: echoBroker{}, Topics: []string{long.Topic},
+		Retentions: map[string]time.Duration{long.Topic: time.Hour},
 	})
 	s.handler = console.New(a, console.Options{
 		Configuration: long.Topic, ShowBodies: true, Authorize: func(*http.Request) string { return long.Topic },

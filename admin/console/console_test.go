@@ -177,6 +177,48 @@ func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 	})
 }
 
+func TestASilentBrokerBlocksNoOtherPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, looked := newSite(t, ""), make(chan struct{})
+		close(looked)
+		s.scan = func(context.Context, store.Query) (store.Page, error) { return store.Page{}, errors.ErrUnsupported }
+		a, _ := admin.New(s, admin.Options{Broker: silentBroker{looked: looked}})
+		s.handler = console.New(a, console.Options{})
+		var visitors sync.WaitGroup
+		defer visitors.Wait()
+		for range 4 {
+			visitors.Go(func() { s.ask(t.Context(), "GET", "/find", "q=1") })
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if code, page := s.ask(ctx, "GET", "/find", "q=billing:orders::1"); code != 200 {
+			t.Errorf("got %d, want the record in\n%s", code, page)
+		}
+	})
+}
+
+func TestTheDeadKeysAreListedWithoutReadingTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		s.scan = func(ctx context.Context, q store.Query) (store.Page, error) {
+			if q.Status == 0 {
+				<-ctx.Done()
+				return store.Page{}, ctx.Err()
+			}
+			return s.Store.Scan(ctx, q)
+		}
+		for _, path := range []string{"/keys", "/events"} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, page := s.ask(ctx, "GET", path, "page=keys&status=dead")
+			cancel()
+			if !strings.Contains(page, "%3Cevil") {
+				t.Errorf("%s: want the dead key in\n%s", path, page)
+			}
+		}
+	})
+}
+
 func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")
@@ -240,6 +282,9 @@ func TestTheListIsSortedAndCounted(t *testing.T) {
 		for query, want := range map[string]string{
 			"": "15324", "sort=oldest": "54321", "sort=newest": "12345", "status=dead": "15", "status=corrupt": "",
 		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			s.ask(ctx, "GET", "/events", "page=keys&topic=orders&"+query) // counts the other statuses
+			cancel()
 			_, page := s.ask(t.Context(), "GET", "/keys", "topic=orders&"+query)
 			rows, counts := matches(page, `::</span>(\d)`), matches(page, `<b>(\d+)</b>`)
 			if rows != want || counts != "520111" || strings.Contains(page, "checkbox") {

@@ -45,9 +45,7 @@ func (l language) funcs() template.FuncMap {
 		"full":      func(ratio float64) bool { return ratio >= settings.FilterAlarm },
 		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
 		"statuses":  admin.Statuses,
-
-		"defaultRetention": func() time.Duration { return settings.Retention },
-		"splitKey":         splitKey,
+		"splitKey":  splitKey,
 	}
 }
 
@@ -135,4 +133,6 @@ var words = map[string]string{
 	errReadOnly.Error():      "你只有只读权限",
 	errStale.Error():         "这些幂等键的状态已经变化，本次未做任何修改，请刷新后重试",
 	admin.ErrChanged.Error(): "记录已经变化，请刷新后重试",
+
+	admin.ErrOtherConsumer.Error(): "这个幂等键的应用或 Topic 属于其他消费者，请使用那个消费者的配置",
 }

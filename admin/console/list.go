@@ -32,12 +32,20 @@ func (q listQuery) compare(a, b admin.Entry) int {
 	first := slices.Index(byUrgency, a.Status) - slices.Index(byUrgency, b.Status)
 	switch q.sort {
 	case "oldest":
-		first = a.Since.Compare(b.Since)
+		first = since(a).Compare(since(b))
 	case "newest":
-		first = b.Since.Compare(a.Since)
+		first = since(b).Compare(since(a))
 	}
 	return cmp.Or(first, cmp.Compare(a.Key.Application, b.Key.Application), cmp.Compare(a.Key.Topic, b.Key.Topic),
 		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))
+}
+
+// since returns the time to sort by. If the start of a run is unknown, it is the last renewal of its lease.
+func since(e admin.Entry) time.Time {
+	if e.Since.IsZero() && e.Status == admin.Running {
+		return e.LeaseEnds.Add(-e.Record.Lease)
+	}
+	return e.Since
 }
 
 // list is the answer to a listQuery. Visitors share it, so it must not be changed.
@@ -110,6 +118,7 @@ func (c *console) listCache(q listQuery) *cache[list] {
 // tab is a link to the keys in one status, with their number.
 type tab struct {
 	Status  admin.Status // "" for all
+	Counted bool         // false until the list of all statuses has been read
 	Count   int
 	Partial bool // there may be more than Count
 	Current bool
@@ -117,34 +126,47 @@ type tab struct {
 
 func (c *console) keys(v *view) error { return c.fillList(v.request.Context(), v) }
 
-// fillList gives the view the list that its form asks for. The counts of the other tabs come from the list of all
-// statuses.
-func (c *console) fillList(ctx context.Context, v *view) (err error) {
+// listQuery returns the query that the form asks for.
+func (v *view) listQuery() listQuery {
 	status := admin.Status(v.Form.Get("status"))
-	q := listQuery{
+	return listQuery{
 		admin.Selection{Status: status, Topic: v.Form.Get("topic"), Error: v.Form.Get("error")}, v.Form.Get("sort"),
 	}
+}
+
+// allStatuses returns the cache of the list that has the counts of all tabs.
+func (c *console) allStatuses(v *view) *cache[list] {
+	q := v.listQuery()
+	q.Status = ""
+	return c.listCache(q)
+}
+
+// fillList gives the view the list that its form asks for. The other tabs have counts only if the list of all
+// statuses is cached, because reading it can take much longer.
+func (c *console) fillList(ctx context.Context, v *view) (err error) {
+	q := v.listQuery()
 	if v.List, err = c.listCache(q).get(ctx); err != nil {
 		return err
 	}
-	all := v.List
-	if status != "" {
-		q.Status = ""
-		all, err = c.listCache(q).get(ctx)
+	all := &v.List
+	if q.Status != "" {
+		all = c.allStatuses(v).latest.Load()
 	}
 	v.Entries, v.Tabs = v.List.Entries, nil
 	for _, s := range append([]admin.Status{""}, byUrgency...) {
-		from := all
-		if s == status {
-			from = v.List
+		t, from := tab{Status: s, Current: s == q.Status}, all
+		if t.Current {
+			from = &v.List
 		}
-		t := tab{Status: s, Count: from.Counts[s], Partial: from.Partial, Current: s == status}
-		if s == "" {
+		if from != nil {
+			t.Counted, t.Count, t.Partial = true, from.Counts[s], from.Partial
+		}
+		if from != nil && s == "" {
 			t.Count = from.Total
 		}
 		v.Tabs = append(v.Tabs, t)
 	}
-	return err
+	return nil
 }
 
 // ListActions returns the actions that the visitor may apply to at least one of the listed keys.

@@ -48,6 +48,9 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	sources := []func(context.Context, *view) update{c.counts, c.openKeys}
 	if r.Form.Get("page") == "keys" {
 		sources = []func(context.Context, *view) update{c.listedKeys}
+		if r.Form.Get("status") != "" {
+			sources = append(sources, c.otherTabs)
+		}
 	}
 	for _, next := range sources {
 		v := c.view(r)
@@ -96,6 +99,12 @@ func (c *console) listedKeys(ctx context.Context, v *view) update {
 	return c.parts(v, "failure", "summary", "rows")
 }
 
+// otherTabs counts the keys of all statuses, and then updates the list with those counts.
+func (c *console) otherTabs(ctx context.Context, v *view) update {
+	_, _ = c.allStatuses(v).get(ctx) // the list is useful without the counts
+	return c.listedKeys(ctx, v)
+}
+
 func (c *console) parts(v *view, names ...string) update {
 	u := update{Parts: map[string]string{}}
 	for _, name := range names {
@@ -110,8 +119,9 @@ func (c *console) parts(v *view, names ...string) update {
 
 // cache shares the result of one store query among all visitors.
 type cache[T any] struct {
-	load  func(context.Context) (T, error)
-	stale atomic.Bool
+	load   func(context.Context) (T, error)
+	stale  atomic.Bool
+	latest atomic.Pointer[T] // the last good value, for callers that cannot wait; nil at first
 
 	lock  chan struct{} // a lock for the fields below; a channel, so that waiting can be cancelled
 	value T
@@ -138,7 +148,11 @@ func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 	}
 	began, stale := time.Now(), c.stale.Swap(false)
 	if stale || c.err != nil || began.After(c.until) {
-		c.value, c.err = c.load(ctx)
+		value, err := c.load(ctx)
+		if err == nil {
+			c.latest.Store(&value)
+		}
+		c.value, c.err = value, err
 		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(began)))
 	}
 	return c.value, c.err

@@ -20,6 +20,8 @@ type messages struct {
 	Found  []admin.Message
 	Err    error // why there may be more
 	Bodies bool  // visitors may ask for a body
+
+	MoreRecords bool // the records were found through an incomplete search for messages
 }
 
 var errBusy = errors.New("other searches are running: reload the page")
@@ -28,14 +30,17 @@ var errBusy = errors.New("other searches are running: reload the page")
 // messages below it.
 func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from holding back the first part
-	v := c.respond(w, r, "find", c.queued(c.find))
+	v := c.respond(w, r, "find", c.findAnywhere)
 	if v.Err != nil {
 		return
 	}
 	if v.Searches() {
 		_ = http.NewResponseController(w).Flush() // without it, the page arrives in one piece
 		v.Messages.Bodies = c.options.ShowBodies
-		v.Messages.Found, v.Messages.Err = c.search(r.Context(), v.wanted())
+		v.Messages.Err = c.search(r.Context(), func(ctx context.Context) (err error) {
+			v.Messages.Found, err = c.admin.Messages(ctx, v.wanted(), 0)
+			return err
+		})
 	}
 	text, err := c.render("messages", v)
 	if err != nil {
@@ -44,16 +49,33 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, text) // fails only if the visitor has left
 }
 
-// search lists the messages of a key. It has its own semaphore, so that a broker that is down blocks no other page.
-func (c *console) search(ctx context.Context, k store.Key) ([]admin.Message, error) {
+// findAnywhere calls find, and asks the broker for the tags of a business ID if the store cannot be listed.
+func (c *console) findAnywhere(v *view) error {
+	err := c.queued(c.find)(v)
+	if !errors.Is(err, errors.ErrUnsupported) || !v.Searches() {
+		return err
+	}
+	err = c.search(v.request.Context(), func(ctx context.Context) (err error) {
+		v.Entries, err = c.admin.FindByMessages(ctx, v.wanted(), 0)
+		return err
+	})
+	if len(v.Entries) > 0 {
+		v.Messages.MoreRecords = err != nil
+		return nil
+	}
+	return err
+}
+
+// search runs a search of the broker. It has its own semaphore, so that a broker that is down blocks no other page.
+func (c *console) search(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, settings.SearchTimeout)
 	defer cancel()
 	select {
 	case c.searches <- struct{}{}:
 		defer func() { <-c.searches }()
-		return c.admin.Messages(ctx, k, 0)
+		return run(ctx)
 	case <-ctx.Done():
-		return nil, errBusy
+		return errBusy
 	}
 }
 

@@ -61,7 +61,7 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	}
 	bar := newProgress(op.stderr)
 	op.stderr = bar
-	a, entries, err := op.selectEntries(ctx, &o.keys, args)
+	a, entries, err := op.selectEntries(ctx, &o.keys, args, searchLimits{settings.SearchTimeout, o.Depth})
 	switch {
 	case err != nil:
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,9 +57,15 @@ func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 	problems, _ := errors.AsType[config.Problems](op.incomplete)
 	switch {
 	case op.noBroker:
-		all = append(all, diag.Found(check, "it describes only a store, and no broker").
-			If(true, diag.Warning, "broker, leases and retries are not checked, and consume and replay do not work",
+		all = append(all, diag.Found(check, "it names no broker").
+			If(true, diag.Warning, "the broker is not checked, and consume and replay do not work",
 				"nothing, if your consumer uses another client; otherwise "+addBroker))
+		level := diag.Problem
+		if op.config.Group() == "" { // the file was checked by RocketMQ's rules, but the consumer may use Kafka
+			level = diag.Warning
+		}
+		others := slices.DeleteFunc(slices.Clone(problems), isOptionalWithoutBroker)
+		list(others, level, "consumers would refuse this setting")
 	case problems != nil:
 		list(problems, diag.Problem, "consumers refuse to start")
 	default:
@@ -66,6 +73,13 @@ func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 		list(op.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all
+}
+
+// isOptionalWithoutBroker reports whether p only misses a setting that a consumer with another client does not need.
+func isOptionalWithoutBroker(p config.Problem) bool {
+	return p.Value == "" && slices.Contains([]string{
+		"rocketmq.name_servers", "rocketmq.group", "kafka.brokers", "kafka.group", "application", "topics",
+	}, p.Field)
 }
 
 func (op *operator) checkStore(ctx context.Context) []admin.Finding {

@@ -4,17 +4,17 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -24,10 +24,9 @@ var errNoRecord = errors.New("no record: a message with this key would run")
 
 // getFlags are the flags of "dedupctl get".
 type getFlags struct {
-	keys    keySelector
-	bodies  bool
-	timeout time.Duration
-	depth   int
+	keys   keySelector
+	bodies bool
+	searchLimits
 }
 
 func (t *tool) get() *cobra.Command {
@@ -54,11 +53,11 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	case g.timeout < 0 || g.depth < 1:
 		return usageError("--timeout must not be below 0, and --depth not below 1")
 	}
-	_, entries, err := op.selectEntries(ctx, &g.keys, args)
-	if errors.Is(err, errors.ErrUnsupported) && g.timeout > 0 && op.openBroker(ctx) == nil {
-		_, entries, err = op.selectEntries(ctx, &g.keys, args) // the store cannot be listed, but a message has the tag
-	}
-	if err != nil {
+	a, entries, err := op.selectEntries(ctx, &g.keys, args, g.searchLimits)
+	switch {
+	case len(entries) > 0 && errors.Is(err, admin.ErrIncomplete):
+		fmt.Fprintln(op.stderr, "dedupctl:", err)
+	case err != nil:
 		return err
 	}
 	k := store.Key{Topic: g.keys.Topic, Tag: g.keys.tag, ID: g.keys.ID}
@@ -68,7 +67,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	case op.application != everyApplication:
 		k.Application = op.application
 	}
-	err = op.printRecords(entries, k.Topic)
+	err = op.printRecords(entries, a.Retentions(k.Topic))
 	if g.timeout == 0 || err != nil && !errors.Is(err, errNoRecord) {
 		return err
 	}
@@ -76,10 +75,10 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 }
 
 // printRecords prints the entries of a business ID. If none has a record, it says so and returns errNoRecord.
-func (op *operator) printRecords(entries []admin.Entry, topic string) error {
+func (op *operator) printRecords(entries []admin.Entry, retentions map[string]time.Duration) error {
 	if len(entries) == 0 || entries[0].Status == admin.Absent && entries[0].Cached == "" {
 		fmt.Fprintf(op.stderr, "dedupctl: %v. A record may have expired: a done key is kept for %s.\n",
-			errNoRecord, op.describeRetention(topic))
+			errNoRecord, describeRetentions(retentions))
 		return errNoRecord
 	}
 	for i, e := range entries {
@@ -96,18 +95,27 @@ func (op *operator) printRecords(entries []admin.Entry, topic string) error {
 	return nil
 }
 
-// describeRetention says how long the records of a topic are kept, or those of each topic of the file if topic is "".
-func (op *operator) describeRetention(topic string) string {
-	var known []string
-	for _, t := range op.config.Topics {
-		if topic == "" || topic == t.Name {
-			known = append(known, fmt.Sprintf("%v in %s", op.config.PolicyOf(t).Retention, t.Name))
-		}
+// describeRetentions formats the result of Admin.Retentions.
+func describeRetentions(byTopic map[string]time.Duration) string {
+	if retention, ok := byTopic[""]; ok {
+		return fmt.Sprintf("the retention of its topic, %v by default", retention)
 	}
-	if len(known) == 0 {
-		return fmt.Sprintf("the retention of its topic, %v by default", op.config.PolicyOf(config.Topic{}).Retention)
+	var parts []string
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		parts = append(parts, fmt.Sprintf("%v in %s", byTopic[topic], topic))
 	}
-	return strings.Join(known, ", ")
+	return strings.Join(parts, ", ")
+}
+
+// statusSince returns the status with its start, or with its least duration if the start is unknown.
+func statusSince(e admin.Entry) string {
+	switch {
+	case !e.Since.IsZero():
+		return fmt.Sprintf("%s since %s", e.Status, report.FormatTime(e.Since))
+	case e.Status == admin.Running:
+		return fmt.Sprintf("%s for at least %v", e.Status, e.Age.Truncate(time.Second))
+	}
+	return string(e.Status)
 }
 
 // describe prints an entry for "dedupctl get", with one line for each field that has a value.
@@ -119,8 +127,8 @@ func describe(w io.Writer, e admin.Entry) {
 	}
 	r := e.Record
 	line(true, "key", "%v", e.Key)
-	line(e.Age == 0, "status", "%s", e.Status)
-	line(e.Age > 0, "status", "%s since %s (%v)", e.Status, report.FormatTime(e.Since), rounded(e.Age))
+	line(e.Since.IsZero(), "status", "%s", statusSince(e))
+	line(!e.Since.IsZero(), "status", "%s (%v)", statusSince(e), rounded(e.Age))
 	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", report.FormatTime(e.LeaseEnds), rounded(r.LeaseLeft))
@@ -159,7 +167,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 		switch {
 		case err != nil:
 		case op.format == "json":
-			err = json.NewEncoder(w).Encode(e)
+			err = writeJSON(w, e)
 		default:
 			_, err = fmt.Fprintf(w, row, e.Key, e.Status, report.FormatTime(e.Since), owner(e), cmp.Or(e.Error, "-"))
 		}

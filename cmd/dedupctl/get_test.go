@@ -40,11 +40,12 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.consume(t, `test $DEDUP_KEY != 订单1 || test -e fixed`)
 		s.answers(t, "get 订单1", `status: +dead since`, ` 1 +yes +\S+::订单1\n$`)
 		s.write(t, "fixed", "")
-		s.produce(t, "K", "--body", body+`"}`)
+		s.produce(t, "K", "--body", body+"\u009b\x7f\u202e\U000e0041"+`"}`)
 		s.answers(t, "get 订单1", `status: +done since`, ` 1 +yes .*\n.* 0 +no .*\n$`)
 		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70038 bytes:\n`+body+`\\u009b2J\\xff"\}`)
 		matches(t, s.ctl(t, 0, "get", "订单1", "--body", "-o", "json"), `"status":"done".*\n\{"messages":`,
-			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`, `"body":"\{.*"complete":true`)
+			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`,
+			`"body":"\{.*4111\\u009b\\u007f\\u202e\\udb40\\udc41.*"complete":true`)
 
 		open := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
@@ -61,6 +62,11 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 				t.Errorf("got a body without a request or a login in\n%.3000s", text)
 			}
 		}
+		matches(t, v.text(http.Get(v.site+"find?lang=zh&q="+s.topic+":other::1")), "属于其他消费者")
+		s.says(t, 1, "get other:"+s.topic+"::1", "not listed: the key has another")
+
+		s.produce(t, "K", "--body", `{"no":"订单3`)
+		s.answers(t, "get 订单3", `incomplete.*no readable key.*: 1\n`)
 	}, "key: keys", "key: json:no")
 }
 
@@ -94,14 +100,17 @@ func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
 	s.consume(t, "true")
 	s.produce(t, "K", "--tag", "paid")
 	s.answers(t, "get K", `key: +\S+:paid:K\n`, "will be skipped")
-	s.says(t, 0, "forget -y --reason=r "+s.topic+":"+s.topic+":paid:K", "1 of 1")
+	s.produce(t, "K", "--tag", "paid", "--count", "9") // more than one for each queue
+	s.says(t, 0, "get K --depth 1", "may have more records")
+	s.says(t, 1, "replay K --depth 1 --dry-run", "give the whole key")
+	s.says(t, 0, "forget -y --reason=r K", "1 of 1")
 }
 
 func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 	t.Parallel()
 	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
 	_, records := inUse(t, section)
-	for _, head := range []string{"application: g", "kafka: {group: g}\ntopics: [{name: t, retention: 1h}]"} {
+	for _, head := range []string{"application: g\ndefaults: {retention: 72h}", "kafka: {group: g}\ntopics: [{name: t, retention: 1h}]"} {
 		s := fixture{file: file(t, head+"\nstore: {"+section+"}")}
 		for id, args := range map[string][]string{
 			"订单 1": {"订单 1"}, "a:b": {"a:b", "--topic", "t"}, "-42": {"--", "-42"}, "a:b:c:d": {"--id", "a:b:c:d"},
@@ -120,6 +129,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.says(t, 0, "stuck --older-than 0s", "1 running")
+		s.says(t, 0, "get "+claim.Key.ID, "running for at least") // no consumer reports when it began
 		s.says(t, 0, "release -y --reason=r "+claim.Key.ID, "1 of 1")
 		s.says(t, 2, "replay -y --reason=r "+claim.Key.ID, "publish the message again")
 		s.says(t, 0, "mark-done -y --reason=r "+claim.Key.ID, "1 of 1")
@@ -133,8 +143,8 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		page := v.text(http.Get(v.site + "find?q=" + claim.Key.ID))
 		matches(t, page, "cannot list or replay messages")
 		v.confirm(v.click(page, "action=forget"), "1 of 1 changed")
-		matches(t, v.text(http.Get(v.site+"find?q=A1")), `(?s)may have expired.*(24 h by default|t <b>60 min)`)
-		matches(t, v.text(http.Get(v.site+"find?q=g:t::A1&lang=zh")), `(?s)可能已经过期.*(默认 24 小时|t <b>60 分钟)`)
+		matches(t, v.text(http.Get(v.site+"find?q=A1")), `(?s)may have expired.*(72 h by default|t <b[^>]*>60 min)`)
+		matches(t, v.text(http.Get(v.site+"find?q=g:t::A1&lang=zh")), `(?s)可能已经过期.*(默认 72 小时|t <b[^>]*>60 分钟)`)
 	}
 }
 

@@ -1,11 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -36,11 +35,15 @@ type listedMessage struct {
 // listMessages prints the messages that the broker has with a key. It returns an error only if the output fails,
 // because the exit code of "dedupctl get" tells about the record.
 func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) error {
-	if why := op.cannotSearch(k); why != "" {
+	if why := op.cannotSearch(); why != "" {
 		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed: "+why)
 		return nil
 	}
 	found, err := g.search(ctx, op, k)
+	if errors.Is(err, admin.ErrOtherConsumer) {
+		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed:", err)
+		return nil
+	}
 	list := messageList{Messages: []listedMessage{}, Complete: err == nil}
 	if err != nil {
 		list.Error = err.Error()
@@ -63,16 +66,13 @@ func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) 
 	return nil
 }
 
-// cannotSearch returns why the configuration file cannot find the messages of k, or "".
-func (op *operator) cannotSearch(k store.Key) string {
-	own := op.config.KeyApplication()
+// cannotSearch returns why the configuration file cannot find messages, or "".
+func (op *operator) cannotSearch() string {
 	switch {
 	case op.noBroker:
 		return "the file names no broker: " + addBroker + ", or use your broker's own tools"
 	case op.incomplete != nil:
 		return "the file has mistakes, which dedupctl config validate shows"
-	case cmp.Or(k.Application, own) != own, k.Topic != "" && !slices.Contains(topicNames(op.config), k.Topic):
-		return "the file describes another application or topic: use the file of that consumer"
 	}
 	return ""
 }

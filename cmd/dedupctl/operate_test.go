@@ -112,9 +112,11 @@ func TestTheDoctorFindsASilentBroker(t *testing.T) {
 func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	t.Parallel()
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
-	fixture{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "only a store",
+	fixture{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "names no broker",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
 	fixture{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
+	fixture{file: file(t, "rocketmq: {group: g}\ntopics: [{name: t, lease: -1s}]\nstore: {type: memory}")}.
+		says(t, 1, "doctor", "topics[0].lease")
 	fixture{file: file(t, valid)}.answers(t, "doctor", `problem +redis: Redis is down`, `problem +topic: the name server is down`)
 	fixture{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)

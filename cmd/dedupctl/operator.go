@@ -28,7 +28,7 @@ type operator struct {
 
 	config     config.Config // if the file has mistakes, only its Store is loaded
 	incomplete error         // why the file is not a valid consumer configuration, or nil
-	noBroker   bool          // the file has no mistakes, but names no broker
+	noBroker   bool          // the file names no broker; only doctor reports its other mistakes
 	broker     broker        // nil until openBroker
 	closers    []func() error
 	records    store.Store
@@ -127,6 +127,7 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 		o.Application = op.application
 	}
 	o.Topics, o.Retentions = topicNames(op.config), op.retentions()
+	o.Retentions[""] = op.config.PolicyOf(config.Topic{}).Retention
 	if op.auditFile != "" {
 		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 		if err != nil {

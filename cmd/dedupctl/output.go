@@ -10,6 +10,9 @@ import (
 	"sync"
 	"text/tabwriter"
 	"time"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 )
@@ -17,11 +20,32 @@ import (
 // print writes a value as JSON with -o json. Otherwise it calls table, and aligns the tab-separated columns.
 func (op *operator) print(v any, table func(io.Writer)) error {
 	if op.format == "json" {
-		return json.NewEncoder(op.stdout).Encode(v)
+		return writeJSON(op.stdout, v)
 	}
 	w := tabwriter.NewWriter(op.stdout, 0, 0, 2, ' ', 0)
 	table(w)
 	return w.Flush()
+}
+
+// writeJSON writes a value as one line. It also escapes the invisible characters that JSON allows, such as U+009B and
+// U+202E, because a terminal obeys them.
+func writeJSON(w io.Writer, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	line := make([]byte, 0, len(text)+1)
+	for _, r := range string(text) {
+		if unicode.IsGraphic(r) {
+			line = utf8.AppendRune(line, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			line = fmt.Appendf(line, `\u%04x`, unit)
+		}
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
 }
 
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -77,9 +79,15 @@ func (ks *keySelector) byID() bool {
 	return ks.ID != "" && ks.Selection == admin.Selection{Topic: ks.Topic, ID: ks.ID}
 }
 
+// searchLimits bound a search for messages. A timeout of 0 forbids the search.
+type searchLimits struct {
+	timeout time.Duration
+	depth   int
+}
+
 // selectEntries connects to the store and reads the entries of the selected keys.
 func (op *operator) selectEntries(
-	ctx context.Context, ks *keySelector, args []string,
+	ctx context.Context, ks *keySelector, args []string, limits searchLimits,
 ) (*admin.Admin, []admin.Entry, error) {
 	k, err := ks.key(op, args)
 	if err != nil {
@@ -94,11 +102,28 @@ func (op *operator) selectEntries(
 		return a, []admin.Entry{e}, err
 	case ks.byID():
 		entries, err := a.Find(ctx, ks.Topic, ks.ID)
+		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.openBroker(ctx) == nil {
+			return op.findByMessages(ctx, store.Key{Topic: ks.Topic, ID: ks.ID}, limits)
+		}
 		return a, entries, err
 	}
 	entries, more, err := a.Select(ctx, ks.Selection)
 	if more {
 		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", len(entries)))
 	}
+	return a, entries, err
+}
+
+// findByMessages takes the tags of a business ID from its messages, for a store that cannot be listed.
+func (op *operator) findByMessages(
+	ctx context.Context, k store.Key, limits searchLimits,
+) (*admin.Admin, []admin.Entry, error) {
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, limits.timeout)
+	defer cancel()
+	entries, err := a.FindByMessages(ctx, k, limits.depth)
 	return a, entries, err
 }

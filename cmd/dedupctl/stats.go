@@ -121,7 +121,7 @@ func (op *operator) printSurvey(w io.Writer, survey admin.Survey, topic string, 
 func printSome(w io.Writer, entries []admin.Entry, of int) {
 	entries = entries[:min(len(entries), 3)]
 	for _, e := range entries {
-		fmt.Fprintf(w, "  %v  %s since %s  %s\n", e.Key, e.Status, report.FormatTime(e.Since), owner(e))
+		fmt.Fprintf(w, "  %v  %s  %s\n", e.Key, statusSince(e), owner(e))
 	}
 	if of > len(entries) {
 		fmt.Fprintf(w, "  and %d more\n", of-len(entries))

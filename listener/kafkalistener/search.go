@@ -28,7 +28,7 @@ func (b *Broker) Search(ctx context.Context, s admin.Search, found func(admin.Me
 	more := true
 	for size := int64(firstRound); err == nil && more && len(unread) > 0; size *= 4 {
 		err = b.read(ctx, takeLatest(unread, size), func(r *kgo.Record) bool {
-			more = b.reportMatch(r, found)
+			more = b.reportMatch(r, s.All, found)
 			return more
 		})
 	}
@@ -155,7 +155,7 @@ func firstOffsets(ranges map[topicPartition]offsetRange) map[string]map[int32]kg
 	return offsets
 }
 
-func (b *Broker) reportMatch(r *kgo.Record, found func(admin.Message) bool) (more bool) {
+func (b *Broker) reportMatch(r *kgo.Record, all bool, found func(admin.Message) bool) (more bool) {
 	o := &b.listener.options
 	dead, retries := r.Topic == o.DeadLetterTopic, 0
 	if dead || r.Topic == o.RetryTopic { // restore the original position, from which the default key is made
@@ -164,7 +164,7 @@ func (b *Broker) reportMatch(r *kgo.Record, found func(admin.Message) bool) (mor
 		r = original(r)
 	}
 	d, err := b.listener.consumer.Delivery(&item{record: r})
-	return err != nil || found(admin.Message{
+	return err != nil && !all || found(admin.Message{
 		Key: d.Key, Number: d.Message, ID: fmt.Sprintf("%d@%d", r.Partition, r.Offset), Sent: r.Timestamp,
 		Retries: retries, Dead: dead, Body: r.Value,
 		Send: func(ctx context.Context) error { return b.send(ctx, r) },

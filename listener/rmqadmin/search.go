@@ -220,7 +220,7 @@ func (s search) report(body []byte) error {
 		send := func(ctx context.Context) error {
 			return s.servers.Send(ctx, rmq.CopyTo(rmq.RetryPrefix+s.servers.Group, m), 0)
 		}
-		if err == nil && !s.found(admin.Message{
+		if (err == nil || s.wanted.All) && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
 			Retries: retries, Dead: dead, Body: m.Body,
 		}) {

@@ -280,7 +280,7 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 	f.AwaitDeadLetter(f.SendOrders("dead", 2)[0])
 	d.await("the route of the dead letters", func() bool { return d.queues(d.endpoint, d.Name(brokertest.DeadLetters)) > 0 })
 	list := func() (admin.Message, error) {
-		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options)})
+		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options), Topics: []string{d.Name(orders)}})
 		f.Must(err)
 		found, err := a.Messages(f.Context(), store.Key{Topic: d.Name(orders), ID: "dead-0"}, 0)
 		if len(found) != 1 || found[0].Retries != f.Options.Retries {
