@@ -115,7 +115,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	fixture{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "names no broker",
 		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
 	fixture{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
-	fixture{file: file(t, "rocketmq: {group: g}\ntopics: [{name: t, lease: -1s}]\nstore: {type: memory}")}.
+	fixture{file: file(t, "rocketmq: {group: g}\ntopics: [{name: t, lease: 1ms}]\nstore: {type: memory}")}.
 		says(t, 1, "doctor", "topics[0].lease")
 	fixture{file: file(t, valid)}.answers(t, "doctor", `problem +redis: Redis is down`, `problem +topic: the name server is down`)
 	fixture{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
