@@ -28,8 +28,8 @@ type Options struct {
 	Broker      Broker       // needed for Messages and Replay only
 	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
 
-	// Topics are the topics of the consumer. If they are set, Messages and Replay read no others from the broker.
-	// Find looks in them for a key that only a cache has, besides the reported topics.
+	// Topics are the topics of the consumer. If they are set, Messages and Replay read no other topics from the broker.
+	// Find checks these topics, and those that the consumers report, for a key that is cached but has no record.
 	Topics []string
 
 	// Retentions has the consumers' Policy.Retention by topic. It is optional, and only shown: it tells a person who

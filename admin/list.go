@@ -137,10 +137,10 @@ func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more 
 	return entries, more, nil
 }
 
-// Find returns the entries with a business key; topic may be "". It answers at once if the key has a record
-// and the consumers report that they use no tags. Otherwise it lists the whole store. A key without a record
-// is found if a cache may still call it done. If the store cannot be listed, the error wraps
-// [errors.ErrUnsupported]: try [Admin.FindByMessages] then.
+// Find returns the entries with a business key; topic may be "". It answers at once if the key has a record and the
+// consumers report that they use no tags. Otherwise it lists the whole store. A key without a record is also returned
+// if a cache may still hold it as done. If the store cannot be listed, the error wraps [errors.ErrUnsupported]: try
+// [Admin.FindByMessages] then.
 func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
 	reports, err := a.reports(ctx)
 	if err != nil {

@@ -26,7 +26,8 @@ const (
 
 var errNoBroker = fmt.Errorf("admin: this needs Options.Broker: %w", errors.ErrUnsupported)
 
-// ErrOtherConsumer is returned instead of a search for messages that the consumer of Options.Broker does not get.
+// ErrOtherConsumer means that the broker was not searched, because the key's application or topic does not belong to
+// the consumer that Options.Broker is configured for.
 var ErrOtherConsumer = errors.New("the key has another application or topic than this consumer: " +
 	"use the configuration of its own consumer")
 
@@ -139,7 +140,7 @@ func shortened(body []byte) []byte {
 	return bytes.Clone(body[:n])
 }
 
-// keysInTopics returns k for each topic of the consumer that it may belong to.
+// keysInTopics returns a copy of k for each topic of the consumer, or only for k.Topic if that is set.
 func (a *Admin) keysInTopics(ctx context.Context, k store.Key) (keys []store.Key, _ error) {
 	topics, err := a.ownTopics(ctx, k.Application)
 	if err != nil {
@@ -185,7 +186,8 @@ func (m *Message) has(k store.Key) bool {
 		cmp.Or(want.Topic, got.Topic) == got.Topic && cmp.Or(want.Tag, got.Tag) == got.Tag
 }
 
-// merge adds what a retry, a dead letter or the original of the same message tells.
+// merge combines m with another copy of the same message: a retry, a dead letter or the original. It keeps the higher
+// retry count and the earlier send time, and sets Dead if either copy is a dead letter.
 func (m *Message) merge(other Message) {
 	m.Retries, m.Dead = max(m.Retries, other.Retries), m.Dead || other.Dead
 	if other.Sent.Before(m.Sent) {

@@ -84,7 +84,8 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 	return nil
 }
 
-// isOldClient reports whether a replace line holds the RocketMQ client at v2.1.2, the last version without TLS.
+// isOldClient reports whether the RocketMQ client lacks TLS support. That is the case if a replace directive in go.mod
+// pins it to v2.1.2.
 func isOldClient() bool {
 	_, hasTLS := backport.WithTLS[consumer.Option]()
 	return !hasTLS

@@ -225,7 +225,7 @@ func statusOf(err error) int {
 	return http.StatusBadGateway
 }
 
-// queued makes fill wait for its turn.
+// queued wraps fill so that it runs under the concurrency limit of inTurn.
 func (c *console) queued(fill func(context.Context, *view) error) func(*view) error {
 	return func(v *view) error {
 		return c.inTurn(v.request.Context(), func(ctx context.Context) error { return fill(ctx, v) })

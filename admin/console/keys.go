@@ -32,7 +32,7 @@ func (c *console) one(ctx context.Context, name string) ([]admin.Entry, error) {
 	return []admin.Entry{e}, err
 }
 
-// several returns the entries of the selected rows, each once.
+// several returns the entries of the named keys, without duplicates.
 func (c *console) several(ctx context.Context, names []string) (entries []admin.Entry, _ error) {
 	if len(names) == 0 || len(names) > maxShown {
 		return nil, fmt.Errorf("%w: %d keys are selected, want 1 to %d", store.ErrInvalid, len(names), maxShown)

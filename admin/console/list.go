@@ -18,7 +18,7 @@ const (
 	maxLists   = 32               // different queries that are cached
 )
 
-// byUrgency has the statuses that need a decision first.
+// byUrgency is the default sort order of the statuses. Those that need an operator's attention come first.
 var byUrgency = []admin.Status{admin.Dead, admin.Corrupt, admin.Retrying, admin.Running, admin.Done}
 
 // listQuery says which keys a list has, and in which order.
@@ -40,7 +40,8 @@ func (q listQuery) compare(a, b admin.Entry) int {
 		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))
 }
 
-// since returns the time to sort by. If the start of a run is unknown, it is the last renewal of its lease.
+// since returns the time by which e is sorted: e.Since or, for a running key whose start time is unknown, the time when
+// its lease was last renewed.
 func since(e admin.Entry) time.Time {
 	if e.Since.IsZero() && e.Status == admin.Running {
 		return e.LeaseEnds.Add(-e.Record.Lease)
@@ -134,7 +135,7 @@ func (v *view) listQuery() listQuery {
 	}
 }
 
-// allStatuses returns the cache of the list that has the counts of all tabs.
+// allStatuses returns the cache for the view's query without its status filter. That list has the counts of all tabs.
 func (c *console) allStatuses(v *view) *cache[list] {
 	q := v.listQuery()
 	q.Status = ""

@@ -49,7 +49,8 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, text) // fails only if the visitor has left
 }
 
-// findAnywhere calls find, and asks the broker for the tags of a business ID if the store cannot be listed.
+// findAnywhere looks up the key in the store. If that needs a scan and the store does not support scans, it searches
+// the broker for messages with the business key, and uses their tags to look up the records.
 func (c *console) findAnywhere(v *view) error {
 	err := c.queued(c.find)(v)
 	if !errors.Is(err, errors.ErrUnsupported) || !v.Searches() {

@@ -75,7 +75,8 @@ func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 	return all
 }
 
-// isOptionalWithoutBroker reports whether p only misses a setting that a consumer with another client does not need.
+// isOptionalWithoutBroker reports whether p is about an empty setting that may be left out when the configuration file
+// names no broker.
 func isOptionalWithoutBroker(p config.Problem) bool {
 	return p.Value == "" && slices.Contains([]string{
 		"rocketmq.name_servers", "rocketmq.group", "kafka.brokers", "kafka.group", "application", "topics",

@@ -107,7 +107,8 @@ func describeRetentions(byTopic map[string]time.Duration) string {
 	return strings.Join(parts, ", ")
 }
 
-// statusSince returns the status with its start, or with its least duration if the start is unknown.
+// statusSince formats the status and the time when it began. For a running key whose start time is unknown, it shows
+// how long the key has been running at least.
 func statusSince(e admin.Entry) string {
 	switch {
 	case !e.Since.IsZero():

@@ -66,7 +66,7 @@ func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) 
 	return nil
 }
 
-// cannotSearch returns why the configuration file cannot find messages, or "".
+// cannotSearch returns why the broker cannot be searched with this configuration file, or "" if it can.
 func (op *operator) cannotSearch() string {
 	switch {
 	case op.noBroker:

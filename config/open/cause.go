@@ -34,7 +34,7 @@ func (e *settingError) Error() string { return fmt.Sprintf("%s: %s: %v", e.setti
 
 func (e *settingError) Unwrap() error { return e.err }
 
-// These explanations mean that the server is down or cannot be reached, so the setting may well be right.
+// These values of settingError.why mean that the server is down or unreachable, so the setting may be correct.
 const (
 	noAnswer   = "no server answers there"
 	noSentinel = "no sentinel answers"

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
 )
 
-// storeServer holds the words with which dedupctl doctor speaks of a store's server.
+// storeServer holds the texts that dedupctl doctor uses in its findings about a store's server.
 type storeServer struct {
 	check string // the name of the check, such as "redis"
 	name  string // the server as the subject of a sentence
@@ -44,7 +44,8 @@ func (s storeServer) problem(what, fix string) admin.Finding {
 	return diag.Found(s.check, "%s", what).If(true, diag.Problem, s.why, fix)
 }
 
-// describe says what an error means and what helps. It blames a setting only if the server is up and well.
+// describe returns a description of err and a suggested fix. If the server is unreachable, the fix names no setting.
+// After a timeout or a closed connection, it suggests checking the server before the setting.
 func (s storeServer) describe(err error) (what, fix string) {
 	known := &settingError{err: err}
 	errors.As(err, &known)

@@ -80,7 +80,7 @@ type Driver interface {
 	// Start starts a consumer of Orders. Unless that topic is missing, it returns when the group has its offsets.
 	// It is called from several goroutines at once.
 	Start(store.Store, Options, Handler) (Consumer, error)
-	// Operator returns the broker as dedupctl sees it, or nil if dedupctl cannot use it.
+	// Operator returns the access to the broker that dedupctl uses, or nil if dedupctl does not support this broker.
 	Operator(store.Store, Options) Operator
 }
 

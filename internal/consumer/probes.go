@@ -6,12 +6,12 @@ import (
 	"path"
 )
 
-// Probes returns the handler of /healthz and /readyz. The consumer is ready from the time when Run has passed its
-// checks and started is closed, until Run's context ends, Drain is called or Run returns. A listener that has no
-// start of its own passes nil.
+// Probes returns the handler of /healthz and /readyz. The consumer becomes ready when Run has passed its checks and
+// started is closed. It stays ready until Run's context ends, Drain is called or Run returns. Pass nil for started if
+// the listener has no further start-up step to wait for.
 //
-// An outage of the store or the broker changes neither answer. A restart would lose the write-back queue, and a
-// consumer that is not ready still gets messages.
+// An outage of the store or the broker fails neither probe. Failing liveness would cause a restart, which loses the
+// write-back queue. Failing readiness would not help, because a consumer that is not ready still gets messages.
 func (c *Consumer[M]) Probes(started <-chan struct{}) http.Handler {
 	return Probes(func() bool {
 		select {

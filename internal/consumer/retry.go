@@ -21,7 +21,8 @@ const (
 	DeadLetter
 )
 
-// The bounds of the pause for a message that was deferred through no fault of its own.
+// These are the minimum and maximum pause before a message is delivered again without using up a retry, for example
+// because its key was busy or the store was down.
 const (
 	shortPause = 50 * time.Millisecond
 	longPause  = time.Second

@@ -29,8 +29,8 @@ type call struct {
 	handler   func(context.Context) error
 	txHandler func(context.Context, *sql.Tx) error
 
-	// detach keeps the end of the caller's context from cancelling the current delivery. It returns false if that
-	// has happened already.
+	// After detach is called, the caller's context no longer cancels the current delivery. It returns false if that
+	// context has already cancelled the delivery.
 	detach func() bool
 }
 

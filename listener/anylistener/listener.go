@@ -18,7 +18,7 @@ import (
 // name begins every error text.
 const name = "anylistener"
 
-// flushTimeout is how long Run goes on at its end to record the successes that the store has not taken yet.
+// flushTimeout is how long Run waits at shutdown for pending success records to be written to the store.
 const flushTimeout = 10 * time.Second
 
 // Listener runs the handlers of one consumer group once per business key. It is safe for concurrent use.
@@ -136,8 +136,8 @@ func (l *Listener) leave() {
 	}
 }
 
-// stopCalls refuses further calls of Handle and ends those that are waiting. They and Run return the failure that
-// is given first.
+// stopCalls refuses further calls of Handle and ends those that are waiting. Those calls and Run return failure; if it
+// is nil, the calls return dedup.ErrDraining. Only the first call of stopCalls has an effect.
 func (l *Listener) stopCalls(failure error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,7 +23,8 @@ type Message struct {
 	// Source is optional. Put your client's message here if Options.DeadLetter needs it.
 	Source any
 
-	// identity is the ID. Without an ID it is random, so that two messages are never taken for one.
+	// identity equals ID, or is a random string if ID is empty, so that two messages without an ID are not treated as
+	// duplicates.
 	identity string
 }
 
@@ -33,7 +34,7 @@ func (m *Message) GetProperty(name string) string { return m.Headers[name] }
 // defaultKey is the key of a message that has no business key.
 func defaultKey(m *key.Message) (string, error) { return m.Source.(*Message).identity, nil }
 
-// number returns the value for dedup.Delivery.Message.
+// number returns a hash of the message's identity, for use as dedup.Delivery.Message.
 func (m *Message) number() uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(m.identity)) // It never fails.

@@ -24,8 +24,8 @@ type Topic struct {
 	// KeyWithoutTag makes messages with the same business key duplicates, although their tags differ.
 	KeyWithoutTag bool
 
-	// SameKeyAs lists earlier key settings of the topic whose keys name the same work as those of Key.
-	// See docs/keys.md.
+	// SameKeyAs lists earlier key settings of the topic that identify the same business operations as Key, for example
+	// before a field was renamed. The records written with those settings stay valid. See docs/keys.md.
 	SameKeyAs []string
 }
 
@@ -58,7 +58,7 @@ type Options struct {
 	NoSweep bool          // Run deletes no expired records from a database
 	Sweep   sweep.Options // how Run deletes them
 
-	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
+	// Guard holds the observer, the logger and the timeouts. Guard.Linger defaults to 200 µs; -1 turns it off.
 	Guard dedup.Options
 }
 

@@ -43,7 +43,8 @@ const (
 // go to a process that has one.
 const noHandlerPause = time.Minute
 
-// nextAction adds the retry topic to the rules of [consumer.NextAction], which may increment it.retries.
+// nextAction calls [consumer.NextAction], which may increment it.retries. If the record must be delivered again, it
+// also decides whether that happens in place or through the retry topic.
 func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (action, time.Duration) {
 	if r.Outcome == 0 { // It was a duplicate of another record of its batch, and has not been delivered.
 		return retryInPlace, 0

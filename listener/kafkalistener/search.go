@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
-// offsetRange is a part of a partition. It does not include the offset to.
+// offsetRange is the half-open range [from, to) of offsets in a partition.
 type offsetRange struct{ from, to int64 }
 
 // firstRound is how many of the latest records of each partition a search reads first. Every further round goes back

@@ -89,8 +89,8 @@ func (s search) readAll(ctx context.Context) error {
 	return s.scan(ctx, all)
 }
 
-// skipIfRefused swallows a server's refusal to read a topic if all messages are wanted, and reports it at the end of
-// the search. A missing topic has no messages, so it is not reported.
+// skipIfRefused returns nil if Search.All is set and err means that the server refused to read the topic. It saves the
+// error, to be reported at the end of the search, unless the topic does not exist. Otherwise it returns err.
 func (s search) skipIfRefused(topic string, err error) error {
 	if !s.wanted.All || !rmq.IsRefused(err) {
 		return err

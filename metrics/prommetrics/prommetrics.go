@@ -83,7 +83,7 @@ func (o *Observer) collect(out chan<- prometheus.Metric) {
 	})
 }
 
-// collector is a function as a prometheus.Collector. Only new versions of client_golang have such a type.
+// collector adapts a function to prometheus.Collector. Old versions of client_golang have no such adapter.
 type collector func(chan<- prometheus.Metric)
 
 func (c collector) Collect(out chan<- prometheus.Metric) { c(out) }

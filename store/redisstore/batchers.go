@@ -26,7 +26,7 @@ func (s *Store) newBatcher() *cmdBatcher {
 	return batcher.New[string](limits, &s.background, nil, s.executeBatch)
 }
 
-// backgroundCmd is a command in a batcher of a Store that runs its round trips in goroutines.
+// backgroundCmd wraps a batched command when the Store runs round trips in goroutines to enforce its own timeout.
 type backgroundCmd struct {
 	redis.Cmder
 	gaveUp error // not nil if the Store stopped waiting for the reply; the command must then not be read

@@ -120,8 +120,8 @@ func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
 	return all, err
 }
 
-// refusesInfo reports whether the error of an INFO is about that command, and not about the password or the state of
-// the server. Every proxy has its own words for it.
+// refusesInfo reports whether err means that the server rejects the INFO command itself, as opposed to an
+// authentication error or a temporary state of the server. The error text differs from proxy to proxy.
 func refusesInfo(err error) bool {
 	text, ok := serverError(err)
 	class, _ := classify(err)

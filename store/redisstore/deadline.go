@@ -13,9 +13,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// A go-redis client with default options ignores the deadline of a context, and waits for a silent server too long
-// to renew a lease over another connection. The Store must not change the options of a client that the application
-// shares. With such a client it therefore runs each round trip in a goroutine, and stops waiting for it in time.
+// A go-redis client with default options ignores the deadline of a context. If the server stops responding, the client
+// waits so long that no time is left to renew a lease over another connection. The Store must not change the options of
+// a client that the application shares. With such a client it therefore runs each round trip in a goroutine, and
+// enforces the timeout itself.
 
 // processor is a go-redis client, or the client of one master of a cluster.
 type processor interface {
@@ -66,7 +67,8 @@ type expiringCmd struct {
 	expired <-chan struct{}
 }
 
-// Args returns the arguments of the command, and after its expiry also one that cannot be encoded.
+// Args returns the arguments of the command. Once the command has expired, Args appends an argument that go-redis
+// cannot encode, so that sending the command fails.
 func (c *expiringCmd) Args() []any {
 	select {
 	case <-c.expired:

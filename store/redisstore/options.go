@@ -85,7 +85,7 @@ type clientSettings struct {
 	minBackoff, maxBackoff time.Duration
 	readsFromReplicas      bool
 
-	// The method fitted sets these two.
+	// The following two fields are computed by [clientSettings.fitted].
 	timeout    time.Duration // how long one try waits for its answer
 	background bool          // the client would wait too long, so round trips run in goroutines
 }
@@ -122,9 +122,9 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 		" Options() of *redis.Client or *redis.ClusterClient", client)
 }
 
-// fitted returns the settings with the timeout of one try. All tries of a renewal must fit into a third of the
-// lease, so that a dead connection does not cost the lease. If the client's options do not ensure that, or if the
-// client ignores deadlines, the Store enforces the timeout itself.
+// fitted returns the settings with timeout, background and retries adjusted to minLease. All tries of a renewal must
+// fit into a third of the lease, so that the lease does not expire because of one dead connection. If the client's
+// options do not ensure that, or if the client ignores deadlines, the Store enforces the timeout itself.
 func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 	l.timeout, l.background = l.read, !l.contextTimeout
 	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {

@@ -40,7 +40,7 @@ func (s *Store) sendPipeline(ctx context.Context, calls []*call, verb string) {
 	}
 }
 
-// execute is [Store.send] for the commands of calls.
+// execute sends cmds with [Store.send], after inserting the TTL command that each getWithTTL needs.
 func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) error {
 	if slices.ContainsFunc(cmds, isGetWithTTL) {
 		cmds = insertTTLCommands(cmds)
@@ -90,7 +90,8 @@ func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 	}
 }
 
-// giveUp fails a try whose reply did not come in time. A retry uses the Lua script, as after any plain command.
+// giveUp marks the current try as failed because its reply did not arrive in time. A retry uses the Lua script, because
+// only the script handles a value that this try may have written.
 func (c *call) giveUp(err error) { c.err, c.fast, c.needsScript = err, nil, false }
 
 // readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
