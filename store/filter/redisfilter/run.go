@@ -215,7 +215,8 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 		name := f.partKey(g, uint64(part))
 		_, err := f.client.TxPipelined(ctx, func(p redis.Pipeliner) error {
 			p.Set(ctx, name+":more", bits, lease)
-			p.BitOpOr(ctx, name, name, name+":more")
+			// An old cluster client takes "or" for the key, and would run BITOP apart from the other commands.
+			p.BitOpOr(ctx, name, name, name+":more").SetFirstKeyPos(2)
 			p.Expire(ctx, name, retention) // BITOP has removed the expiry
 			p.Del(ctx, name+":more")
 			return nil
