@@ -44,7 +44,7 @@ const (
 var redisCauses = slices.Concat([]cause{
 	{both(sentinelsUnreachable, hasText("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
 		"store.redis.sentinel.password", "the sentinels refused the user or the password"},
-	{both(sentinelsUnreachable, is(redis.Nil)),
+	{both(sentinelsUnreachable, hasText(redis.Nil.Error())),
 		"store.redis.sentinel.master_name", "the sentinels do not know this master"},
 	{redisProblem("maxmemory-policy"),
 		"store.redis.allow_eviction", "the server may drop records when its memory is full"},
@@ -62,7 +62,9 @@ var redisCauses = slices.Concat([]cause{
 	{hasText("DB index is out of range", "SELECT is not allowed"), "store.redis.db", "the server has no such database"},
 }, tlsCauses("store.redis.tls."), []cause{
 	{hungUp, "store.redis.tls.enabled", "the server hung up: it expects TLS, or is a proxy whose Redis is down"},
-	{sentinelsUnreachable, "store.redis.addrs", noSentinel},
+	{hasText("are unreachable: "), "store.redis.addrs", noSentinel},
+	{sentinelsUnreachable, "store.redis.sentinel", // An old go-redis only logs the sentinels' own errors.
+		"the sentinels are down, refuse the password or do not know this master, and the log of go-redis says which"},
 	{hasText("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
 	{either(is(context.DeadlineExceeded), as[net.Error]), "store.redis.addrs", noAnswer},
 })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"maps"
@@ -179,8 +180,8 @@ func mysqlCauses(c config.MySQL) []cause {
 		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
-		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), as[net.Error]),
-			address, noAnswer},
+		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), is(driver.ErrBadConn), as[net.Error]),
+			address, noAnswer}, // An old driver reports a silent handshake as ErrBadConn.
 	)...)
 }
 
