@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -152,6 +153,11 @@ func TestADeadlockThatABlockKeepsToItselfIsNotCommitted(t *testing.T) {
 // it to Close.
 func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 	t.Parallel()
+	options := "multiStatements=true"
+	if _, isNew := reflect.TypeFor[mysql.Config]().FieldByName("Logger"); !isNew {
+		// Before v1.8.0, the driver waits for more rows after NextResultSet has failed, and ignores the context.
+		options += "&readTimeout=3s"
+	}
 	onServers(t, func(t *testing.T, address string) {
 		for name, read := range map[string]func(*sql.Rows) error{
 			"looked for":     func(rows *sql.Rows) error { return drained(rows, nil) },
@@ -159,7 +165,7 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				c := mysqlstore.Connector(connectorTo(t, address, "multiStatements=true"))
+				c := mysqlstore.Connector(connectorTo(t, address, options))
 				b, k := newShop(t, address, c), newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
