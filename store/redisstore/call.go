@@ -128,7 +128,7 @@ func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
 		s.fallBackToScripts(ctx, calls)
 		s.repairConnections(ctx, calls)
 		calls = batcher.Filter(calls, (*call).shouldRetry)
-		if len(calls) > 0 && (try == s.settings.retries || !s.backoff(ctx, try)) {
+		if len(calls) > 0 && (try == s.settings.callRetries() || !s.backoff(ctx, try)) {
 			return
 		}
 	}

@@ -15,7 +15,7 @@ type noRetry struct{ redis.Cmder }
 
 func (noRetry) NoRetry() bool { return true }
 
-// clientRepeats reports whether this version of go-redis ignores NoRetry, and so repeats a failed command by itself.
+// clientRepeats reports whether go-redis is older than v9.19.0, ignores NoRetry and repeats a failed command by itself.
 // That is safe, because every command may run twice: the server recognizes the owner ID. But the Store then sees
 // only the last error, which does not prove that an earlier try changed nothing.
 func clientRepeats() bool {
@@ -24,6 +24,10 @@ func clientRepeats() bool {
 }
 
 // textCmd is a command with a string reply. It embeds its arguments to save an allocation.
+//
+// A granted claim has a nil reply, which go-redis turns into the error [redis.Nil]; new versions allocate twice
+// while they examine that error. Only redis.RawCmd avoids this, but go-redis v9.5.5 does not have it, and other
+// packages cannot parse a reply themselves, because the method for that is not exported.
 type textCmd struct {
 	redis.StringCmd
 	args [7]any

@@ -25,9 +25,10 @@
 // ContextTimeoutEnabled, and a ReadTimeout that, multiplied by MaxRetries + 1 (for a cluster,
 // MaxRedirects + 1), is less than a third of MinLease.
 //
-// Old versions of go-redis repeat a failed command without telling the Store. Claims stay safe,
-// but errors that would be NotApplied are MaybeApplied, and a Forget whose reply was lost
-// may report that there was no record.
+// Before v9.19.0, go-redis repeats a failed command without telling the Store. Claims stay safe,
+// but a refused call is MaybeApplied instead of NotApplied, and Forget needs a second round trip.
+// Before v9.7.1, it opens one connection at a time. With ContextTimeoutEnabled, a call to an
+// unreachable server can then wait beyond its deadline, until earlier dials have ended.
 //
 // # Promises
 //

@@ -35,6 +35,13 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	if err := k.Validate(); err != nil {
 		return fmt.Errorf("redisstore: forget: %w", err)
 	}
+	if clientRepeats() {
+		// The client may repeat the script unnoticed, and the second run finds no record. Only a read can tell
+		// whether there was one.
+		if _, err := s.Get(ctx, k); err != nil {
+			return err
+		}
+	}
 	c := &call{op: "forget", script: forgetScript, name: s.name(k)}
 	s.do(ctx, []*call{c})
 	answer, err := c.result()
@@ -43,7 +50,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return err
 	case answer[0] == 2:
 		return store.ErrInFlight
-	case answer[0] == 0 && !c.maybeApplied: // Otherwise an earlier try may have removed the record.
+	case answer[0] == 0 && !c.maybeApplied && !clientRepeats(): // Otherwise an earlier try may have removed it.
 		return store.ErrNoRecord
 	}
 	return nil

@@ -3,14 +3,15 @@ package redisstore_test
 import (
 	"context"
 	"errors"
-	"io"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // looks wants Get to return exactly r, times up to ten seconds ago.
@@ -134,33 +135,36 @@ func TestRecordsSharedWithTheOriginalAreNotListed(t *testing.T) {
 	}
 }
 
-// A forget whose reply was lost is repeated, and then finds nothing.
+// A forget whose reply was lost is repeated, by the Store or by an old go-redis, and then finds nothing.
 func TestAForgetThatHadToBeRepeatedIsNoMistake(t *testing.T) {
 	t.Parallel()
-	client := shared(t)
-	s := open(t, client)
-	keys := newKeys(1)
+	p := testserver.NewProxy(t, shared(t).Options().Addr)
+	client := connect(t, p.Addr(), nil)
+	s, keys := open(t, client), newKeys(2)
 	finish(t, s, keys)
-	client.AddHook(&loseOne{})
-	if err := s.Forget(within(t, ample), keys[0]); err != nil {
-		t.Errorf("got %v, want it forgotten", err)
+	if err := s.Forget(within(t, ample), keys[1]); err != nil { // so that the lost reply is not NOSCRIPT
+		t.Fatal(err)
+	}
+	hook := &cutForget{afterHook: afterHook{func(error) {}}, proxy: p}
+	client.AddHook(hook)
+	if err := s.Forget(within(t, ample), keys[0]); err != nil || !hook.cut {
+		t.Errorf("got %v (reply lost: %v), want it forgotten after a lost reply", err, hook.cut)
 	}
 }
 
-// loseOne is a hook that loses the reply to the first script.
-type loseOne struct {
+// cutForget is a hook that makes the proxy lose the reply to the first forget.
+type cutForget struct {
 	afterHook
-	lost bool
+	proxy *testserver.Proxy
+	cut   bool
 }
 
-func (l *loseOne) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (c *cutForget) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		err := next(ctx, cmd)
-		if err == nil && !l.lost && strings.HasPrefix(cmd.Name(), "eval") {
-			l.lost = true
-			err = io.EOF
-			cmd.SetErr(err)
+		if !c.cut && slices.Contains(cmd.Args(), any(redisstore.ForgetSHA)) {
+			c.cut = true
+			c.proxy.CutReplies(1)
 		}
-		return err
+		return next(ctx, cmd)
 	}
 }

@@ -59,7 +59,7 @@ func (s *Store) checkClusterMode(i info) *Problem {
 	return &Problem{
 		Field:  "client",
 		Text:   "the server is a node of a cluster, but the client is not a cluster client",
-		Remedy: "use redis.NewClusterClient, or redis.UniversalOptions with IsClusterMode",
+		Remedy: "use redis.NewClusterClient",
 	}
 }
 

@@ -128,9 +128,6 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 	l.timeout, l.background = l.read, !l.contextTimeout
 	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {
-		if clientRepeats() && !l.background {
-			l.retries = 0 // The client retries by itself, and further tries would not fit into the lease.
-		}
 		return l
 	}
 	const maxRetries = 3 // more tries would leave too little time for each
@@ -140,6 +137,15 @@ func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 		l.timeout = min(l.timeout, l.read)
 	}
 	return l
+}
+
+// callRetries returns how often the Store retries a call on a record. If the client retries by itself and nothing
+// cuts that short, further tries would not fit into the lease.
+func (l clientSettings) callRetries() int {
+	if clientRepeats() && !l.background {
+		return 0
+	}
+	return l.retries
 }
 
 // validate reports every client option that could keep a connection waiting forever or read stale data.
