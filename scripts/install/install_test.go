@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -46,6 +47,8 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 				return
 			}
 			packages := strings.Fields(goCommand(t, dir, nil, "list", "-f", "{{if .GoFiles}}{{.ImportPath}}{{end}}", "./..."))
+			// A user cannot ask for internal packages. Those of the samples have many dependencies to compile.
+			packages = slices.DeleteFunc(packages, func(p string) bool { return strings.Contains(p, "/internal/") })
 			get := []string{"get"}
 			for _, p := range packages {
 				get = append(get, p+"@"+version)
