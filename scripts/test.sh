@@ -130,19 +130,19 @@ broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
 # The workspace has the newest drivers. With GOWORK=off the root module has the lowest, those of its own go.mod.
 with_oldest_go=(env GOWORK=off GOTOOLCHAIN=go1.24.13)
 driver_packages=(./store/redisstore ./store/mysqlstore ./store/sqlitestore)
-parser_packages=(./config ./dedup/key)
+other_packages=(./config ./dedup/key ./store/filter/redisfilter)
 
 # compile_oldest fills the build cache for the oldest versions with the processor time that the broker tests leave.
 # Linux may share that time out by session, so it gets a session of its own with the lowest weight.
 compile_oldest() {
   GOGC=400 setsid --wait chrt --idle 0 bash -c "echo 19 >/proc/self/autogroup; ${with_oldest_go[*]} go build ./...
-    GOWORK=off go list -export -deps -test ${driver_packages[*]} ${parser_packages[*]}" >/dev/null 2>&1 || true
+    GOWORK=off go list -export -deps -test ${driver_packages[*]} ${other_packages[*]}" >/dev/null 2>&1 || true
 }
 broker_tests_and_compile() { side_by_side broker_tests compile_oldest; }
 
 lowest_drivers() { GOWORK=off go_test -parallel 4 -run '^TestContract(WithADefault.*)?$' "${driver_packages[@]}"; }
-lowest_parsers() { GOWORK=off go_test "${parser_packages[@]}"; }
-lowest_versions() { side_by_side lowest_drivers lowest_parsers; }
+lowest_others() { GOWORK=off go_test "${other_packages[@]}"; }
+lowest_versions() { side_by_side lowest_drivers lowest_others; }
 old_service() { go_test -run TestAnOldService ./scripts/install; }
 oldest_versions() { side_by_side lowest_versions old_service; }
 
