@@ -25,9 +25,10 @@ func clientRepeats() bool {
 
 // textCmd is a command with a string reply. It embeds its arguments to save an allocation.
 //
-// A granted claim has a nil reply, which go-redis turns into the error [redis.Nil]; new versions allocate twice
-// while they examine that error. Only redis.RawCmd avoids this, but go-redis v9.5.5 does not have it, and other
-// packages cannot parse a reply themselves, because the method for that is not exported.
+// A granted claim has a nil reply, which go-redis turns into the error [redis.Nil]. New versions examine that error
+// with 20 allocations for a single command and one or two in a pipeline, which costs about a tenth of a claim's
+// time. Only redis.RawCmd avoids this, but go-redis v9.5.5 does not have it, and other packages cannot parse a
+// reply themselves, because the method for that is not exported.
 type textCmd struct {
 	redis.StringCmd
 	args [7]any
