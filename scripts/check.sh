@@ -34,11 +34,12 @@ check_scripts() {
   ! command -v shellcheck >/dev/null || shellcheck "${scripts[@]}"
 }
 
-# lint covers all modules in one run, so that their common dependencies are analyzed once.
+# lint covers all modules in one run, so that their common dependencies are analyzed once. Each clone has its own cache:
+# cached findings name the files of the clone that made them, and in another clone their //nolint lines are not found.
 lint() {
   local folder patterns=()
   while read -r folder; do patterns+=("$folder/..."); done < <(go list -m -f '{{.Dir}}')
-  GOGC=400 GOMEMLIMIT=6GiB scripts/tool.sh golangci-lint run "${patterns[@]}"
+  GOLANGCI_LINT_CACHE=$PWD/bin/lint-cache GOGC=400 GOMEMLIMIT=6GiB scripts/tool.sh golangci-lint run "${patterns[@]}"
 }
 
 step 'no machine paths, no notes' 'remove the path; do what the note says or delete it' \
