@@ -1,8 +1,8 @@
 package store
 
-// As finds an optional interface of s: [Inspector], [Monitor], [Sweeper], [Digester], or one that you declare for
-// a driver's method such as Check. If s itself lacks the interface, As looks into the store that s wraps, which
-// its method Unwrap() Store returns. The outermost store that has the interface wins.
+// As finds an optional interface of s: [Inspector], [Monitor], [StepTransactor], [Sweeper], [Digester], or one that
+// you declare for a driver's method such as Check. If s itself lacks the interface, As looks into the store that s
+// wraps, which its method Unwrap() Store returns. The outermost store that has the interface wins.
 //
 // Use a type assertion for [Transactor]: a transaction claims a key, so it must not bypass a wrapper.
 func As[T any](s Store) (ability T, ok bool) {

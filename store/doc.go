@@ -15,7 +15,8 @@
 // After the AttemptRetention, or the Retention of a done or dead record, the record counts as
 // absent, whether or not the store has removed it.
 //
-// Five more interfaces are optional: [Inspector], [Monitor], [Transactor], [Sweeper] and [Digester]. See [As].
+// Six more interfaces are optional: [Inspector], [Monitor], [Transactor], [StepTransactor], [Sweeper] and
+// [Digester]. See [As].
 //
 // # Contract
 //
@@ -44,6 +45,8 @@
 //  9. A call that fails or misses its deadline never answers Claimed or Done. It
 //     returns within its deadline. Errors carry an [ErrorClass].
 //  10. Two applications never see each other's records.
+//  11. Saved [Steps] stay through renewals, releases, takeovers and dead letters. They go when the key is
+//     completed or forgotten, and when its record expires.
 //
 // A store does not promise that records survive when the server loses its data,
 // or that handlers never overlap: one that outlives its lease can.

@@ -32,6 +32,15 @@ type Store interface {
 	// record is lost and the store's clock is set back. It returns ErrNotOwner when t does
 	// not own k now.
 	FencingToken(ctx context.Context, k Key, t Owner) (int64, error)
+
+	// SaveSteps replaces the steps in the record of k, and changes nothing else. It returns ErrNotOwner when t does not
+	// own k now; an expired claim counts until another owner takes it over. It also returns ErrNotOwner when the
+	// record has steps of a higher version, so a delayed call undoes nothing. The call can be repeated.
+	SaveSteps(ctx context.Context, k Key, t Owner, steps Steps) error
+
+	// LoadSteps returns the steps that any owner of k has saved last, or "". It never answers from a replica or a cache.
+	// It returns ErrNotOwner when t does not own k now.
+	LoadSteps(ctx context.Context, k Key, t Owner) (Steps, error)
 }
 
 // MaxDuration is the longest lease or retention that a store accepts. The shortest is 1 ms.

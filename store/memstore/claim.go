@@ -66,6 +66,28 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (t
 	return token, err
 }
 
+// SaveSteps replaces the steps of k.
+func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) (err error) {
+	if err := check(ctx, "save steps", errors.Join(k.ValidateOwned(t), steps.Validate())); err != nil {
+		return err
+	}
+	s.update(k, func(r *record, now int64) (changed bool) {
+		changed, err = r.SaveSteps(t, steps, now)
+		return changed
+	})
+	return err
+}
+
+// LoadSteps returns the steps of k.
+func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
+	if err := check(ctx, "load steps", k.ValidateOwned(t)); err != nil {
+		return "", err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.records.find(k.Bounded()).LoadSteps(t, s.now())
+}
+
 // sweepPerCall is how many expired records each write removes from each expiry heap. It is more than one, so that
 // expired records are removed faster than new ones are added.
 const sweepPerCall = 2

@@ -17,7 +17,9 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if r.Absent(now) {
 		return store.Record{}, store.ErrNoRecord
 	}
-	return r.view(now), nil
+	v := r.view(now)
+	v.Steps = r.Steps
+	return v, nil
 }
 
 // LookUp tells which keys are done.

@@ -185,3 +185,13 @@ func check(ctx context.Context, invalid error) error {
 var errForeign = &store.Error{
 	Driver: "reference", Op: "complete", Class: store.NotRetryable, Err: errors.New("a value of a foreign type"),
 }
+
+// SaveSteps is not supported by this store.
+func (*reference) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
+	return store.ErrInvalid
+}
+
+// LoadSteps is not supported by this store.
+func (*reference) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
+	return "", store.ErrInvalid
+}

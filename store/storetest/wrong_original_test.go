@@ -129,3 +129,13 @@ var originalCaught = []string{
 	"an answer leaves nothing of the one that its element had before",
 	"a settlement that does not say how its claim ends is refused and changes nothing",
 }
+
+// SaveSteps is not supported by this store.
+func (*original) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
+	return store.ErrInvalid
+}
+
+// LoadSteps is not supported by this store.
+func (*original) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
+	return "", store.ErrInvalid
+}

@@ -16,6 +16,7 @@ type Record struct {
 	AttemptRetention int64       // of the claim
 	Retention        int64       // of a done or dead key
 	FencingToken     int64       // the latest fencing token, 0 if none; kept as long as the row exists
+	Steps            store.Steps // saved by the handlers of a key that is not done
 	Expires          int64       // from this time on the record counts as absent, whatever its status
 }
 

@@ -44,7 +44,7 @@ func (r *Record) complete(t store.Owner, retention time.Duration, now int64) (fo
 	default:
 		found = store.Late
 	}
-	r.Retention = ms
+	r.Retention, r.Steps = ms, ""
 	r.transition(Consumed, t, now)
 	return found
 }
