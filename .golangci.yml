@@ -64,7 +64,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/store/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,writeback}/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,steps,writeback}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup, desc: imports point downward}
@@ -72,7 +72,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/{dedup,store}/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,writeback}/**"
+            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,steps,writeback}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: imports point downward}

@@ -35,6 +35,8 @@ type attempt struct {
 type run struct {
 	attempt
 	mu       sync.Mutex   // guards the state machine while the lease scheduler can also step it
+	guard    *Guard       // set when the handler or the Verifier is about to be called
+	steps    *stepState   // nil until the handler calls a step; guarded by mu
 	index    int          // the position of the delivery in its batch
 	tx       *transaction // nil unless the handler runs in a transaction
 	ctx      runContext   // the context of the handler and the Verifier
@@ -131,6 +133,7 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	if err != nil {
 		in.ErrorKind = errorKind(err, shared)
 	}
+	in.ErrorKind = r.stepsReturned(in.ErrorKind, err == nil)
 	r.runTime += in.Now - r.started
 	r.action, _ = r.step(in)
 	if r.action.Kind == protocol.CountRun {

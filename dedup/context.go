@@ -179,9 +179,9 @@ var errNoFencingToken = errors.New("dedup: no fencing token: want the context of
 
 // fencing caches the fencing token of a run.
 type fencing struct {
-	guard *Guard     // nil if the run cannot have a fencing token: it is unprotected or in a transaction
-	mu    sync.Mutex // held while the token is fetched from the store
-	token int64      // 0 until it is fetched
+	possible bool       // false if the run is unprotected or in a transaction
+	mu       sync.Mutex // held while the token is fetched from the store
+	token    int64      // 0 until it is fetched
 }
 
 // FencingToken returns a number that rises with every run of the handler's key. Send it with your
@@ -191,7 +191,7 @@ type fencing struct {
 // one key, in a transaction, and in a run without a claim.
 func FencingToken(ctx context.Context) (int64, error) {
 	r := currentRun(ctx)
-	if r == nil || r.fencing.guard == nil {
+	if r == nil || !r.fencing.possible {
 		return 0, errNoFencingToken
 	}
 	f := &r.fencing
@@ -200,9 +200,9 @@ func FencingToken(ctx context.Context) (int64, error) {
 	if f.token != 0 {
 		return f.token, nil
 	}
-	call, done := f.guard.deadlines.Limit(ctx)
+	call, done := r.guard.deadlines.Limit(ctx)
 	defer done()
-	token, err := f.guard.store.FencingToken(call, r.key, r.owner)
+	token, err := r.guard.store.FencingToken(call, r.key, r.owner)
 	if err != nil {
 		return 0, err
 	}

@@ -55,6 +55,15 @@ type RunObserver interface {
 	ObserveRun(ctx context.Context, e Event) context.Context
 }
 
+// StepObserver is an [Observer] that also learns of each [Step], [StepOnce] and [StepTx], as a tracer must.
+type StepObserver interface {
+	Observer
+	// ObserveStep is called when a step begins. It returns ctx or a context derived from it, which the step's
+	// function gets, and a function that is called when the step has ended. ran is false if the step was
+	// refused or its saved result was used.
+	ObserveStep(ctx context.Context, name string) (_ context.Context, end func(ran bool, err error))
+}
+
 // ObserverFunc is a function as an [Observer].
 type ObserverFunc func(ctx context.Context, e Event)
 
@@ -88,4 +97,19 @@ func (l observers) ObserveRun(ctx context.Context, e Event) context.Context {
 		}
 	}
 	return ctx
+}
+
+func (l observers) ObserveStep(ctx context.Context, name string) (context.Context, func(bool, error)) {
+	var ends []func(bool, error)
+	for _, o := range l {
+		if o, ok := o.(StepObserver); ok {
+			derived, end := o.ObserveStep(ctx, name)
+			ctx, ends = derived, append(ends, end)
+		}
+	}
+	return ctx, func(ran bool, err error) {
+		for _, end := range ends {
+			end(ran, err)
+		}
+	}
 }

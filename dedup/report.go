@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -60,6 +61,15 @@ func (g *Guard) observeRun(r *run) context.Context {
 		}
 	})
 	return ctx
+}
+
+// observeStep tells a StepObserver that a step begins. It returns the step's context and a function to call at its end.
+func (g *Guard) observeStep(ctx context.Context, name string) (context.Context, func(ran bool, err error)) {
+	stepCtx, end := ctx, func(bool, error) {}
+	if o, ok := g.options.Observer.(StepObserver); ok {
+		g.callObserver(ctx, func() { stepCtx, end = o.ObserveStep(ctx, name) })
+	}
+	return cmp.Or(stepCtx, ctx), func(ran bool, err error) { g.callObserver(ctx, func() { end(ran, err) }) }
 }
 
 // callObserver calls the user's observer. A panic is logged and does not affect the delivery.

@@ -155,7 +155,7 @@ func errorKind(err error, shared bool) protocol.ErrorKind {
 	case IsPermanent(err):
 		return protocol.PermanentError
 	case shared:
-		return protocol.BatchError
+		return protocol.NotAtFault
 	}
 	return 0
 }

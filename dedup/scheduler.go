@@ -54,10 +54,8 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 			continue
 		}
 		r.self[0] = r
-		r.ctx.parent, r.ctx.runs = ctx, r.self[:]
-		if r.tx == nil && !r.machine.Result.Unprotected {
-			r.fencing.guard = s.guard
-		}
+		r.guard, r.ctx.parent, r.ctx.runs = s.guard, ctx, r.self[:]
+		r.fencing.possible = r.tx == nil && !r.machine.Result.Unprotected
 		r.started, r.since, r.wakeAt = r.machine.Granted, r.machine.Granted, r.machine.Wake()
 		heap.Push(&s.runs, r)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrTxUnsupported says that the store is no [store.Transactor].
+// ErrTxUnsupported says that the store is no [store.Transactor] or, for [StepTx], no [store.StepTransactor].
 var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore or sqlitestore")
 
 // errShadowTx refuses transactions in shadow mode. Shadow mode must run duplicates, but the record in the

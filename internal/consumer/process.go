@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -132,12 +133,13 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], report 
 }
 
 // FailedInOutage reports whether a handler has failed through no fault of its message: it lost its lease, or
-// the database of its transaction is down. It may ask the store.
+// its transaction or one of its steps failed while the store is down. It may ask the store.
 func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 	if it.Result.Outcome != dedup.Failed || it.Result.Dead() || ctx.Err() != nil {
 		return false
 	}
-	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || it.Delivery.Tx != nil && c.Health.StoreIsDown(ctx)
+	needsStore := it.Delivery.Tx != nil || errors.Is(it.Result.Err, protocol.ErrStep)
+	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || needsStore && c.Health.StoreIsDown(ctx)
 }
 
 // Interrupted reports whether a handler has failed because ctx has ended or because of an outage.

@@ -142,7 +142,7 @@ const (
 	PermanentError ErrorKind = iota + 1 // no retry can help
 	NotStarted                          // the handler did not start its work
 	AlreadyDone                         // the handler found that its work was done before
-	BatchError                          // the handler ran for several messages; any of them may be the cause
+	NotAtFault                          // the handler ran, but the cause may be another message of its batch, or the store
 )
 
 // ActionKind names what the caller of Step must do next. Renew, Cancel and Orphan go to the lease scheduler;

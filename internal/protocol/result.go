@@ -59,5 +59,6 @@ var (
 	ErrDraining   = errors.New("dedup: draining")
 	ErrUnverified = errors.New("dedup: the Verifier could not tell whether the work is done")
 	ErrNoResult   = errors.New("dedup: the store returned neither a result nor an error")
+	ErrStep       = errors.New("dedup: a step has failed") // errors.Is finds it in every error that a step returns
 	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
 )

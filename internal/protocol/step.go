@@ -187,7 +187,7 @@ func (m *Machine) returned(in Input) Action {
 		m.Result.Outcome = Deferred
 	}
 	m.permanent = in.ErrorKind == PermanentError && !m.Result.Unprotected
-	m.notAtFault = in.Aborted != nil || in.ErrorKind == BatchError || m.cancelCause == ErrLeaseLost ||
+	m.notAtFault = in.Aborted != nil || in.ErrorKind == NotAtFault || m.cancelCause == ErrLeaseLost ||
 		m.cancelCause == ErrMaxConsumeTime && m.startedLate()
 	switch {
 	case m.claimLost && !m.Counted, m.Config.InTx, m.Result.Unprotected && !m.maybeClaimed:

@@ -1,0 +1,171 @@
+package dedup
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+)
+
+// Errors of steps that must not run again and have no result. Both are marked as [Permanent].
+var (
+	// ErrStepUnknown says that a [StepOnce] has started but has not succeeded, so it may or may not have had its
+	// effect. To find out and go on, call [Step] with the same name and a function that asks the callee.
+	ErrStepUnknown = errors.New("it has started and must not repeat, but its outcome is unknown: ask the callee")
+	// ErrStepResultLost says that a step has had its effect, but its result could not be saved.
+	ErrStepResultLost = errors.New("it has run, but its result is lost")
+)
+
+// Step runs fn as a named part of the current handler and saves its result in the key's record. When the key runs
+// again, after a failure or a crash, Step returns the saved result and does not call fn. A step that was in
+// progress during a crash can run again: pass [StepKey] to the callee, or use [StepOnce] or [StepTx].
+//
+// Only successes are saved. An error of fn is returned wrapped, with the step's name. An error marked by
+// [AlreadyDone] counts as a success of this step, not of the whole handler. If the store is down, Step waits for up
+// to [Policy].StoreWait; if it still cannot save, this step and all later ones of the run fail.
+//
+// The name has 1 to 200 printable bytes and can succeed once in a run, so in a loop add the item's ID. The result is
+// saved as JSON, and even the first run gets the decoded value. A saved field that T does not have is an error. All
+// steps of a key together may take 16,000 bytes; a result that does not fit gives [ErrStepResultLost].
+//
+// Steps may run concurrently, but not inside one another. ctx must come from a handler for one message that runs in
+// no transaction. In shadow mode and with RunUnprotected during an outage, Step calls fn and saves nothing.
+func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
+	return runStep(ctx, name, plainStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
+}
+
+// StepOnce is a [Step] that calls fn at most once, for calls that must never repeat. It costs a second write, before
+// fn. If fn fails or its process dies, the result is [ErrStepUnknown], now and in later runs. Only an error marked by
+// [NotStarted] allows another call. StepOnce is as durable as the store, and fails in a run without a claim.
+func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
+	return runStep(ctx, name, onceStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
+}
+
+// StepTx is a [Step] whose changes through tx are committed together with its result, so they happen exactly once.
+// fn must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes
+// are rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. StepTx fails in a
+// run without a claim.
+func StepTx[T any](ctx context.Context, name string, fn func(context.Context, *sql.Tx) (T, error)) (T, error) {
+	return runStep(ctx, name, txStep, fn)
+}
+
+// StepKey returns an idempotency key for the service that a step calls: 32 hexadecimal digits, the beginning of a
+// SHA-256 hash of the handler's key and the name. It is the same in every run, process and version of this library.
+// StepKey returns "" outside a handler for one message, where steps fail.
+func StepKey(ctx context.Context, name string) string {
+	r := currentRun(ctx)
+	if r == nil {
+		return ""
+	}
+	hash := sha256.New()
+	for _, part := range [...]string{r.key.Application, r.key.Topic, r.key.Tag, r.key.ID, name} {
+		fmt.Fprintf(hash, "%d:%s", len(part), part)
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:16])
+}
+
+type stepKind uint8
+
+const (
+	plainStep stepKind = iota
+	onceStep
+	txStep
+)
+
+// stepCall is one call of Step, StepOnce or StepTx without its result type.
+type stepCall struct {
+	kind stepKind
+	name string
+	// fn calls the user's function. The transaction is nil unless kind is txStep.
+	fn func(context.Context, *sql.Tx) (any, error)
+}
+
+// runStep runs a step or finds its saved result, and decodes the result.
+func runStep[T any](
+	ctx context.Context, name string, kind stepKind, fn func(context.Context, *sql.Tx) (T, error),
+) (T, error) {
+	var value, zero T
+	r, c := currentRun(ctx), stepCall{kind, name, func(ctx context.Context, tx *sql.Tx) (any, error) {
+		v, err := fn(ctx, tx)
+		return &v, err // encoding/json finds methods with a pointer receiver only through a pointer
+	}}
+	if err := c.check(ctx, r); err != nil {
+		return zero, &stepError{name, err}
+	}
+	ran, err := false, errStepPanicked
+	ctx, end := r.guard.observeStep(ctx, name)
+	defer func() { end(ran, err) }()
+	result, ran, err := r.stepState().do(context.WithValue(ctx, insideStep{r}, name), c)
+	if err == nil {
+		err = decodeResult(result, &value)
+	}
+	if err != nil {
+		return zero, &stepError{name, err}
+	}
+	return value, nil
+}
+
+// errStepPanicked is the error that an observer gets for a step that did not return.
+var errStepPanicked error = &PanicError{Value: "in a step"}
+
+// insideStep is the context key for the name of the step that a run is in.
+type insideStep struct{ run *run }
+
+const maxStepName = 200
+
+// check returns an error if the step has a bad name or cannot be called from this context.
+func (c stepCall) check(ctx context.Context, r *run) error {
+	unprintable := func(r rune) bool { return !unicode.IsGraphic(r) }
+	switch {
+	case c.name == "", len(c.name) > maxStepName, !utf8.ValidString(c.name), strings.ContainsFunc(c.name, unprintable):
+		return fmt.Errorf("want a name of 1 to %d printable bytes", maxStepName)
+	case r == nil:
+		return errors.New("want the context of a handler for one message: a handler for a batch has no steps")
+	case enclosing(ctx).contains(func(r *run) bool { return r.tx != nil }):
+		return errors.New("a handler in a transaction has no steps: use a plain handler, and StepTx for its SQL")
+	case ctx.Value(insideStep{r}) != nil:
+		return fmt.Errorf("it is called inside step %q: call it before or after that step", ctx.Value(insideStep{r}))
+	}
+	return nil
+}
+
+// encodeResult returns the JSON of a step's result. It turns a panic into an error, because the step has had its
+// effect by now and must still be saved.
+func encodeResult(value any) (result string, err error) {
+	protect(func() error {
+		data, err := json.Marshal(value)
+		result = string(data)
+		return err
+	}, func(failure error) { err = failure })
+	return result, err
+}
+
+// decodeResult refuses unknown fields, because a renamed field would otherwise come back as zero without a warning.
+// It keeps numbers in interface values as json.Number, because a float64 would round a long ID.
+func decodeResult(result string, value any) error {
+	decoder := json.NewDecoder(strings.NewReader(result))
+	decoder.DisallowUnknownFields()
+	decoder.UseNumber()
+	if err := decoder.Decode(value); err != nil {
+		return fmt.Errorf("it has run, but its saved result does not decode: use a type that can read it: %w", err)
+	}
+	return nil
+}
+
+// stepError adds the name of a step to an error.
+type stepError struct {
+	name string
+	err  error
+}
+
+func (e *stepError) Error() string        { return fmt.Sprintf("dedup: step %.200q: %v", e.name, e.err) }
+func (e *stepError) Unwrap() error        { return e.err }
+func (e *stepError) Is(target error) bool { return target == protocol.ErrStep }

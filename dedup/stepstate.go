@@ -1,0 +1,314 @@
+package dedup
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// stepState holds the steps of one run. Every save writes all of them with a new version.
+type stepState struct {
+	run     *run
+	claimed bool        // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
+	written atomic.Bool // a save was sent
+	broken  atomic.Bool // the store has failed, so failure is set
+
+	// lock is a mutex that a starting step can stop waiting for. It guards the fields below, and is held during
+	// store calls and for the whole transaction of a StepTx.
+	lock    chan struct{}
+	loaded  bool
+	saved   steps.List
+	version int
+	used    map[string]bool // the names of the steps that are running or have succeeded in this run
+	failure error           // why the steps could not be loaded or saved; no further step starts
+}
+
+// stepState returns the steps of the run, and creates them at the first step.
+func (r *run) stepState() *stepState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.steps == nil {
+		claimed := !r.machine.Result.Unprotected && !r.machine.Config.Shadow
+		r.steps = &stepState{
+			run: r, claimed: claimed, lock: make(chan struct{}, 1), used: map[string]bool{},
+			loaded: !claimed || r.machine.Result.Attempt == 1, // the first attempt has no steps to load
+		}
+	}
+	return r.steps
+}
+
+// do returns the saved result of a step, or runs the step and saves its result. ran says that it was not found.
+func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool, err error) {
+	select {
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
+	case <-ctx.Done():
+		return "", false, context.Cause(ctx)
+	}
+	if err := s.admit(ctx, c); err != nil {
+		return "", false, err
+	}
+	if i := s.saved.Index(c.name); i >= 0 {
+		switch step := s.saved[i]; {
+		case step.State == steps.Done:
+			s.used[c.name] = true
+			return step.Result, false, nil
+		case step.State == steps.Lost:
+			return "", false, Permanent(ErrStepResultLost)
+		case c.kind == onceStep:
+			return "", false, Permanent(ErrStepUnknown)
+		}
+	}
+	s.used[c.name] = true
+	defer func() { s.used[c.name] = result != "" }() // after an error or a panic the name can be used again
+	switch {
+	case !s.fits(steps.Step{State: steps.Lost, Name: c.name}):
+		err = Permanent(fmt.Errorf("it has not run: %w", errStepsFull))
+	case c.kind == txStep:
+		result, err = s.runTx(ctx, c)
+	case c.kind == onceStep:
+		result, err = s.runOnce(ctx, c)
+	default:
+		result, err = s.runPlain(ctx, c)
+	}
+	return result, true, err
+}
+
+var errStepsFull = fmt.Errorf("the steps of a key may take %d bytes: use fewer steps, and return IDs in place of data",
+	store.MaxSteps)
+
+// admit loads the steps of earlier attempts at the first step, and returns an error if the step must not start.
+func (s *stepState) admit(ctx context.Context, c stepCall) error {
+	if !s.loaded && s.failure == nil && s.ended(ctx) == nil {
+		s.load(ctx)
+	}
+	switch {
+	case s.failure != nil:
+		return s.failure
+	case s.used[c.name]:
+		return errors.New("the name is used twice in this run: give each step its own, in a loop with the item's ID")
+	case c.kind != plainStep && !s.claimed:
+		return errors.New("StepOnce and StepTx need a claim, and this run has none: use Enforce and WaitForStore")
+	}
+	return s.ended(ctx)
+}
+
+// ended returns the cause if ctx or the run has ended. The handler may have detached ctx from the run.
+func (s *stepState) ended(ctx context.Context) error {
+	return cmp.Or(context.Cause(&s.run.ctx), context.Cause(ctx))
+}
+
+// runPlain calls the step's function without the lock, so that other steps can run meanwhile, and saves its result.
+func (s *stepState) runPlain(ctx context.Context, c stepCall) (string, error) {
+	value, err := func() (any, error) {
+		<-s.lock
+		defer func() { s.lock <- struct{}{} }()
+		return c.fn(ctx, nil)
+	}()
+	if err != nil && !IsAlreadyDone(err) {
+		return "", err
+	}
+	step, err := s.finished(c.name, value)
+	if err != nil {
+		return "", s.saveLost(ctx, c.name, err)
+	}
+	return step.Result, s.save(ctx, step)
+}
+
+// runOnce saves that the step has started, and then runs it. It takes that mark back if the step did not start.
+func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err error) {
+	if err := s.save(ctx, steps.Step{State: steps.Started, Name: c.name}); err != nil {
+		return "", err
+	}
+	err = NotStarted(s.ended(ctx)) // the save may have waited for the store for longer than the lease
+	if err == nil {
+		result, err = s.runPlain(ctx, c)
+	}
+	switch {
+	case err == nil, s.failure != nil, s.saved[s.saved.Index(c.name)].State != steps.Started:
+		return result, err
+	case IsNotStarted(err):
+		return "", cmp.Or(s.save(ctx, steps.Step{Name: c.name}), err)
+	}
+	return "", Permanent(fmt.Errorf("%w: %w", ErrStepUnknown, err))
+}
+
+// runTx runs the step in a transaction that also saves its result.
+func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
+	transactor, ok := store.As[store.StepTransactor](s.run.guard.store)
+	if !ok {
+		return "", ErrTxUnsupported
+	}
+	var step steps.Step
+	var stepErr error
+	r := s.run
+	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+		value, err := c.fn(ctx, tx)
+		stepErr = err
+		if err != nil && !IsAlreadyDone(err) {
+			return "", err
+		}
+		step, err = s.finished(c.name, value)
+		if err != nil {
+			stepErr = Permanent(fmt.Errorf("it was rolled back: %w", err))
+		}
+		return s.nextVersion(step), stepErr
+	})
+	switch {
+	case IsAlreadyDone(stepErr): // the changes are rolled back, so only the step is left to save
+		return step.Result, s.save(ctx, step)
+	case stepErr != nil:
+		return "", stepErr
+	case err == nil:
+		s.saved = s.saved.With(step)
+		return step.Result, nil
+	case step.State == "": // the transaction did not begin
+		return "", err
+	case errors.Is(err, store.ErrInvalid):
+		return "", s.saveLost(ctx, c.name, err)
+	case errors.Is(err, store.ErrNotOwner), store.ErrorClassOf(err) == store.MaybeApplied:
+		return "", s.fail(err)
+	}
+	return "", err
+}
+
+// finished returns the step to save for a result, or an error if the result cannot be encoded or is too large.
+func (s *stepState) finished(name string, value any) (steps.Step, error) {
+	result, err := encodeResult(value)
+	step := steps.Step{State: steps.Done, Name: name, Result: result}
+	if err == nil && !s.fits(step) {
+		err = fmt.Errorf("the result has %d bytes, but %w", len(result), errStepsFull)
+	}
+	return step, err
+}
+
+// fits reports whether the record has room for the step. It keeps enough room for every other running step to be
+// saved without its result, so that no step that has had its effect goes unsaved.
+func (s *stepState) fits(step steps.Step) bool {
+	list := s.saved.With(step)
+	for name, used := range s.used {
+		if used && list.Index(name) < 0 {
+			list = append(list, steps.Step{State: steps.Lost, Name: name})
+		}
+	}
+	return len(list.Encode(1)) <= store.MaxSteps
+}
+
+// saveLost saves that a step has had its effect but has no result, and returns the step's error.
+func (s *stepState) saveLost(ctx context.Context, name string, cause error) error {
+	lost := Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, cause))
+	return cmp.Or(s.save(ctx, steps.Step{State: steps.Lost, Name: name}), lost)
+}
+
+// nextVersion returns the saved steps with one step changed, as the text for the next save.
+func (s *stepState) nextVersion(step steps.Step) store.Steps {
+	s.written.Store(true)
+	s.version++
+	return s.saved.With(step).Encode(s.version)
+}
+
+// save writes a step to the store. After a failure it writes nothing, because the store may have a step that this
+// run does not know of.
+func (s *stepState) save(ctx context.Context, step steps.Step) error {
+	if s.claimed && s.failure == nil {
+		r, next := s.run, s.nextVersion(step)
+		s.retry(ctx, func(ctx context.Context) error { return r.guard.store.SaveSteps(ctx, r.key, r.owner, next) })
+	}
+	if s.failure == nil {
+		s.saved = s.saved.With(step)
+	}
+	return s.failure
+}
+
+func (s *stepState) load(ctx context.Context) {
+	var saved store.Steps
+	s.retry(ctx, func(ctx context.Context) (err error) {
+		saved, err = s.run.guard.store.LoadSteps(ctx, s.run.key, s.run.owner)
+		return err
+	})
+	if s.failure == nil {
+		s.saved, s.version, s.failure = steps.Decode(saved)
+	}
+	s.loaded = true
+}
+
+// retry repeats a store call for up to StoreWait, even past the lease: the store accepts the call until another
+// consumer has taken the key over. Once the caller of the handler has given up, the limit is ClaimTimeout. If the
+// call does not succeed, retry sets s.failure.
+func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
+	g, config := s.run.guard, &s.run.machine.Config
+	ctx, began := context.WithoutCancel(ctx), g.now()
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		limited, done := g.deadlines.Limit(ctx)
+		err := call(limited)
+		done()
+		if err == nil {
+			return
+		}
+		limit := config.RecordWait
+		if s.run.ctx.parent.Err() != nil {
+			limit = min(limit, config.ClaimTimeout)
+		}
+		if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) || g.now()-began+pause > limit {
+			_ = s.fail(err) // the caller reads s.failure
+			return
+		}
+		sleep.For(ctx, pause)
+	}
+}
+
+// fail makes all further steps of the run fail because of a store error, and returns their error.
+func (s *stepState) fail(err error) error {
+	if errors.Is(err, store.ErrNotOwner) {
+		err = ErrLeaseLost
+	}
+	s.failure = fmt.Errorf("the steps could not be loaded or saved: %w", err)
+	s.broken.Store(true)
+	return s.failure
+}
+
+// stepsReturned is called when the handler has returned with an error of the given kind. It returns the kind that the
+// state machine should get, and warns if a successful run has left saved steps unused.
+func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.ErrorKind {
+	r.mu.Lock()
+	s := r.steps
+	r.mu.Unlock()
+	switch {
+	case s == nil:
+	case succeeded:
+		s.warnOfUnused()
+	case kind == 0 && s.broken.Load():
+		return protocol.NotAtFault
+	case kind == protocol.NotStarted && s.written.Load():
+		// NotStarted would make the next claim attempt 1 again, which does not load the steps.
+		return protocol.NotAtFault
+	}
+	return kind
+}
+
+// warnOfUnused logs finished steps that the run did not ask for. A step that was renamed has just run again.
+func (s *stepState) warnOfUnused() {
+	select {
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
+	default: // the handler has left a step running
+		return
+	}
+	for _, step := range s.saved {
+		if step.State == steps.Done && !s.used[step.Name] {
+			s.run.guard.logger.log(&s.run.ctx, slog.LevelWarn, "dedup: a saved step was not used: if it was renamed, "+
+				"it has run again", slog.String("key", s.run.key.String()), slog.String("step", step.Name))
+			return
+		}
+	}
+}

@@ -1,0 +1,72 @@
+// Package steps encodes the saved steps of a key. The engine writes them, and the operators' tools list them.
+package steps
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// State tells what is known about a step.
+type State string
+
+// The states of a step. All have the same length, so a step that was saved as Started always has room to be Lost.
+const (
+	Done    State = "d" // the step has succeeded, and its result is saved
+	Started State = "s" // a step that must not repeat has started, and may or may not have had its effect
+	Lost    State = "l" // the step has had its effect, but its result could not be saved
+)
+
+// Step is one saved step.
+type Step struct {
+	State  State
+	Name   string // has no tab and no line break
+	Result string // JSON without line breaks if State is Done; otherwise ""
+}
+
+// List holds the steps of a key in the order in which they were last saved.
+type List []Step
+
+// Index returns the position of the step with the given name, or -1.
+func (l List) Index(name string) int {
+	return slices.IndexFunc(l, func(s Step) bool { return s.Name == name })
+}
+
+// With returns a copy of l in which s replaces the step of the same name. If s has no State, that step is removed.
+func (l List) With(s Step) List {
+	l = slices.DeleteFunc(slices.Clone(l), func(other Step) bool { return other.Name == s.Name })
+	if s.State == "" {
+		return l
+	}
+	return append(l, s)
+}
+
+// Encode writes one line for each step: its state, name and result, separated by tabs.
+func (l List) Encode(version int) store.Steps {
+	var text strings.Builder
+	for _, s := range l {
+		text.WriteString(string(s.State) + "\t" + s.Name + "\t" + s.Result + "\n")
+	}
+	return store.NewSteps(version, text.String())
+}
+
+var errDamaged = errors.New("the saved steps are damaged: check what has happened, then use dedupctl to mark the" +
+	" key as done or to forget it")
+
+// Decode is the reverse of [List.Encode]. Empty steps give version 0 and no list.
+func Decode(saved store.Steps) (l List, version int, err error) {
+	version, text := saved.Split()
+	for line := range strings.Lines(text) {
+		fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		if len(fields) != 3 || !slices.Contains([]State{Done, Started, Lost}, State(fields[0])) {
+			return nil, 0, errDamaged
+		}
+		l = append(l, Step{State(fields[0]), fields[1], fields[2]})
+	}
+	if saved != "" && (version == 0 || text != "" && !strings.HasSuffix(text, "\n")) {
+		return nil, 0, errDamaged
+	}
+	return l, version, nil
+}
