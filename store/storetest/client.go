@@ -38,10 +38,12 @@ func (c *client) turn() {
 	c.last = o
 }
 
-// settle randomly renews a claim or not, then randomly releases it, marks its key as done, or leaves it held.
+// settle may renew a claim, or save or load steps. Then it randomly releases the claim, marks its key as done, or
+// leaves it held.
 func (c *client) settle(o owner) {
-	if c.random.IntN(2) == 0 {
-		c.repeat(func() (answer, bool) { return c.renew(o) })
+	if i := c.random.IntN(4); i < 3 {
+		use := [...]func(owner) (answer, bool){c.renew, c.saveSteps, c.loadSteps}[i]
+		c.repeat(func() (answer, bool) { return use(o) })
 		c.pause()
 	}
 	switch p := c.random.Float64(); {
@@ -69,27 +71,41 @@ func (c *client) pause() {
 }
 
 func (c *client) claim(o owner) (answer, bool) {
-	return c.do(c.id, call{Claim, o.key, o.number, false}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{Claim, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
 		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.id))
 		return answer{state: v.State, attempt: v.Attempt}, err
 	})
 }
 
 func (c *client) complete(o owner) (answer, bool) {
-	return c.do(c.id, call{Complete, o.key, o.number, false}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{Complete, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
 		found, err := c.store.Complete(c.x.ctx, k, o.id, long)
 		return answer{completion: found}, err
 	})
 }
 
 func (c *client) release(o owner, ran bool) (answer, bool) {
-	return c.do(c.id, call{Release, o.key, o.number, ran}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{Release, o.key, o.number, ran, ""}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Release(c.x.ctx, k, o.id, ran)
 	})
 }
 
 func (c *client) renew(o owner) (answer, bool) {
-	return c.do(c.id, call{Renew, o.key, o.number, false}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{Renew, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Renew(c.x.ctx, k, o.id)
+	})
+}
+
+func (c *client) saveSteps(o owner) (answer, bool) {
+	steps := store.NewSteps(1+c.random.IntN(3), "")
+	return c.do(c.id, call{SaveSteps, o.key, o.number, false, steps}, func(k store.Key) (answer, error) {
+		return answer{}, c.flaky.SaveSteps(c.x.ctx, k, o.id, steps)
+	})
+}
+
+func (c *client) loadSteps(o owner) (answer, bool) {
+	return c.do(c.id, call{LoadSteps, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
+		steps, err := c.flaky.LoadSteps(c.x.ctx, k, o.id)
+		return answer{steps: steps}, err
 	})
 }

@@ -53,7 +53,7 @@ var failureCases = []Case{{
 		}
 	},
 }, {
-	Name: "an invalid complete, release, dead letter, renewal or fencing token is refused and touches no record",
+	Name: "an invalid call about a claim is refused and touches no record",
 	Rule: 7,
 	Why:  "a retention of zero would erase a record, or keep it for ever",
 	run: func(x *tester) {
@@ -68,6 +68,11 @@ var failureCases = []Case{{
 			x.refusesInvalid(name, part, a)
 		}
 		x.refusesInvalid("a zero owner ID", k, store.Owner{})
+		tooLong := firstSteps + store.Steps(make([]byte, store.MaxSteps+1-len(firstSteps)))
+		for _, steps := range []store.Steps{"", "1", "no version", "00000000 version 0", tooLong} {
+			x.saveSteps(k, a, steps, store.ErrInvalid)
+		}
+		x.wantSteps(k, a, "")
 		x.wantState(x.request(k, store.NewOwner()), store.Busy)
 		x.wantClaimed(x.request(k, a))
 	},
@@ -112,6 +117,9 @@ func (x *tester) refusesInvalid(what string, k store.Key, t store.Owner) {
 	_, err = x.one.FencingToken(x.ctx, k, t)
 	x.wantError("fencing token with "+what, err, store.ErrInvalid)
 	x.renew(k, t, store.ErrInvalid)
+	everyStepCall(x.ctx, x.store, k, t, func(op string, err error) {
+		x.wantError(op+" with "+what, err, store.ErrInvalid)
+	})
 }
 
 // everyCallFails makes each kind of store call, and expects a retryable error without a result from each.
@@ -129,6 +137,7 @@ func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key,
 	x.wantRetryableError("renew", one.Renew(ctx, k, t))
 	_, err = one.FencingToken(ctx, k, t)
 	x.wantRetryableError("fencing token", err)
+	everyStepCall(ctx, s, k, t, x.wantRetryableError)
 	x.everyBatchFails(ctx, s, k, t)
 	x.everyInspectionFails(ctx, s, k)
 	if p, ok := s.(store.Monitor); ok && !x.h.NoHeartbeats {

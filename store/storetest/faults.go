@@ -31,6 +31,8 @@ const (
 	DeadLetter   = "dead letter"
 	Renew        = "renew"
 	FencingToken = "fencing owner ID"
+	SaveSteps    = "save steps"
+	LoadSteps    = "load steps"
 )
 
 // ErrInjected is the cause inside the errors of CutBefore and CutAfter. [store.ErrorClassOf] tells the two apart.

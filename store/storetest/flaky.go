@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -57,4 +58,16 @@ func (y *flaky) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n
 		return 0, fault
 	}
 	return n, err
+}
+
+func (y *flaky) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) (err error) {
+	fault := y.f.call(ctx, SaveSteps, func() { err = y.Store.SaveSteps(ctx, k, t, steps) })
+	return cmp.Or(fault, err)
+}
+
+func (y *flaky) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (steps store.Steps, err error) {
+	if fault := y.f.call(ctx, LoadSteps, func() { steps, err = y.Store.LoadSteps(ctx, k, t) }); fault != nil {
+		return "", fault
+	}
+	return steps, err
 }

@@ -39,7 +39,8 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 
 func TestALostReplyIsApplied(t *testing.T) {
 	faults := &storetest.Faults{}
-	s := single.Of(faults.Wrap(newReference()))
+	flaky := faults.Wrap(newReference())
+	s := single.Of(flaky)
 	r := request()
 	lost := func(op string, call func() error) {
 		t.Helper()
@@ -54,6 +55,12 @@ func TestALostReplyIsApplied(t *testing.T) {
 	}
 	lost(storetest.Renew, func() error { return s.Renew(t.Context(), r.Key, r.Owner) })
 	lost(storetest.FencingToken, func() error { _, err := s.FencingToken(t.Context(), r.Key, r.Owner); return err })
+	steps := store.NewSteps(1, "saved")
+	lost(storetest.SaveSteps, func() error { return flaky.SaveSteps(t.Context(), r.Key, r.Owner, steps) })
+	lost(storetest.LoadSteps, func() error { _, err := flaky.LoadSteps(t.Context(), r.Key, r.Owner); return err })
+	if got, err := flaky.LoadSteps(t.Context(), r.Key, r.Owner); got != steps {
+		t.Errorf("after a lost save: got %q, %v, want %q", got, err, steps)
+	}
 	lost(storetest.Release, func() error { return s.Release(t.Context(), r.Key, r.Owner, false) })
 	again := request()
 	if v, _ := s.Claim(t.Context(), again); v.State != store.Claimed {

@@ -50,7 +50,8 @@ func (x *tester) checkHistories(f *Faults) {
 			return
 		}
 		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause()}
-		h := &history{x: x, store: single.Of(faults.Wrap(x.store)), seed: uint64(seed)}
+		flaky := faults.Wrap(x.store)
+		h := &history{x: x, flaky: flaky, store: single.Of(flaky), seed: uint64(seed)}
 		operations := h.record()
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
 			return
@@ -74,7 +75,8 @@ func (x *tester) maxPause() time.Duration {
 // history records the calls that concurrent clients make on a few keys, and the store's answers.
 type history struct {
 	x      *tester
-	store  single.Caller
+	flaky  store.Store
+	store  single.Caller // single-key calls to flaky
 	seed   uint64
 	keys   [historyKeys]store.Key
 	clock  atomic.Int64 // a logical clock that orders the starts and ends of calls

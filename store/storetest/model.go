@@ -17,6 +17,7 @@ type (
 		op         string
 		key, owner int
 		ran        bool
+		steps      store.Steps
 	}
 	answer struct {
 		lost       bool // the reply was lost, so the call may or may not have been applied
@@ -24,6 +25,7 @@ type (
 		state      store.State
 		attempt    int
 		completion store.CompleteResult
+		steps      store.Steps
 	}
 )
 
@@ -32,7 +34,8 @@ type modelState struct {
 	state   string // "", "in flight", "released" or "done"
 	owner   int
 	attempt int
-	done    uint64 // bit set of the owners that have completed the key
+	steps   store.Steps // the clients save only a version, so a higher one is a greater text
+	done    uint64      // bit set of the owners that have completed the key
 }
 
 // historyModel is the store contract for one key as a porcupine model. Nothing expires in it.
@@ -79,6 +82,11 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 			m.attempt--
 		}
 		return m, exactly(answer{})
+	case c.op == SaveSteps && owned && c.steps >= m.steps:
+		m.steps = c.steps
+		return m, exactly(answer{})
+	case c.op == LoadSteps && owned:
+		return m, exactly(answer{steps: m.steps})
 	case c.op == Release && repeat, c.op == Renew && owned:
 		return m, exactly(answer{})
 	}
@@ -122,7 +130,7 @@ func (c call) String() string {
 	if c.op == Release {
 		return fmt.Sprintf("%s by owner ID %d (ran %v)", c.op, c.owner, c.ran)
 	}
-	return fmt.Sprintf("%s by owner ID %d", c.op, c.owner)
+	return fmt.Sprintf("%s by owner ID %d", strings.TrimSpace(c.op+" "+string(c.steps)), c.owner)
 }
 
 func (a answer) String() string {
@@ -138,5 +146,5 @@ func (a answer) String() string {
 	case a.state != 0:
 		return a.state.String()
 	}
-	return "ok"
+	return cmp.Or(string(a.steps), "ok")
 }

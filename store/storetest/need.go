@@ -11,6 +11,7 @@ const (
 	needInspector
 	needDigester
 	needTransactor
+	needStepTransactor
 	needSweeper
 	needCorrupt
 	needWrongType
@@ -25,6 +26,7 @@ func (n need) missing(s store.Store, h Harness) string {
 	_, inspects := s.(store.Inspector)
 	_, digests := s.(store.Digester)
 	_, transacts := s.(store.Transactor)
+	_, transactsSteps := store.As[store.StepTransactor](s)
 	_, sweeps := s.(store.Sweeper)
 	for _, part := range []struct {
 		need need
@@ -36,6 +38,7 @@ func (n need) missing(s store.Store, h Harness) string {
 		{needInspector, inspects, "store.Inspector"},
 		{needDigester, digests, "store.Digester"},
 		{needTransactor, transacts, "store.Transactor"},
+		{needStepTransactor, transactsSteps, "store.StepTransactor"},
 		{needSweeper, sweeps, "store.Sweeper"},
 		{needCorrupt, h.Corrupt != nil, "Corrupt hook"},
 		{needWrongType, h.WrongType != nil, "WrongType hook"},

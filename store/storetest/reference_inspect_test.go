@@ -81,6 +81,7 @@ func show(rec *record) store.Record {
 		Owner: rec.token, Attempt: rec.attempt, Runs: rec.runs, FencingToken: rec.fence, ExpiresIn: time.Until(rec.expires),
 	}
 	r.Key, r.Hashed = rec.key.Unbounded()
+	r.Steps = rec.steps
 	switch rec.state {
 	case inFlight, givenBack:
 		r.Status = store.StatusRetrying
@@ -126,6 +127,7 @@ func (s *reference) page(q store.Query, names []string, next func(last string) s
 	looked := min(max(q.Limit, 0), len(names))
 	for _, name := range names[:looked] {
 		if r := s.show(s.records[name]); asked(q, r, s.records[name].key) {
+			r.Steps = ""
 			p.Records = append(p.Records, r)
 		}
 	}

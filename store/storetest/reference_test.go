@@ -22,6 +22,9 @@ type reference struct {
 	park      func(*record, store.Owner, time.Duration) error
 	renew     func(*record, store.Owner) error
 	fence     func(*record, store.Owner) (int64, error)
+	save      func(*record, store.Owner, store.Steps) error
+	load      func(*record, store.Owner) (store.Steps, error)
+	saveTx    func(*reference, *record, store.Owner, store.Steps, error) error
 	claimAll  func([]store.Claim, func(*store.Claim))
 	settleAll func([]store.Settlement, func(*store.Settlement))
 	renewAll  func([]store.Renewal, func(*store.Renewal))
@@ -49,7 +52,7 @@ const gap = 100 * time.Millisecond
 func newReference() *reference {
 	return &reference{
 		name: store.Key.String, check: check, claim: claim, complete: complete, release: release,
-		park: park, renew: renew, fence: fence,
+		park: park, renew: renew, fence: fence, save: save, load: load, saveTx: saveTx,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
 		knowAll: each[store.DoneQuery], know: know, digests: digests,
 		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
@@ -184,14 +187,4 @@ func check(ctx context.Context, invalid error) error {
 
 var errForeign = &store.Error{
 	Driver: "reference", Op: "complete", Class: store.NotRetryable, Err: errors.New("a value of a foreign type"),
-}
-
-// SaveSteps is not supported by this store.
-func (*reference) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
-	return store.ErrInvalid
-}
-
-// LoadSteps is not supported by this store.
-func (*reference) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
-	return "", store.ErrInvalid
 }

@@ -71,7 +71,7 @@ func Cases() []Case {
 		claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases,
 		fencingTokenCases, batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases,
 		failureCases, historyCases, getCases, lookUpCases, digestCases, forgetCases, transactCases, scanCases,
-		queryCases, sweepCases, metadataCases,
+		queryCases, sweepCases, metadataCases, stepCases,
 	)
 }
 

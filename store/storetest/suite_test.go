@@ -23,7 +23,7 @@ func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {
 		seen[c.Name] = true
 		sentences[c.Rule] = true
 	}
-	for n := 1; n <= 10; n++ {
+	for n := 1; n <= 11; n++ {
 		if !sentences[n] {
 			t.Errorf("rule %d of the contract has no case", n)
 		}
@@ -46,6 +46,7 @@ func TestMissingAbilitiesAndHooksSkipTheirCases(t *testing.T) {
 		}
 	}
 	for _, want := range []string{"store.Monitor", "store.Inspector", "store.Digester", "store.Sweeper",
+		"store.StepTransactor",
 		"Corrupt hook", "WrongType hook", "HasExpiry hook", "Silent hook"} {
 		if missing[want] == 0 {
 			t.Errorf("no case was skipped for want of %s; skipped: %v", want, missing)

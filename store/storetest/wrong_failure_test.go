@@ -70,7 +70,7 @@ var wrongFailures = []wrong{{
 	},
 	caught: []string{
 		"an invalid claim is refused and leaves no record",
-		"an invalid complete, release, dead letter, renewal or fencing token is refused and touches no record",
+		"an invalid call about a claim is refused and touches no record",
 		"an invalid claim is refused alone among its batch",
 		"an invalid settlement is refused alone among its batch",
 		"an answer leaves nothing of the one that its element had before",

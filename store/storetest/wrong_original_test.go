@@ -44,6 +44,13 @@ func (o *original) Claim(_ context.Context, claims []store.Claim) {
 	each(claims, func(c *store.Claim) { c.Result, c.Err = o.claim(c), nil })
 }
 
+// SaveSteps saves nothing: the original has no steps, so a retry starts from the beginning.
+func (*original) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error { return nil }
+
+func (*original) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
+	return "", nil
+}
+
 func (o *original) claim(c *store.Claim) store.ClaimResult {
 	if o.setNX(c.Key, value{"CONSUMING", time.Now().Add(c.Lease)}) {
 		return store.ClaimResult{State: store.Claimed, Attempt: 1}
@@ -100,7 +107,7 @@ var originalCaught = []string{
 	"two applications never see each other's records",
 	"a call whose context has ended is an error and no result",
 	"an invalid claim is refused and leaves no record",
-	"an invalid complete, release, dead letter, renewal or fencing token is refused and touches no record",
+	"an invalid call about a claim is refused and touches no record",
 	"concurrent calls look as if they had happened one after the other",
 	"concurrent calls with lost replies and repeats look as if they had happened one after the other",
 	"the owner dead-letters its key for every owner ID, and may repeat that",
@@ -128,14 +135,5 @@ var originalCaught = []string{
 	"an invalid settlement is refused alone among its batch",
 	"an answer leaves nothing of the one that its element had before",
 	"a settlement that does not say how its claim ends is refused and changes nothing",
-}
-
-// SaveSteps is not supported by this store.
-func (*original) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
-	return store.ErrInvalid
-}
-
-// LoadSteps is not supported by this store.
-func (*original) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
-	return "", store.ErrInvalid
+	stepBytes, stepVersions, stepOwners, stepsStay,
 }

@@ -15,6 +15,7 @@ type record struct {
 	lease, horizon time.Duration
 	retention      time.Duration
 	fence          int64
+	steps          store.Steps
 	until          time.Time // of a claim: when the lease ends, or ended
 	expires        time.Time // zero: never, which only the Persist hook brings about
 }
@@ -103,7 +104,7 @@ func complete(rec *record, t store.Owner, retention time.Duration) (store.Comple
 	if rec.state == done {
 		retention = max(retention, rec.retention)
 	}
-	rec.token = t
+	rec.token, rec.steps = t, ""
 	rec.become(done, retention)
 	return found, nil
 }

@@ -1,0 +1,214 @@
+package storetest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Steps of versions 1 and 2. Their data begin with digits, and sort the other way than their versions.
+const firstSteps, secondSteps store.Steps = "0000000199 first", "000000021 second"
+
+var stepCases = []Case{{
+	Name: "the owner loads the steps that it saved last, byte for byte, and may repeat a save",
+	Why:  "a retry would get a damaged result, or the steps of another key",
+	run: func(x *tester) {
+		k, a := x.claimKey("bytes")
+		x.wantSteps(k, a, "")
+		largest := strings.Repeat("\xff'\x00\\", store.MaxSteps)[:store.MaxSteps-len(store.NewSteps(1, ""))]
+		for _, steps := range []store.Steps{
+			firstSteps, store.NewSteps(1, "1 same version"), store.NewSteps(8, "\x00\t\r\n:|,%s\"é😀\xc3 "),
+			store.NewSteps(9, largest), store.NewSteps(10, ""), store.NewSteps(99_999_999, "0"),
+		} {
+			x.saveSteps(k, a, steps, nil)
+			x.saveSteps(k, a, steps, nil)
+			x.wantSteps(k, a, steps)
+		}
+		for _, other := range append(x.unusualKeys(), x.key("Bytes"), x.key("bytes ")) {
+			x.claimWithSteps(x.request(other, a))
+			x.wantSteps(other, a, firstSteps)
+		}
+	},
+}, {
+	Name: "of many saves the highest version stays, in whatever order they arrive",
+	Why:  "a delayed save would erase a later step, which would then run again",
+	run: func(x *tester) {
+		k, a := x.claimKey("delayed")
+		var all backport.WaitGroup
+		for i := range contenders {
+			all.Go(func() { _ = x.store.SaveSteps(x.ctx, k, a, store.NewSteps(contenders-i, "")) }) // some are refused
+		}
+		all.Wait()
+		x.saveSteps(k, a, firstSteps, store.ErrNotOwner)
+		x.wantSteps(k, a, store.NewSteps(contenders, ""))
+	},
+}, {
+	Name: "only the owner saves and loads steps, also after its lease until the key is taken over",
+	Rule: 5,
+	Why:  "an earlier owner would overwrite the steps of the current one, or a slow step would run again",
+	run: func(x *tester) {
+		k, a := x.claimAndExpire("owner only")
+		x.refusesSteps(k, store.NewOwner())
+		x.saveSteps(k, a, firstSteps, nil)
+		x.wantSteps(k, a, firstSteps)
+		b := store.NewOwner()
+		x.takeOver(x.request(k, b))
+		x.refusesSteps(k, a)
+		x.wantSteps(k, b, firstSteps)
+		absent := wantRecord{Record: store.Record{Key: x.key("absent"), Owner: a}}
+		for _, r := range []wantRecord{
+			absent, x.makeReleased(x.key("released"), true), x.makeDone(x.key("done")), x.makeDead(x.key("dead")),
+		} {
+			x.refusesSteps(r.Key, r.Owner)
+		}
+	},
+}, {
+	Name: "steps stay through renewals, repeated claims, releases, takeovers and dead letters",
+	Rule: 11,
+	Why:  "a retry or a replayed dead letter would run a finished step again",
+	run: func(x *tester) {
+		k, a := x.claimWithSteps(x.request(x.key("kept"), store.NewOwner().For(1)))
+		x.renew(k, a, nil)
+		x.fencingToken(k, a)
+		x.wantState(x.request(k, store.NewOwner()), store.Busy)
+		x.wantClaimed(x.shortClaim(k, a))
+		for i, end := range []func(){
+			func() {}, // the lease expires
+			func() { x.release(k, a, true, nil) },
+			func() { x.release(k, a, false, nil) },
+			func() { x.deadLetter(k, a, long, nil) },
+		} {
+			end()
+			a = store.NewOwner().For(uint64(i + 2))
+			x.takeOver(x.request(k, a))
+			x.wantSteps(k, a, firstSteps)
+		}
+	},
+}, {
+	Name: "steps go when their record expires",
+	Rule: 11,
+	Why:  "a key that is used again much later would skip its steps",
+	run: func(x *tester) {
+		r := store.Claim{Key: x.key("expired"), Owner: store.NewOwner(), Lease: long, AttemptRetention: x.h.Unit}
+		k, a := x.claimWithSteps(r)
+		r.Lease = x.h.Unit
+		x.wantClaimed(r)
+		dead, _ := x.claimWithSteps(x.request(x.key("dead"), a))
+		x.deadLetter(dead, a, x.h.Unit, nil)
+		x.wait(3 * x.h.Unit)
+		x.refusesSteps(k, a)
+		x.claimWithSteps(x.request(k, store.NewOwner()))
+		x.claimWithSteps(x.request(dead, store.NewOwner()))
+	},
+}, {
+	Name:  "a save changes nothing but the steps, which Get shows and Scan does not",
+	Why:   "a handler that hangs but saves steps would keep its claim, or an operator would not see what has run",
+	needs: needInspector,
+	run: func(x *tester) {
+		want := x.makeRunning(x.key("shown"))
+		want.FencingToken, want.Steps = x.fencingToken(want.Key, want.Owner), firstSteps
+		x.wait(x.h.Unit)
+		x.saveSteps(want.Key, want.Owner, firstSteps, nil)
+		x.wantGet(want)
+		want.Steps = ""
+		x.wantScan(store.Query{Application: x.app, Limit: 100}, want)
+	},
+}, {
+	Name:  "a dead letter shows its steps until the key is forgotten or completed, by whomever",
+	Rule:  11,
+	Why:   "done records would keep up to 16 kB each, or a forgotten key would skip its steps",
+	needs: needInspector,
+	run: func(x *tester) {
+		k, a := x.claimWithSteps(x.request(x.key("ended"), store.NewOwner()))
+		x.deadLetter(k, a, long, nil)
+		x.wantShownSteps(k, firstSteps)
+		x.forget(k, nil)
+		_, a = x.claimWithSteps(x.request(k, store.NewOwner()))
+		x.complete(k, a, long, store.Completed)
+		x.wantShownSteps(k, "")
+		k, _ = x.claimWithSteps(x.request(x.key("late"), a))
+		x.complete(k, store.NewOwner(), long, store.Late)
+		x.wantShownSteps(k, "")
+	},
+}, {
+	Name:  "steps go when a transaction completes their key",
+	Rule:  11,
+	Why:   "done records would keep up to 16 kB each",
+	needs: needInspector | needTransactor,
+	run: func(x *tester) {
+		k, a := x.claimWithSteps(x.request(x.key("order"), store.NewOwner()))
+		x.release(k, a, true, nil)
+		x.wantTransact(k, store.Claimed)
+		x.wantShownSteps(k, "")
+	},
+}, {
+	Name:  "a step's transaction saves as SaveSteps does, unless its function fails",
+	Why:   "a step would be skipped although its data was rolled back, or two owners would both commit it",
+	needs: needStepTransactor,
+	run: func(x *tester) {
+		k, a, failure, from := x.key("order"), store.NewOwner(), errors.New("no stock"), time.Now()
+		x.wantClaimed(x.request(k, a))
+		to := time.Now()
+		x.wait(x.h.Unit)
+		x.wantError("step transaction", transactStep(x.ctx, x.store, k, a, secondSteps, nil), nil)
+		x.wantError("a lower version", transactStep(x.ctx, x.store, k, a, firstSteps, nil), store.ErrNotOwner)
+		x.wantError("no version", transactStep(x.ctx, x.store, k, a, "", nil), store.ErrInvalid)
+		if err := transactStep(x.ctx, x.store, k, a, store.NewSteps(3, ""), failure); err != failure {
+			x.failf("step transaction: got error %v, want that of the function", err)
+		}
+		x.wantSteps(k, a, secondSteps)
+		x.wantLeaseLeft(k, long, from, to)
+	},
+}}
+
+// claimWithSteps sends a claim, expects it to be granted without steps, and saves firstSteps.
+func (x *tester) claimWithSteps(r store.Claim) (store.Key, store.Owner) {
+	x.wantClaimed(r)
+	x.wantSteps(r.Key, r.Owner, "")
+	x.saveSteps(r.Key, r.Owner, firstSteps, nil)
+	return r.Key, r.Owner
+}
+
+func (x *tester) saveSteps(k store.Key, t store.Owner, steps store.Steps, want error) {
+	x.wantError("save steps", x.store.SaveSteps(x.ctx, k, t, steps), want)
+}
+
+func (x *tester) wantSteps(k store.Key, t store.Owner, want store.Steps) {
+	got, err := x.store.LoadSteps(x.ctx, k, t)
+	if !x.failed("load steps", err) && got != want {
+		x.failf("load steps: got %.50q (%d bytes), want %.50q (%d bytes)", got, len(got), want, len(want))
+	}
+}
+
+func (x *tester) wantShownSteps(k store.Key, want store.Steps) {
+	got, err := x.store.(store.Inspector).Get(x.ctx, k)
+	if !x.failed("get", err) && got.Steps != want {
+		x.failf("get: got steps %q of a key that is %v, want %q", got.Steps, got.Status, want)
+	}
+}
+
+// refusesSteps expects ErrNotOwner from every call about steps.
+func (x *tester) refusesSteps(k store.Key, t store.Owner) {
+	everyStepCall(x.ctx, x.store, k, t, func(op string, err error) { x.wantError(op, err, store.ErrNotOwner) })
+}
+
+// everyStepCall makes each call about steps that s has, and passes its name and its error to check.
+func everyStepCall(ctx context.Context, s store.Store, k store.Key, t store.Owner, check func(string, error)) {
+	check(SaveSteps, s.SaveSteps(ctx, k, t, secondSteps))
+	_, err := s.LoadSteps(ctx, k, t)
+	check(LoadSteps, err)
+	if _, ok := store.As[store.StepTransactor](s); ok {
+		check("step transaction", transactStep(ctx, s, k, t, secondSteps, nil))
+	}
+}
+
+// transactStep calls TransactStep with a function that only returns steps and err.
+func transactStep(ctx context.Context, s store.Store, k store.Key, t store.Owner, steps store.Steps, err error) error {
+	transactor, _ := store.As[store.StepTransactor](s) // the caller has checked
+	return transactor.TransactStep(ctx, k, t, func(context.Context, *sql.Tx) (store.Steps, error) { return steps, err })
+}
