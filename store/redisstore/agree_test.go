@@ -69,7 +69,8 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	values := append([]string{"", "list"}, malformed...)
 	for _, token := range []string{someToken, other} {
 		values = append(values, "P|"+token+"|2|0|20000|30000|7", "P|"+token+"|2|0|1|80000|0", "R|"+token+"|1|0|70000|9",
-			"D|"+token+"|60000", "D|"+token+"|9000000", "X|"+token+"|3|60000")
+			"D|"+token+"|60000", "D|"+token+"|9000000", "X|"+token+"|3|60000",
+			"P|"+token+"|2|0|20000|30000|7:00000001a", "R|"+token+"|1|0|70000|9:00000001a", "X|"+token+"|3|60000:00000001a")
 	}
 	outcome := func(answer any, err error) string {
 		if err != nil {

@@ -22,6 +22,9 @@ type call struct {
 
 	args [3]int64 // the numeric arguments of the script, which follow the owner ID
 
+	steps      store.Steps // the steps to save, or those that the get script has returned
+	wantsSteps bool        // the get script must also return the steps
+
 	linger time.Duration // how long the call may wait for other calls to share its pipeline
 
 	// fast is a plain command that is tried before the script; it is nil if only the script runs. interpret
@@ -80,11 +83,8 @@ func doEach[T any](
 	s.callPool.Put(buf)
 }
 
-// run executes one script on one record and returns the script's reply.
-func (s *Store) run(ctx context.Context, op string, script *script, name, owner string,
-	numbers ...int64) ([]int64, error) {
-	c := &call{op: op, script: script, name: name, owner: owner}
-	copy(c.args[:], numbers)
+// run executes one call and returns its result.
+func (s *Store) run(ctx context.Context, c *call) ([]int64, error) {
 	s.do(ctx, []*call{c})
 	return c.result()
 }

@@ -150,6 +150,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
 		{"claim", claimScript, a, []int64{lease, attemptRetention, 0, 0}, 1},
 		{"claim of another", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 2},
 		{"renew", renewScript, a, nil, 1},
+		{"save steps", saveStepsScript, a, nil, 1},
 		{"fencing token", fencingTokenScript, a, nil, positive},
 		{"release", releaseScript, a, []int64{1}, 1},
 		{"claim of a released key", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 1},
@@ -162,7 +163,9 @@ func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
 		if step.op == "dead letter" {
 			retainedSince = time.Now()
 		}
-		answer, err := s.run(ctx, "check: "+step.op, step.script, name, step.owner, step.args...)
+		c := &call{op: "check: " + step.op, script: step.script, name: name, owner: step.owner, steps: store.NewSteps(1, "")}
+		copy(c.args[:], step.args)
+		answer, err := s.run(ctx, c)
 		if err != nil {
 			return nil, err
 		}

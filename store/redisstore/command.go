@@ -69,7 +69,15 @@ func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 	for _, n := range c.args[:script.numArgs] {
 		args = append(args, n)
 	}
-	cmd := redis.NewIntSliceCmd(ctx, args...)
+	if c.script == saveStepsScript {
+		args = append(args, string(c.steps))
+	}
+	var cmd redis.Cmder
+	if c.wantsSteps {
+		cmd = redis.NewSliceCmd(ctx, append(args, "steps")...)
+	} else {
+		cmd = redis.NewIntSliceCmd(ctx, args...)
+	}
 	cmd.SetFirstKeyPos(3)
 	return noRetry{cmd}
 }

@@ -45,6 +45,9 @@ var wellformed = []string{
 	"D|" + someToken + "|1",
 	"D|" + someToken + "|9999999999999",
 	"X|" + someToken + "|0|1",
+	"P|" + someToken + "|1|0|20000|30000|0:00000001",
+	"R|" + someToken + "|1|1|30000|0:99999999|1:\x00\xff",
+	"X|" + someToken + "|1|1:" + string(largestSteps),
 }
 
 func BenchmarkDecode(b *testing.B) {

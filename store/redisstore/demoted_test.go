@@ -37,13 +37,15 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		_, claim := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		_, get := s.Get(within(t, ample), k)
 		_, notes := s.GetMetadata(within(t, ample), []string{"board"})
+		_, load := s.Store.LoadSteps(within(t, ample), k, store.NewOwner())
 		questions := []store.DoneQuery{{Key: k}}
 		s.LookUp(within(t, ample), questions)
 		for what, err := range map[string]error{
-			"claim": claim, "get": get, "notes": notes, "know": questions[0].Err,
-			"renew":   s.Renew(within(t, ample), k, store.NewOwner()),
-			"release": s.Release(within(t, ample), k, store.NewOwner(), true),
-			"forget":  s.Forget(within(t, ample), newKey()),
+			"claim": claim, "get": get, "notes": notes, "know": questions[0].Err, "load steps": load,
+			"save steps": s.Store.SaveSteps(within(t, ample), k, store.NewOwner(), store.NewSteps(1, "")),
+			"renew":      s.Renew(within(t, ample), k, store.NewOwner()),
+			"release":    s.Release(within(t, ample), k, store.NewOwner(), true),
+			"forget":     s.Forget(within(t, ample), newKey()),
 		} {
 			if !redis.HasErrorPrefix(err, "READONLY") {
 				t.Errorf("%s: got %v, want READONLY", what, err)

@@ -17,7 +17,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if err := k.Validate(); err != nil {
 		return store.Record{}, fmt.Errorf("redisstore: get: %w", err)
 	}
-	r, err := parseRecord(s.run(ctx, "get", getScript, s.name(k), ""))
+	r, err := s.get(ctx, "get", k)
 	switch {
 	case err != nil:
 		return store.Record{}, err
@@ -26,6 +26,14 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	}
 	r.Key, r.Hashed = k.Bounded().Unbounded()
 	return r, nil
+}
+
+// get reads the record of k with its steps, from the master. The result is as for parseRecord.
+func (s *Store) get(ctx context.Context, op string, k store.Key) (store.Record, error) {
+	c := &call{op: op, script: getScript, name: s.name(k), wantsSteps: true}
+	r, err := parseRecord(s.run(ctx, c))
+	r.Steps = c.steps
+	return r, err
 }
 
 // Forget removes the record of k, even if it is corrupt or of another type. A claim
@@ -43,8 +51,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		}
 	}
 	c := &call{op: "forget", script: forgetScript, name: s.name(k)}
-	s.do(ctx, []*call{c})
-	answer, err := c.result()
+	answer, err := s.run(ctx, c)
 	switch {
 	case err != nil:
 		return err

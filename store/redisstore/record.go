@@ -1,6 +1,9 @@
 package redisstore
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // record holds the fields of a stored Redis value that the Go code reads. lua/record.lua describes the format.
 type record struct {
@@ -21,7 +24,11 @@ func decode(value string) (r record, ok bool) {
 	if fields == "" || !isHex(r.owner) {
 		return record{}, false
 	}
-	rest, more := value[ownerEnd+1:], true
+	rest, steps, hasSteps := strings.Cut(value[ownerEnd+1:], ":")
+	if hasSteps && (r.kind == 'D' || !hasVersion.MatchString(steps)) {
+		return record{}, false
+	}
+	more := true
 	for i := range len(fields) {
 		var digits string
 		if !more {
@@ -38,6 +45,8 @@ func decode(value string) (r record, ok bool) {
 	}
 	return r, !more
 }
+
+var hasVersion = regexp.MustCompile(`^\d{8}`)
 
 func isHex(s string) bool {
 	for i := range len(s) {

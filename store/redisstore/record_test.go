@@ -170,6 +170,11 @@ var malformed = []string{
 	"X|" + someToken + "|1|0",                      // keep of zero
 	"X|" + someToken + "|1",                        // a field too few
 	"D|" + someToken + "|1\nD|" + someToken + "|1", // two records
+	"R|" + someToken + "|1|0|30000|0:",             // empty steps
+	"R|" + someToken + "|1|0|30000|0:0000001x",     // steps without a version
+	"R|" + someToken + "|1|0|30000|0;00000001",     // steps without the colon
+	"R|" + someToken + "|1|0|30000:00000001|0",     // steps before the last field
+	"D|" + someToken + "|1:00000001",               // steps of a done key
 }
 
 func TestMalformedRecordsAreCorruptAndLeftAlone(t *testing.T) {
@@ -208,6 +213,7 @@ func FuzzClaimOnAnyValue(f *testing.F) {
 	f.Add("R|" + someToken + "|0|0|30000|1700000000000")
 	f.Add("D|" + someToken + "|9999999999999")
 	f.Add("X|" + someToken + "|3|1")
+	f.Add("R|" + someToken + "|1|1|30000|0:00000001\x00\xff\n")
 	f.Fuzz(func(t *testing.T, value string) {
 		k := newKey()
 		ctx, cancel := context.WithTimeout(t.Context(), ample)
@@ -228,12 +234,12 @@ var wellFormed = regexp.MustCompile(`\A(?:` +
 	`(P)\|[0-9a-f]{32}\|(0|[1-9]\d{0,12})\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12}\|[1-9]\d{0,12}\|(?:0|[1-9]\d{0,12})|` +
 	`(R)\|[0-9a-f]{32}\|(0|[1-9]\d{0,12})\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12}\|(?:0|[1-9]\d{0,12})|` +
 	`(D)\|[0-9a-f]{32}\|[1-9]\d{0,12}|` +
-	`(X)\|[0-9a-f]{32}\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12})\z`)
+	`(X)\|[0-9a-f]{32}\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12})(:\d{8}(?s:.*))?\z`)
 
 func expected(value string) (store.State, int) {
 	m := wellFormed.FindStringSubmatch(value)
 	switch {
-	case m == nil:
+	case m == nil, m[5] == "D" && m[7] != "":
 		return store.Corrupt, 0
 	case m[1] == "P" && !lapsed(value):
 		return store.Busy, 0

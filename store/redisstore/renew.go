@@ -27,7 +27,7 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (i
 	if err := k.ValidateOwned(t); err != nil {
 		return 0, fmt.Errorf("redisstore: fencing token: %w", err)
 	}
-	answer, err := s.run(ctx, "fencing token", fencingTokenScript, s.name(k), t.String())
+	answer, err := s.run(ctx, &call{op: "fencing token", script: fencingTokenScript, name: s.name(k), owner: t.String()})
 	if err := ownerError(answer, err); err != nil {
 		return 0, err
 	}

@@ -98,6 +98,10 @@ func (c *call) giveUp(err error) { c.err, c.fast, c.needsScript = err, nil, fals
 // the Lua script, because only the script handles a value that the first try may have written.
 func (s *Store) readReply(c *call, cmd redis.Cmder) {
 	c.needsScript = false
+	if c.wantsSteps {
+		c.reply, c.steps, c.err = numbersAndSteps(cmd.(noRetry).Cmder.(*redis.SliceCmd))
+		return
+	}
 	if c.fast == nil {
 		c.reply, c.err = cmd.(noRetry).Cmder.(*redis.IntSliceCmd).Result()
 		return

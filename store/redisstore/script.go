@@ -24,14 +24,15 @@ type script struct {
 // allowOOM lets a script write even when the server is out of memory.
 const allowOOM = "#!lua flags=allow-oom\n"
 
-// When the server is out of memory, new claims must fail but running claims must be able to end.
-// The renew and forget scripts need no allowOOM flag, because they write no value.
+// When the server is out of memory, new claims must fail but running claims must be able to save their
+// steps and to end. The renew and forget scripts need no allowOOM flag, because they write no value.
 var (
 	claimScript            = newScript("", "", lua("compat_claim"), lua("claim"), 3, 3)
 	completeScript         = newScript(allowOOM, "", lua("compat_complete"), lua("complete"), 1, 1)
 	restoreRetentionScript = newScript(allowOOM, "", "", lua("restore_retention"), 1, 1)
 	releaseScript          = newScript(allowOOM, "", "", lua("release"), 1, 1)
 	deadLetterScript       = newScript(allowOOM, "", "", lua("dead_letter"), 1, 1)
+	saveStepsScript        = newScript(allowOOM, "", "", lua("save_steps"), 0, 1)
 	renewScript            = newScript("", "", "", lua("renew"), 0, 1)
 	fencingTokenScript     = newScript("", "", "", lua("fencing_token"), 0, 1)
 	getScript              = newScript("", "", "", lua("get"), 0, getReplyLen)

@@ -32,7 +32,7 @@ if main_value == 'CONSUMED' then
   else
     record.retention = math.max(record.retention, main_ttl)
   end
-  raw, ttl = main_value, main_ttl
+  raw, ttl, steps = main_value, main_ttl, ''
 elseif main_value == 'CONSUMING' then
   from_java = not raw or record and (record.kind == 'R' or record.kind == 'P' and not held())
   if from_java then
@@ -80,5 +80,5 @@ write = function(life, kind, ...)
     redis.call('SET', KEYS[1], 'CONSUMED', 'PXAT', now + life)
     life = math.min(life, COMPANION_TTL)
   end
-  redis.call('SET', KEYS[2], table.concat({kind, ...}, '|'), 'PXAT', now + life)
+  redis.call('SET', KEYS[2], encode(kind, ...), 'PXAT', now + life)
 end

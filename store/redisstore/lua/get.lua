@@ -1,6 +1,7 @@
 -- Reads the record and changes nothing. A record that has lost its expiry is reported with its full time to live,
 -- because the next claim restores that.
 -- KEYS   1 record
+-- ARGV   2 optional: if it is given, the steps of a valid record follow the numbers of the result
 -- Result {status, owner, owner, owner, owner, attempt, runs, lease, attempt retention, fencing token, lease left, ttl}
 --        status      0 no record, 1 running, 2 retrying, 3 done, 4 dead, 5 corrupt
 --        owner       the owner ID as four 32-bit numbers
@@ -25,4 +26,5 @@ for _, n in ipairs({record.attempt or 0, record.runs or 0, lease, record.attempt
     record.fencing_token or 0, left, expires}) do
   answer[#answer + 1] = n
 end
+if ARGV[2] then answer[#answer + 1] = steps end
 return answer

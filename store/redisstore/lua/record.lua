@@ -7,6 +7,8 @@
 -- owner is 32 lower-case hex digits; the last 16 identify the message or are zeros. attempt counts the claims, except
 -- those released before the handler ran. runs counts the claims released after the handler ran. Durations are
 -- milliseconds. fencing_token is 0 if none was issued.
+-- If steps were saved, a colon and the steps follow: eight digits, their version, and then any bytes. A done record
+-- has no steps.
 -- If the key holds another Redis type, GET raises WRONGTYPE and the script ends without a change.
 local raw = redis.call('GET', KEYS[#KEYS])
 local ttl = redis.call('PTTL', KEYS[#KEYS])
@@ -22,9 +24,10 @@ local MAY_BE_ZERO = {attempt = true, runs = true, fencing_token = true}
 -- decode returns the fields of a value, or nil if the value is not a valid record. Numbers have at most 13
 -- digits, because Lua prints only 14 digits exactly and scripts add to the numbers.
 local function decode(value)
-  local kind, owner, rest = string.match(value, '^([PRDX])|([0-9a-f]+)|([%d|]+)$')
+  local kind, owner, rest, tail = string.match(value, '^([PRDX])|([0-9a-f]+)|([%d|]+)()')
   if not kind or #owner ~= 32 then return nil end
-  local record, names, i = {kind = kind, owner = owner}, FIELDS[kind], 0
+  if tail <= #value and (kind == 'D' or not string.find(value, '^:%d%d%d%d%d%d%d%d', tail)) then return nil end
+  local record, names, i = {kind = kind, owner = owner, steps = string.sub(value, tail + 1)}, FIELDS[kind], 0
   for digits in string.gmatch(rest .. '|', '(%d*)|') do
     i = i + 1
     local name, n = names[i], tonumber(digits)
@@ -56,9 +59,16 @@ local function restore_expiry(record)
   return 1
 end
 
--- write replaces the record. Its arguments are the time to live and then the fields in order.
-local function write(life, ...)
-  redis.call('SET', KEYS[1], table.concat({...}, '|'), 'PX', life)
+local record = raw and decode(raw)
+local steps = record and record.steps or ''
+
+-- encode returns the value of a record with the given fields. It keeps the steps, unless the record is done.
+local function encode(kind, ...)
+  local fields = table.concat({kind, ...}, '|')
+  return (kind == 'D' or steps == '') and fields or fields .. ':' .. steps
 end
 
-local record = raw and decode(raw)
+-- write replaces the record. Its arguments are the time to live and then the fields in order.
+local function write(life, ...)
+  redis.call('SET', KEYS[1], encode(...), 'PX', life)
+end
