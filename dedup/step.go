@@ -100,7 +100,7 @@ func runStep[T any](
 	if err := c.check(ctx, r); err != nil {
 		return zero, &stepError{name, err}
 	}
-	ran, err := false, errStepPanicked
+	ran, err := true, errStepPanicked
 	ctx, end := r.guard.observeStep(ctx, name)
 	defer func() { end(ran, err) }()
 	result, ran, err := r.stepState().do(context.WithValue(ctx, insideStep{r}, name), c)
