@@ -100,6 +100,40 @@ func TestEachDeliveryHasOneSpanWithALinkAndAnHonestStatus(t *testing.T) {
 	}
 }
 
+func TestEachStepIsAChildSpan(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	tracer, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)), "rocketmq", "billing")
+	records, _ := memstore.New(memstore.Options{})
+	g, _ := dedup.New(records, dedup.Options{Observer: dedup.Observers(tracer), Logger: slog.New(slog.DiscardHandler)})
+	var inStep trace.SpanContext
+	for _, pay := range []func(context.Context) (int, error){
+		func(context.Context) (int, error) { return 0, errors.New("secret") },
+		func(context.Context) (int, error) { panic("secret") },
+	} {
+		g.Deliver(t.Context(), dedup.Delivery{Key: order}, func(ctx context.Context) error {
+			_, _ = dedup.Step(ctx, "lock", func(ctx context.Context) (string, error) {
+				inStep = trace.SpanContextFromContext(ctx)
+				return "secret", nil
+			})
+			_, err := dedup.Step(ctx, "pay", pay)
+			return err
+		})
+	}
+	ended := spans.Ended()
+	if len(ended) != 6 || !ended[0].SpanContext().Equal(inStep) {
+		t.Fatalf("got %d spans, want 6, the first in the step's context", len(ended))
+	}
+	for i, want := range map[int]string{
+		0: "step lock true ", 1: "step pay true error", 3: "step lock false ", 4: "step pay true panic",
+	} {
+		s, delivery := ended[i], ended[i/3*3+2]
+		got := fmt.Sprintf("%s %t %s", s.Name(), s.Attributes()[0].Value.AsBool(), s.Status().Description)
+		if got != want || !s.Parent().Equal(delivery.SpanContext()) || strings.Contains(fmt.Sprint(s.Attributes()), "secret") {
+			t.Errorf("span %d: got %q, want %q below its delivery and no secret", i, got, want)
+		}
+	}
+}
+
 func BenchmarkObserve(b *testing.B) {
 	observer, _ := otelmetrics.New(metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())), "billing")
 	all, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(), "rocketmq", "billing")

@@ -22,7 +22,8 @@ func Inject(ctx context.Context, set func(name, value string)) {
 }
 
 // Tracer makes a span "process TOPIC" for each delivery, with a link to the span that sent the message.
-// Handlers of single messages get it in their context. It is safe for concurrent use.
+// Handlers of single messages get it in their context. Each of their steps is a child span "step NAME". A Tracer
+// is safe for concurrent use.
 //
 // The attribute dedup.outcome tells how the delivery ended. A duplicate that is skipped or has to wait is no
 // error. Errors have only their class, never their text.
@@ -31,7 +32,10 @@ type Tracer struct {
 	common []trace.SpanStartOption
 }
 
-var _ dedup.RunObserver = (*Tracer)(nil)
+var (
+	_ dedup.RunObserver  = (*Tracer)(nil)
+	_ dedup.StepObserver = (*Tracer)(nil)
+)
 
 // NewTracer returns the tracer of a consumer group. system is "rocketmq" or "kafka".
 func NewTracer(p trace.TracerProvider, system, group string) (*Tracer, error) {
@@ -72,10 +76,26 @@ func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
 		attribute.Bool("dedup.duplicate_prevented", e.Prevented))
 	waits := e.Outcome == dedup.Deferred && errors.Is(e.Err, dedup.ErrBusy) && !errors.Is(e.Err, dedup.ErrExhausted)
 	if !e.Outcome.Finished() && !waits {
-		class := dedup.ClassOf(e.Err)
-		span.SetAttributes(attribute.String("error.type", class))
-		span.SetStatus(codes.Error, class)
+		setError(span, e.Err)
 	}
+}
+
+// ObserveStep starts the span of a step. Its attribute dedup.step.ran is false if the saved result was used.
+func (t *Tracer) ObserveStep(ctx context.Context, name string) (context.Context, func(ran bool, err error)) {
+	ctx, span := t.tracer.Start(ctx, "step "+name)
+	return ctx, func(ran bool, err error) {
+		span.SetAttributes(attribute.Bool("dedup.step.ran", ran))
+		if err != nil {
+			setError(span, err)
+		}
+		span.End()
+	}
+}
+
+func setError(span trace.Span, err error) {
+	class := dedup.ClassOf(err)
+	span.SetAttributes(attribute.String("error.type", class))
+	span.SetStatus(codes.Error, class)
 }
 
 func (t *Tracer) start(ctx context.Context, e *dedup.Event, at time.Time) (context.Context, trace.Span) {
