@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,6 +22,7 @@ type attempt struct {
 	fallback    bool
 	properties  properties
 	verifier    Verifier
+	maxDelay    time.Duration // the cap for RetryAfter
 	machine     protocol.Machine
 	action      protocol.Action // the next step, as the state machine last returned it
 	observerCtx context.Context // the context that a RunObserver returned for the handler, or nil
@@ -71,6 +73,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	a.describe(d)
 	p := d.Policy.WithDefaults()
 	a.machine, a.verifier = protocol.New(p.config(&g.options, d.Tx != nil)), p.Verifier
+	a.maxDelay = min(cmp.Or(d.MaxRetryAfter, settings.MaxRetryAfter), p.AttemptRetention-p.Lease)
 	config := &a.machine.Config
 	if d.Tx == nil && p.Mode != Shadow {
 		config.Grace, a.machine.GraceEnds = g.grace, d.wait.graceEnds

@@ -34,8 +34,8 @@ type BatchOptions struct {
 // The store is called once for all claims, and once for all handlers that end within 5 ms.
 //
 // Of several messages with one key, the first is delivered first. The others are skipped if the key is
-// done then, and deferred if the first could not claim it. Otherwise the next one is delivered: it may
-// have been sent to correct the first.
+// done then, and deferred if the first could not claim it or has failed with [RetryAfter]. Otherwise the
+// next one is delivered: it may have been sent to correct the first.
 func (g *Guard) DeliverBatch(ctx context.Context, ds []Delivery, o BatchOptions) []Result {
 	o.Parallel = max(1, o.Parallel)
 	b := &batch{BatchOptions: o, guard: g, deliveries: ds, results: make([]Result, len(ds))}
@@ -98,7 +98,8 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 		switch first := &b.results[dup.first]; {
 		case first.Outcome.Finished():
 			result = Result{Outcome: Skipped}
-		case first.Outcome == Deferred && first.Attempt == 0 && !first.Dead():
+		case first.Outcome == Deferred && first.Attempt == 0 && !first.Dead(),
+			first.Outcome == Failed && first.RetryAfter > 0:
 			result = Result{Outcome: Deferred, Err: first.Err, RetryAfter: first.RetryAfter}
 		default:
 			pending = append(pending, dup.index)

@@ -54,7 +54,9 @@ func ClassOf(err error) string {
 		switch from, _, _ := strings.Cut(name, "."); from {
 		case "errors", "fmt", "dedup", "listener": // the error types of these packages say nothing about the cause
 		default:
-			return name
+			if name != "protocol.DelayedError" {
+				return name
+			}
 		}
 	}
 	return "error"

@@ -19,7 +19,7 @@ func TestAClassNeverHasTheTextOfItsError(t *testing.T) {
 		"panic":                 &dedup.PanicError{Value: secret},
 		"timeout":               fmt.Errorf("secret: %w", context.DeadlineExceeded),
 		"cancelled":             dedup.ErrLeaseLost,
-		"fs.PathError":          fmt.Errorf("order: %w", &fs.PathError{Err: secret}),
+		"fs.PathError":          dedup.RetryAfter(fmt.Errorf("order: %w", &fs.PathError{Err: secret}), 1),
 		"a b [0m":               dedup.Permanent(dedup.WithClass("a\nb\x1b[0m", secret)),
 		strings.Repeat("订", 80): dedup.WithClass(strings.Repeat("订", 99), secret),
 	} {

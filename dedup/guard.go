@@ -107,6 +107,9 @@ type Delivery struct {
 	// error wraps [ErrExhausted].
 	MaxWait time.Duration
 
+	// MaxRetryAfter is the longest delay that the handler can ask for with [RetryAfter]. 0 means 2 hours.
+	MaxRetryAfter time.Duration
+
 	// Tx, if set, is the handler of this message. It runs in a transaction, as [Guard.DoTx] describes,
 	// and the handler passed to Deliver or DeliverBatch is not called.
 	Tx func(context.Context, *sql.Tx) error

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -20,6 +21,9 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: Result(a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
 		SettleTime: a.settleTime, properties: a.properties,
+	}
+	if e.Outcome == Failed && !e.Dead() {
+		e.RetryAfter = min(protocol.RequestedDelay(e.Err), max(a.maxDelay, limits.MinDuration))
 	}
 	e.Prevented = e.Duplicate()
 	if e.Prevented {

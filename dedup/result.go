@@ -26,7 +26,7 @@ const (
 type Result struct {
 	Outcome        Outcome
 	Err            error                // why it was deferred or failed; with Ran, why the success is not recorded
-	RetryAfter     time.Duration        // Deferred: how long another consumer may keep the key; 0: unknown
+	RetryAfter     time.Duration        // the wait that [RetryAfter] asked for, or the rest of another lease; 0: unknown
 	Attempt        int                  // number of this attempt, from 1; 0: the key was not claimed
 	CompleteResult store.CompleteResult // what the store found when it recorded the success; else zero
 
@@ -145,12 +145,27 @@ func AlreadyDone(err error) error { return mark[alreadyDone](err) }
 // IsAlreadyDone reports whether err, or an error it wraps, came from [AlreadyDone].
 func IsAlreadyDone(err error) bool { return hasMark[alreadyDone](err) }
 
+// RetryAfter marks the error of a handler so that its message comes again no sooner than after d, for example when
+// a callee asks for a pause. It never shortens the usual delay, and does not hold back duplicates that arrive later.
+// Of several delays in one error, the longest counts. If err is nil or d is not positive, RetryAfter returns err.
+//
+// The run counts as a failure, even with [NotStarted]. [Permanent] and [AlreadyDone] take precedence.
+//
+// d is capped at the broker's longest delay, which is 2 hours by default and for brokers without delays. The cap is
+// lower if records could expire during the retries; see docs/retries.md. [Result].RetryAfter has the capped delay.
+func RetryAfter(err error, d time.Duration) error {
+	if err == nil || d <= 0 {
+		return err
+	}
+	return &protocol.DelayedError{Err: err, Delay: d}
+}
+
 // errorKind classifies a handler's error, for example as permanent. shared says that one call had several messages.
 func errorKind(err error, shared bool) protocol.ErrorKind {
 	switch {
 	case IsAlreadyDone(err):
 		return protocol.AlreadyDone
-	case IsNotStarted(err):
+	case IsNotStarted(err) && protocol.RequestedDelay(err) == 0:
 		return protocol.NotStarted
 	case IsPermanent(err):
 		return protocol.PermanentError

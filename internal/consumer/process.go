@@ -173,7 +173,7 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 }
 
 // callBatch calls a batch handler with the messages at the given indices. For several messages it disables error
-// wrappers such as [dedup.Permanent], which cannot say which message they mean.
+// wrappers such as [dedup.Permanent], which cannot say which message they mean. A delay holds for all of them.
 func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indices []int) error {
 	messages := make([]M, len(indices))
 	for n, i := range indices {
@@ -181,7 +181,7 @@ func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indi
 	}
 	err := h.Batch(ctx, messages...)
 	if len(messages) > 1 && (dedup.IsAlreadyDone(err) || dedup.IsNotStarted(err) || dedup.IsPermanent(err)) {
-		return unmarkedError{err}
+		return dedup.RetryAfter(unmarkedError{err}, protocol.RequestedDelay(err))
 	}
 	return err
 }

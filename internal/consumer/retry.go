@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
@@ -30,6 +31,7 @@ const (
 
 // NextAction decides what follows a delivery, and after which pause. pauses has one entry for each retry that a
 // message may get. A failure increments *retries, unless interrupted says that an outage or a shutdown has caused it.
+// The pause is never shorter than the delay of [dedup.RetryAfter], which the engine has capped.
 func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retries *int) (Action, time.Duration) {
 	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, dedup.ErrCorrupt)
 	switch {
@@ -40,14 +42,20 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 	case r.Dead():
 		return DeadLetter, 0
 	case interrupted, !countsAsFailure:
-		return Wait, min(max(r.RetryAfter, shortPause), longPause)
-	case dedup.IsNotStarted(r.Err):
+		return Wait, max(min(r.RetryAfter, longPause), shortPause, RequestedDelay(r))
+	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0:
 		return Retry, longPause
 	case *retries >= len(pauses):
 		return DeadLetter, 0
 	}
 	*retries++
-	return Retry, pauses[*retries-1]
+	return Retry, max(pauses[*retries-1], RequestedDelay(r))
+}
+
+// RequestedDelay returns the capped delay that a handler has asked for with [dedup.RetryAfter], or 0. A duplicate in
+// the same batch has that delay, too.
+func RequestedDelay(r *dedup.Result) time.Duration {
+	return min(r.RetryAfter, protocol.RequestedDelay(r.Err))
 }
 
 // FitToRetries fills in the defaults of p. By default, attempt counts are kept longer than the longest pause.

@@ -31,6 +31,7 @@ const (
 	MaxConsumeTime   = 10 * time.Minute
 	Retention        = 24 * time.Hour
 	AttemptRetention = 3 * time.Hour
+	MaxRetryAfter    = 2 * time.Hour // the longest of RocketMQDelayLevels
 	StoreWait        = 100 * time.Second
 	CallTimeout      = time.Second
 	ClaimTimeout     = 3 * time.Second

@@ -1,0 +1,46 @@
+package consumer_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+func TestNextActionKeepsARequestedDelay(t *testing.T) {
+	const m = time.Minute
+	limited := dedup.RetryAfter(errors.New("rate limit"), time.Hour)
+	failed := func(capped time.Duration) dedup.Result {
+		return dedup.Result{Outcome: dedup.Failed, Err: limited, RetryAfter: capped}
+	}
+	for name, c := range map[string]struct {
+		result        dedup.Result
+		interrupted   bool
+		before, after int // retries
+		action        consumer.Action
+		pause         time.Duration
+	}{
+		"longer than the pause":  {failed(5 * m), false, 0, 1, consumer.Retry, 5 * m},
+		"shorter than the pause": {failed(time.Second), false, 0, 1, consumer.Retry, m},
+		"no retry is left":       {failed(5 * m), false, 1, 1, consumer.DeadLetter, 0},
+		"in an outage":           {failed(5 * m), true, 1, 1, consumer.Wait, 5 * m},
+		"not started": {
+			dedup.Result{Outcome: dedup.Failed, Err: dedup.NotStarted(limited), RetryAfter: 5 * m},
+			false, 0, 1, consumer.Retry, 5 * m,
+		},
+		"a duplicate in the batch": {
+			dedup.Result{Outcome: dedup.Deferred, Err: limited, RetryAfter: 5 * m}, false, 0, 0, consumer.Wait, 5 * m,
+		},
+		"a busy key is asked for sooner": {
+			dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrBusy, RetryAfter: m}, false, 0, 0, consumer.Wait, time.Second,
+		},
+	} {
+		retries := c.before
+		action, pause := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries)
+		if action != c.action || pause != c.pause || retries != c.after {
+			t.Errorf("%s: got action %d, %v and %d retries, want %d, %v and %d", name, action, pause, retries, c.action, c.pause, c.after)
+		}
+	}
+}
