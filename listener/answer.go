@@ -3,7 +3,6 @@ package listener
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -27,7 +26,12 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	}
 	open := slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() && !it.Result.Unrecorded })
 	if orderly, ok := primitive.GetOrderlyCtx(ctx); ok && orderly != nil {
-		return l.suspend(orderly)
+		l.core.Log.Error("dedup: "+errOrderlyConsumer.Error(), "consumerGroup", l.group)
+		var msgs []*primitive.MessageExt
+		for _, it := range items {
+			msgs = append(msgs, it.Source)
+		}
+		return suspend(orderly, msgs, firstPause)
 	}
 	for _, it := range items {
 		rmq.SetOrigin(it.Source)
@@ -56,13 +60,4 @@ func (l *DedupConcurrentListener) level(items, open []*item) int {
 		longest = table.longer(longest, table.forBusy(it.Result.RetryAfter, it.Source.ReconsumeTimes))
 	}
 	return longest
-}
-
-// suspend logs that orderly consumers are not supported, and has the client redeliver the batch in a second. Such a
-// consumer would lose the messages if it got ConsumeRetryLater.
-func (l *DedupConcurrentListener) suspend(ctx *primitive.ConsumeOrderlyContext) consumer.ConsumeResult {
-	l.core.Log.Error("dedup: this listener is for concurrent consumers: remove WithConsumerOrder(true)",
-		"consumerGroup", l.group)
-	ctx.SuspendCurrentQueueTimeMillis = int(time.Second / time.Millisecond)
-	return consumer.SuspendCurrentQueueAMoment
 }

@@ -33,14 +33,14 @@ import (
 //     retry gets all its retries again, up to 3 times.
 //
 // [DedupConcurrentListener.Run] and the listener's Subscribe refuse options that differ from those of l,
-// broadcasting, orderly consumption and ConsumeFromTimestamp. One listener serves one consumer.
+// broadcasting, a contrary WithConsumerOrder and ConsumeFromTimestamp. One listener serves one consumer.
 //
 // You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
 // options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
 //
 // If the client still has its built-in logger and ROCKETMQ_GO_LOG_LEVEL is not set, its log is limited to errors, for
 // the whole process. For more, call rlog.SetLogLevel afterwards, or use [LogTo].
-func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
+func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
 	quietBuiltInLogger()
 	o := &l.options
 	options := []consumer.Option{
@@ -51,6 +51,7 @@ func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...
 		consumer.WithConsumeTimeout(o.ConsumeTimeout),
 		// The client's default is the process id, which is the same in all containers of a host network.
 		consumer.WithInstance("dedup-consumer-" + store.NewOwner().String()[:16]),
+		consumer.WithConsumerOrder(o.orderly),
 		consumer.WithNsResolver(resolver.New(nameServers)),
 	}
 	return slices.Concat(options, more, []consumer.Option{afterAllOptions(l.attach)})
@@ -58,7 +59,7 @@ func (l *DedupConcurrentListener) ConsumerOptions(nameServers []string, more ...
 
 // attach runs while NewPushConsumer builds a consumer. It gives the listener its own broker client and offset
 // monitor, and returns the consumer options that must override the user's.
-func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Option {
+func (l *base) attach(given *clientSettings) []consumer.Option {
 	brokers := rmq.NewGroupClient(given.client(), l.Settings())
 	c := &client{
 		listener: l, settings: given, err: given.validate(l), brokers: brokers,
@@ -68,18 +69,22 @@ func (l *DedupConcurrentListener) attach(given *clientSettings) []consumer.Optio
 		l.client.Store(c)
 		l.sendWith(brokers.Send)
 	}
-	return []consumer.Option{
+	overrides := []consumer.Option{
 		// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 		// A broadcasting consumer would bypass the strategy, which keeps a refused consumer from getting messages.
 		consumer.WithConsumerModel(consumer.Clustering),
 		consumer.WithStrategy(c.assign),
 	}
+	if l.options.orderly { // The listener runs one message in each callback, so larger batches only cause suspensions.
+		overrides = append(overrides, consumer.WithConsumeMessageBatchMaxSize(1))
+	}
+	return overrides
 }
 
 // client starts and stops a push consumer that was made with ConsumerOptions, and keeps its offsets valid.
 type client struct {
-	listener *DedupConcurrentListener
+	listener *base
 	settings *clientSettings
 	err      error // lists the settings that the listener cannot work with
 	brokers  rmq.GroupClient

@@ -22,8 +22,8 @@ import (
 // never ran.
 var ErrGroup = errors.New("listener: delivered for another consumer group")
 
-// callback registers a handler and returns the function that the RocketMQ client calls with its messages.
-func (l *DedupConcurrentListener) callback(h *handler) Callback {
+// newCallback registers a handler and returns the function that the RocketMQ client calls with its messages.
+func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 	l.core.AddHandler(h)
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		pool.Stack()
@@ -102,16 +102,17 @@ func (l *DedupConcurrentListener) draining(items []*item) bool {
 }
 
 // decode converts a RocketMQ message to the broker-independent core.Message. It decompresses m in place.
-func (l *DedupConcurrentListener) decode(m *primitive.MessageExt, to *core.Message) {
+func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Topic = rmq.OriginalTopic(m, l.options.Namespace)
 	to.Err = l.restore(m)
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.GetTags(), Keys: m.GetKeys(), ID: m.MsgId, Body: m.Body, Source: m}
 	to.Number, to.Properties = messageNumber(m), m
-	to.Redelivered, to.Last = m.ReconsumeTimes > 0, m.ReconsumeTimes >= l.options.MaxReconsumeTimes
+	to.Redelivered = m.ReconsumeTimes > 0
+	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
 }
 
 // checkGroup returns ErrGroup if the client's context names another consumer group than the listener's.
-func (l *DedupConcurrentListener) checkGroup(ctx context.Context) error {
+func (l *base) checkGroup(ctx context.Context) error {
 	c, ok := primitive.GetConsumerCtx(ctx)
 	if !ok || c == nil || c.ConsumerGroup == "" || c.ConsumerGroup == rmq.InNamespace(l.options.Namespace, l.group) {
 		return nil

@@ -34,7 +34,7 @@ const codecMask = 7 << 8
 
 // restore decompresses a message's body in place. If a retry carries oversized properties in its body, restore turns
 // them back into properties. Calling it twice does no harm.
-func (l *DedupConcurrentListener) restore(m *primitive.MessageExt) error {
+func (l *base) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	if rmq.IsSentBack(m) {
 		rmq.RestoreProperties(m)
@@ -75,7 +75,7 @@ func codecOf(m *primitive.MessageExt) string {
 	}
 }
 
-func (l *DedupConcurrentListener) decompress(codec string, body []byte) (_ []byte, err error) {
+func (l *base) decompress(codec string, body []byte) (_ []byte, err error) {
 	if codec == "zlib" {
 		return nil, errors.New("it is damaged: have the producer send the message again")
 	}

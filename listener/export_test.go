@@ -8,7 +8,7 @@ import (
 )
 
 // SendWith replaces the requests with which a listener sends single messages.
-func (l *DedupConcurrentListener) SendWith(send func(context.Context, *primitive.Message, int32) error) {
+func (l *base) SendWith(send func(context.Context, *primitive.Message, int32) error) {
 	l.sendWith(send)
 }
 
@@ -25,6 +25,6 @@ var ClientLogger = clientLogger
 func (o Options) Warnings() []string { return o.warnings(true) }
 
 // Start starts a consumer as Run does, but without the check of the store and the background tasks.
-func (l *DedupConcurrentListener) Start(c rocketmq.PushConsumer) error {
+func (l *base) Start(c rocketmq.PushConsumer) error {
 	return l.client.Load().start(context.Background(), c, l.subscribedTopics(c))
 }

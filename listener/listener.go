@@ -5,10 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"sync"
 	"sync/atomic"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -44,9 +46,36 @@ type (
 	handler = core.Handler[*primitive.MessageExt]
 )
 
+// Listener is a [DedupConcurrentListener] or a [DedupOrderlyListener], for code that works with both. Do not
+// implement it: it may get more methods.
+type Listener interface {
+	ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option
+	Subscribe(c Subscriber, topic string, selector consumer.MessageSelector, h Handler) error
+	SubscribeTx(c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler) error
+	Wrap(Callback) Callback
+	Each(Handler) Callback
+	Tx(TxHandler) Callback
+	Run(context.Context, rocketmq.PushConsumer) error
+	Ready() <-chan struct{}
+	Watch(context.Context) error
+	Shutdown(context.Context, Stopper) error
+	Probes() http.Handler
+	Healthy() error
+	Stats() dedup.Stats
+	Gauges() []store.Gauge
+	Delivery(*primitive.MessageExt) (dedup.Delivery, error)
+	Settings() rmq.Settings
+}
+
 // DedupConcurrentListener makes the handlers of one consumer group run once per business key. One listener serves
 // all topics of one push consumer. It is safe for concurrent use.
 type DedupConcurrentListener struct {
+	base
+	warned sync.Once // calls warnOfPlainConsumer
+}
+
+// base is the part that the concurrent and the orderly listener share.
+type base struct {
 	group   string
 	options Options
 	store   store.Store
@@ -57,7 +86,8 @@ type DedupConcurrentListener struct {
 
 	client atomic.Pointer[client]   // nil unless the consumer was made with ConsumerOptions
 	send   atomic.Pointer[sendFunc] // nil unless the consumer was made with ConsumerOptions
-	warned sync.Once                // calls warnOfPlainConsumer
+
+	callback func(*handler) Callback // registers a handler and returns the function that the client calls
 }
 
 // NewDedupConcurrentListener returns a listener for a consumer group. Make the push consumer with
@@ -66,20 +96,27 @@ type DedupConcurrentListener struct {
 // The error lists every bad option, and settings that together would lose or repeat messages; see
 // [Options.Conflicts]. Settings that only fit badly are logged. The store is not contacted.
 func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupConcurrentListener, error) {
+	l := new(DedupConcurrentListener)
+	if err := l.init(group, s, o, l.newCallback); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *base) init(group string, s store.Store, o Options, callback func(*handler) Callback) error {
 	o = o.withDefaults()
 	shared := o.shared(group)
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
-		return nil, err
+		return err
 	}
-	l := &DedupConcurrentListener{
-		group: group, options: o, store: s, gate: newGate(), ready: make(chan struct{}), done: make(chan struct{}),
-	}
+	l.group, l.options, l.store, l.callback = group, o, s, callback
+	l.gate, l.ready, l.done = newGate(), make(chan struct{}), make(chan struct{})
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
 	}, s, shared)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, w := range o.warnings(true) {
 		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
@@ -88,7 +125,7 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+
 			"this library cannot see that: remove the client's replace line from your go.mod", "consumerGroup", group)
 	}
-	return l, nil
+	return nil
 }
 
 // keyAlias normalises the name of a key function: "property:KEYS" becomes "keys", since both read the same field.
@@ -111,20 +148,20 @@ type Subscriber interface {
 // of the first message. The listener then passes each message to the handler of its topic.
 // It learns of a callback given to c.Subscribe only with the first message of its topic;
 // until then it defers that topic's messages in such a batch.
-func (l *DedupConcurrentListener) Subscribe(
+func (l *base) Subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h Handler,
 ) error {
 	return l.subscribe(c, topic, selector, &handler{One: h})
 }
 
 // SubscribeTx is Subscribe with Tx(h) instead of Each(h).
-func (l *DedupConcurrentListener) SubscribeTx(
+func (l *base) SubscribeTx(
 	c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler,
 ) error {
 	return l.subscribe(c, topic, selector, &handler{Tx: h})
 }
 
-func (l *DedupConcurrentListener) subscribe(
+func (l *base) subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h *handler,
 ) error {
 	selector, err := brokerSelector(selector)
@@ -145,7 +182,7 @@ func (l *DedupConcurrentListener) subscribe(
 }
 
 // checkSubscription refuses a second subscription to a topic, and a consumer with unsupported settings.
-func (l *DedupConcurrentListener) checkSubscription(c Subscriber, topic string, s consumer.MessageSelector) error {
+func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageSelector) error {
 	model, ok := c.(interface{ GetModel() string })
 	if !ok { // c is a test double or the user's wrapper, whose settings cannot be read.
 		return nil
@@ -172,7 +209,7 @@ func (l *DedupConcurrentListener) checkSubscription(c Subscriber, topic string, 
 // that one that always fails holds up no others. [dedup.AlreadyDone], [dedup.Permanent] and
 // [dedup.NotStarted] count only in a call with one message. In a call with several they are
 // plain failures, because they cannot tell which message they mean.
-func (l *DedupConcurrentListener) Wrap(cb Callback) Callback {
+func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse("Wrap was given a nil callback")
 	}
@@ -185,7 +222,7 @@ func (l *DedupConcurrentListener) Wrap(cb Callback) Callback {
 // Each returns a callback that calls h for every message of a batch that is no duplicate.
 // Up to Options.Parallel messages run at once, and each has its own outcome: when the
 // broker delivers a batch again because one failed, those that succeeded are skipped.
-func (l *DedupConcurrentListener) Each(h Handler) Callback {
+func (l *base) Each(h Handler) Callback {
 	if h == nil {
 		return l.refuse("Each was given a nil handler")
 	}
@@ -202,7 +239,7 @@ func (l *DedupConcurrentListener) Each(h Handler) Callback {
 // with sqlx and GORM.
 //
 // Up to Options.Parallel messages of a batch run at once; each has its own outcome.
-func (l *DedupConcurrentListener) Tx(h TxHandler) Callback {
+func (l *base) Tx(h TxHandler) Callback {
 	switch {
 	case h == nil:
 		return l.refuse("Tx was given a nil handler")
@@ -214,24 +251,27 @@ func (l *DedupConcurrentListener) Tx(h TxHandler) Callback {
 
 // Delivery returns the key that m gets and the policy of its topic. Fallback is true if m has no business key.
 // An error says why m would not run. Like a real delivery, it decompresses m in place.
-func (l *DedupConcurrentListener) Delivery(m *primitive.MessageExt) (dedup.Delivery, error) {
+func (l *base) Delivery(m *primitive.MessageExt) (dedup.Delivery, error) {
 	return l.core.Delivery(m)
 }
 
 // Stats returns the gauges of the engine.
-func (l *DedupConcurrentListener) Stats() dedup.Stats { return l.core.Guard.Stats() }
+func (l *base) Stats() dedup.Stats { return l.core.Guard.Stats() }
 
 // Gauges returns the numbers of the engine, the store and the sweeper for metrics; see [dedup.Guard.Gauges].
-func (l *DedupConcurrentListener) Gauges() []store.Gauge { return l.core.Guard.Gauges() }
+func (l *base) Gauges() []store.Gauge { return l.core.Guard.Gauges() }
 
 // Healthy returns the [dedup.Loss] that was detected within the last minute, or nil. It returns nil while
 // the store is down. For liveness and readiness probes, use [DedupConcurrentListener.Probes].
-func (l *DedupConcurrentListener) Healthy() error { return l.core.Guard.Healthy() }
+func (l *base) Healthy() error { return l.core.Guard.Healthy() }
 
 // refuse logs a misuse of the API, such as a nil handler, and returns a callback that has every message retried.
-func (l *DedupConcurrentListener) refuse(mistake string) Callback {
+func (l *base) refuse(mistake string) Callback {
 	l.core.Log.Error("dedup: "+mistake+": every message will be sent back", "consumerGroup", l.group)
-	return func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		if c, _ := primitive.GetOrderlyCtx(ctx); c != nil || l.options.orderly {
+			return suspend(c, msgs, firstPause), nil
+		}
 		return consumer.ConsumeRetryLater, nil
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -79,6 +80,8 @@ type Options struct {
 
 	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
 	Guard dedup.Options
+
+	orderly bool // set by NewDedupOrderlyListener
 }
 
 // shared returns the options that do not depend on the broker.
@@ -97,7 +100,7 @@ func (o Options) shared(group string) core.Options {
 // withDefaults fills in the defaults of the options that are specific to RocketMQ.
 func (o Options) withDefaults() Options {
 	if o.MaxReconsumeTimes == 0 || o.MaxReconsumeTimes == -1 {
-		o.MaxReconsumeTimes = DefaultMaxReconsumeTimes
+		o.MaxReconsumeTimes = o.defaultMaxReconsumeTimes()
 	}
 	o.ConsumeTimeout = cmp.Or(o.ConsumeTimeout, settings.RocketMQConsumeTimeout)
 	o.BatchSize = cmp.Or(o.BatchSize, settings.RocketMQBatchSize)
@@ -107,6 +110,13 @@ func (o Options) withDefaults() Options {
 		o.DelayLevels = DefaultDelayLevels()
 	}
 	return o
+}
+
+func (o Options) defaultMaxReconsumeTimes() int32 {
+	if o.orderly {
+		return math.MaxInt32
+	}
+	return DefaultMaxReconsumeTimes
 }
 
 // validate reports every mistake in the options that are specific to RocketMQ. It expects their defaults filled in.
@@ -133,6 +143,12 @@ func (o Options) validate(group string) error {
 		check(d > 0 && d <= store.MaxDuration, "Options.DelayLevels[%d] is %v, want more than 0, up to %v",
 			i, d, store.MaxDuration)
 	}
+	check(!o.orderly || o.Parallel <= 1, "Options.Parallel is %d, but the messages of a queue run one at a time: "+
+		"leave it out, and add queues to the topic for more throughput", o.Parallel)
+	for where, p := range o.shared("").Policies {
+		check(!o.orderly || p.OnStoreDown != dedup.RunUnprotected, "%s.OnStoreDown is RunUnprotected, which can "+
+			"repeat a message after its successors: leave it out", where)
+	}
 	o.eachConflict(true, func(where string, c Conflict) {
 		check(!c.Fatal, "%s.%v", where, c)
 	})
@@ -143,6 +159,10 @@ func (o Options) validate(group string) error {
 // still has its MaxConsumeTime before the client's ConsumeTimeout sends it back.
 func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	p = p.WithDefaults()
+	if o.orderly {
+		p.StoreWait, p.BusyWait = min(p.StoreWait, maxQueueWait), min(p.BusyWait, maxQueueWait)
+		return p
+	}
 	spare := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
 	switch {
 	case spare >= limits.MinDuration:

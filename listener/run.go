@@ -26,7 +26,7 @@ import (
 // Run returns an error at once if the store cannot be used, if a topic, the group or a right is missing, or if
 // the key setting of a topic has changed; see [Topic].SameKeyAs. You can then call it again. It waits up to
 // 30 seconds for the brokers of each topic.
-func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsumer) error {
+func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
 	managed := l.client.Load()
 	switch {
 	case c == nil || managed == nil:
@@ -65,15 +65,15 @@ func (l *DedupConcurrentListener) Run(ctx context.Context, c rocketmq.PushConsum
 }
 
 // Ready returns a channel that is closed when Run has started the consumer.
-func (l *DedupConcurrentListener) Ready() <-chan struct{} { return l.ready }
+func (l *base) Ready() <-chan struct{} { return l.ready }
 
 // Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
 // always answers 200. The second answers 200 from when Run has started the consumer until the drain begins, and 503
 // otherwise. It calls no server and needs no login. An outage of the store or the broker changes neither answer.
-func (l *DedupConcurrentListener) Probes() http.Handler { return l.core.Probes(l.ready) }
+func (l *base) Probes() http.Handler { return l.core.Probes(l.ready) }
 
 // subscribedTopics returns the selectors of the consumer's subscriptions by topic, without the namespace.
-func (l *DedupConcurrentListener) subscribedTopics(c Subscriber) map[string]consumer.MessageSelector {
+func (l *base) subscribedTopics(c Subscriber) map[string]consumer.MessageSelector {
 	topics := map[string]consumer.MessageSelector{}
 	all := subscriptions(c)
 	if all == nil { // c is the user's wrapper, so only the topics from the listener's Subscribe are known.
@@ -91,7 +91,7 @@ func (l *DedupConcurrentListener) subscribedTopics(c Subscriber) map[string]cons
 
 // Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
 // Run does this itself. Call Watch only if you start the consumer yourself.
-func (l *DedupConcurrentListener) Watch(ctx context.Context) error { return l.core.Watch(ctx) }
+func (l *base) Watch(ctx context.Context) error { return l.core.Watch(ctx) }
 
 // Stopper is the part of a push consumer that Shutdown needs; rocketmq.PushConsumer is one. If it has a method
 // Suspend, as rocketmq.PushConsumer has, Shutdown calls that first, so that no more messages are pulled.
@@ -106,7 +106,7 @@ type Stopper interface{ Shutdown() error }
 // retry. It also tells how many successes the store has not recorded; the log names their keys.
 //
 // The listener cannot be used again. Further calls return an error.
-func (l *DedupConcurrentListener) Shutdown(ctx context.Context, c Stopper) error {
+func (l *base) Shutdown(ctx context.Context, c Stopper) error {
 	if c == nil {
 		return errors.New("listener: shutdown: the consumer is nil")
 	}
@@ -129,7 +129,7 @@ var errShutDown = errors.New("listener: shutdown was called before")
 const offsetPause = 100 * time.Millisecond
 
 // stop shuts the push consumer down, and then unblocks the callbacks that are waiting in consumeUnlessDraining.
-func (l *DedupConcurrentListener) stop(c Stopper) error {
+func (l *base) stop(c Stopper) error {
 	defer close(l.gate.stopped)
 	time.Sleep(offsetPause)
 	shutdown := c.Shutdown

@@ -94,7 +94,7 @@ func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.Mes
 }
 
 // publish sends the retry or dead letter made from a message, and reports whether the original may be acknowledged.
-func (l *DedupConcurrentListener) publish(
+func (l *base) publish(
 	ctx context.Context, m *primitive.MessageExt, c *primitive.Message, reconsumeTimes int32,
 ) bool {
 	send := l.send.Load()
@@ -114,10 +114,10 @@ func (l *DedupConcurrentListener) publish(
 type sendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error
 
 // sendWith sets the function with which the listener publishes retries and dead letters itself.
-func (l *DedupConcurrentListener) sendWith(send sendFunc) { l.send.Store(&send) }
+func (l *base) sendWith(send sendFunc) { l.send.Store(&send) }
 
 // copyOf returns a copy of a message that is addressed to the group's retry topic or dead-letter queue, depending on
 // the prefix.
-func (l *DedupConcurrentListener) copyOf(m *primitive.MessageExt, prefix string) *primitive.Message {
+func (l *base) copyOf(m *primitive.MessageExt, prefix string) *primitive.Message {
 	return rmq.CopyTo(prefix+rmq.InNamespace(l.options.Namespace, l.group), m)
 }

@@ -24,6 +24,7 @@ type clientSettings struct {
 	Credentials                primitive.Credentials
 	ConsumerModel              consumer.MessageModel
 	ConsumeOrderly             bool
+	AutoCommit                 bool
 	FromWhere                  consumer.ConsumeFromWhere
 	Strategy                   consumer.AllocateStrategy
 	ConsumeMessageBatchMaxSize int
@@ -92,7 +93,7 @@ func isOldClient() bool {
 }
 
 // validate returns an error for each client setting that the listener cannot work with.
-func (s *clientSettings) validate(l *DedupConcurrentListener) error {
+func (s *clientSettings) validate(l *base) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -108,15 +109,17 @@ func (s *clientSettings) validate(l *DedupConcurrentListener) error {
 	}
 	o := &l.options
 	if s.MaxReconsumeTimes == -1 {
-		s.MaxReconsumeTimes = DefaultMaxReconsumeTimes
+		s.MaxReconsumeTimes = o.defaultMaxReconsumeTimes()
 	}
-	same("WithGroupName", s.GroupName, l.group, "the group of NewDedupConcurrentListener")
+	same("WithGroupName", s.GroupName, l.group, "the group of NewDedupConcurrentListener or NewDedupOrderlyListener")
 	same("WithNamespace", s.Namespace, o.Namespace, "Options.Namespace")
 	same("WithConsumeMessageBatchMaxSize", s.ConsumeMessageBatchMaxSize, o.BatchSize, "Options.BatchSize")
 	same("WithMaxReconsumeTimes", s.MaxReconsumeTimes, o.MaxReconsumeTimes, "Options.MaxReconsumeTimes")
 	same("WithConsumeTimeout", s.ConsumeTimeout, o.ConsumeTimeout, "Options.ConsumeTimeout")
 	refuse(s.ConsumerModel != consumer.Clustering, "%w", errBroadcasting)
-	refuse(s.ConsumeOrderly, "this listener is for concurrent consumers: remove WithConsumerOrder(true)")
+	refuse(s.ConsumeOrderly && !o.orderly, "%w", errOrderlyConsumer)
+	refuse(!s.ConsumeOrderly && o.orderly, "%w", errConcurrentConsumer)
+	refuse(!s.AutoCommit && o.orderly, "with WithAutoCommit(false) the client skips a failed message: leave it out")
 	refuse(s.FromWhere == consumer.ConsumeFromTimestamp, "ConsumeFromTimestamp skips messages of the retry topic "+
 		"and of new queues: leave it out, and set the offsets with mqadmin resetOffsetByTime")
 	return errors.Join(errs...)

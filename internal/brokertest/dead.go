@@ -8,7 +8,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -70,12 +69,11 @@ func unmarkedDeadLetter(f *Fixture) {
 	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
 }
 
-// refusesMarks is a store that fails when a key is to be recorded as a dead letter. It recognises that write as a
-// claim with the shortest possible lease.
+// refusesMarks is a store that fails when a key is to be recorded as a dead letter.
 type refusesMarks struct{ store.Store }
 
 func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {
-	if claims[0].Lease == limits.MinDuration {
+	if claims[0].Owner.IsDead() {
 		claims[0].Err = errors.New("the store is unreachable")
 		return
 	}

@@ -116,7 +116,8 @@ func shadowSkipsSilentStore(f *Fixture) {
 	}
 }
 
-// faultyStore wraps a store so that a test can simulate outages and run hooks before and after each claim.
+// faultyStore wraps a store so that a test can simulate outages and run hooks before and after each claim of a
+// business key.
 type faultyStore struct {
 	store.Store
 	down         atomic.Bool // claims and settlements get no answer
@@ -128,7 +129,8 @@ type faultyStore struct {
 func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &claims[i]
-		if s.beforeClaim != nil {
+		hooked := !c.Key.CountsRuns()
+		if s.beforeClaim != nil && hooked {
 			s.beforeClaim(ctx, *c)
 		}
 		c.Err = s.wait(ctx)
@@ -136,7 +138,7 @@ func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 			continue
 		}
 		s.Store.Claim(ctx, claims[i:i+1])
-		if s.afterClaim != nil {
+		if s.afterClaim != nil && hooked {
 			s.afterClaim(ctx, *c)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // Broker gives package admin access to the messages and members of one consumer group. It is safe for concurrent
 // use and keeps no connection open.
 type Broker struct {
-	listener *listener.DedupConcurrentListener
+	listener listener.Listener
 	settings rmq.Settings
 	servers  rmq.GroupClient
 }
@@ -20,7 +20,7 @@ type Broker struct {
 var _ admin.Broker = (*Broker)(nil)
 
 // NewBroker returns a Broker for the consumer group of l. It uses only the fields TLS and Credentials of o.
-func NewBroker(l *listener.DedupConcurrentListener, nameServers []string, o Options) *Broker {
+func NewBroker(l listener.Listener, nameServers []string, o Options) *Broker {
 	settings := l.Settings()
 	return &Broker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
 }

@@ -39,7 +39,7 @@ var errNotStored = errors.New(
 
 // New returns a Publisher for the handlers of l. The store of l must support transactions and reading records, as
 // mysqlstore and sqlitestore do.
-func New(l *listener.DedupConcurrentListener) (*Publisher, error) {
+func New(l listener.Listener) (*Publisher, error) {
 	settings := l.Settings()
 	if _, ok := settings.Store.(store.Transactor); !ok {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)

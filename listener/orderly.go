@@ -1,0 +1,213 @@
+package listener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	// The pause after a failure starts at firstPause and doubles up to maxPause.
+	firstPause, maxPause = time.Second, 30 * time.Second
+	// maxQueueWait is the longest time for which the listener waits or pauses before the client checks again that it
+	// still has the queue. Another consumer can lock a queue 40 seconds after this one has lost it, at the earliest.
+	maxQueueWait = 10 * time.Second
+)
+
+var (
+	errOrderlyConsumer = errors.New("this listener is for concurrent consumers: use NewDedupOrderlyListener, or " +
+		"remove WithConsumerOrder(true)")
+	errConcurrentConsumer = errors.New("this listener is for orderly consumers: set WithConsumerOrder(true), or " +
+		"use NewDedupConcurrentListener")
+	errDirect = errors.New("listener: a message that is resent directly could overtake its queue: use dedupctl replay")
+)
+
+// DedupOrderlyListener is a [DedupConcurrentListener] that keeps order: within a queue, a message starts only after
+// all earlier ones are recorded as done or are in the dead-letter queue. Queues run in parallel. It is safe for
+// concurrent use. docs/order.md has the limits.
+//
+// A failed message blocks its queue and runs again after 1 s, then after twice as long each time, up to 30 s. It
+// becomes a dead letter only through [dedup.Permanent], Policy.MaxAttempts, Options.MaxReconsumeTimes or
+// key.MissingDeadLetter. Waiting for a busy key or for the store uses no attempt and has no limit. The gauge
+// queue_blocked_seconds shows how long a queue has been blocked.
+//
+// Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
+// this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure.
+//
+// Make the consumer with ConsumerOptions. Otherwise the listener cannot publish a dead letter, which then blocks its
+// queue, and cannot refuse WithAutoCommit(false), with which the client skips failed messages.
+type DedupOrderlyListener struct {
+	base
+	queues orderedQueues
+}
+
+// NewDedupOrderlyListener returns an orderly listener for a consumer group. Use it like the result of
+// [NewDedupConcurrentListener].
+//
+// Options.MaxReconsumeTimes has no limit by default. BatchSize, ConsumeTimeout and LastWait have no effect. Parallel
+// above 1 and [dedup.RunUnprotected] cannot keep order and are refused. The store is not contacted.
+func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
+	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
+	o.orderly, o.Parallel = true, cmp.Or(o.Parallel, 1)
+	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), &l.queues)
+	if err := l.init(group, s, o, l.newCallback); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// newCallback registers a handler and returns the function that the RocketMQ client calls with its messages.
+func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
+	l.core.AddHandler(h)
+	return func(ctx context.Context, msgs ...*primitive.MessageExt) (result consumer.ConsumeResult, _ error) {
+		c, _ := primitive.GetOrderlyCtx(ctx)
+		defer func() {
+			if v := recover(); v != nil { // The client would stop the queue in silence, or end the process.
+				l.core.Log.Error("dedup: a panic outside the handler blocks the queue", "consumerGroup", l.group,
+					"error", &dedup.PanicError{Value: v}, "stack", string(debug.Stack()))
+				result = suspend(c, msgs, firstPause)
+			}
+		}()
+		concurrent, _ := primitive.GetConcurrentlyCtx(ctx)
+		switch {
+		case len(msgs) == 0:
+			return consumer.ConsumeSuccess, nil
+		case isDirect(msgs[0]):
+			return consumer.SuspendCurrentQueueAMoment, errDirect
+		case concurrent != nil: // Such a consumer sends the messages to the retry topic.
+			l.core.Log.Error("dedup: no message runs: "+errConcurrentConsumer.Error(), "consumerGroup", l.group)
+			return consumer.SuspendCurrentQueueAMoment, nil
+		case !l.gate.enter():
+			return suspend(c, msgs, firstPause), nil
+		}
+		defer l.gate.leave()
+		// The client chooses the callback by the first message of a batch, so that topic belongs to h.
+		l.core.SetHandler(rmq.OriginalTopic(msgs[0], l.options.Namespace), h)
+		if c == nil { // A test calls the callback directly.
+			c = primitive.NewConsumeOrderlyContext()
+			ctx = primitive.WithOrderlyCtx(ctx, c)
+		}
+		return l.consume(ctx, c, msgs), nil
+	}
+}
+
+// consume works on the first unfinished message of a batch. If more follow, it suspends the queue without a pause:
+// the client then delivers the batch again, but only if this consumer still has the queue.
+func (l *DedupOrderlyListener) consume(
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt,
+) consumer.ConsumeResult {
+	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
+	defer cancel()
+	q := l.queues.enter(c.MQ, msgs[0])
+	defer l.queues.leave(q)
+	if time.Now().Before(q.head.due) || !l.advance(ctx, c, q, msgs[q.finished]) {
+		return suspend(c, msgs, min(time.Until(q.head.due), maxQueueWait))
+	}
+	l.core.Release(q.head.batch)
+	q.head = head{}
+	q.finished++
+	if q.finished < len(msgs) {
+		return suspend(c, msgs, 0)
+	}
+	q.first = nil
+	return consumer.ConsumeSuccess
+}
+
+// advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
+// queue may go on. If not, q.head.due says when to call it again.
+func (l *DedupOrderlyListener) advance(
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, q *orderedQueue, m *primitive.MessageExt,
+) bool {
+	h := &q.head
+	if managed := l.client.Load(); managed != nil && h.batch == nil {
+		managed.monitor.observe(ctx, m)
+	}
+	// The batch is kept, so that a handler which changes its message does not change the key of the next attempt.
+	if h.batch == nil || h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
+		h.batch = l.core.NewBatch([]*primitive.MessageExt{m})
+	}
+	it, began := h.batch.Items[0], time.Now()
+	if err := l.checkGroup(ctx); err != nil {
+		return l.waitAfter(err, h)
+	}
+	if !h.published && (h.action == core.DeadLetter || !q.isNew(m)) {
+		found, err := l.hasDeadLetter(ctx, it)
+		if found || err != nil {
+			return l.waitAfter(err, h)
+		}
+	}
+	if h.action != core.DeadLetter {
+		l.deliver(ctx, c, h)
+	}
+	if h.action == core.DeadLetter {
+		q.ranAt = time.Time{}
+		return l.waitAfter(l.deadLetter(ctx, h), h)
+	}
+	if it.Result.Outcome == dedup.Ran {
+		q.ranAt, q.ranOffset = began, m.QueueOffset
+	}
+	return h.action == core.Acknowledge
+}
+
+// deliver passes a message to the engine once, and notes in h what follows and when.
+func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head) {
+	it := h.batch.Items[0]
+	reconsumed := it.Source.ReconsumeTimes
+	it.Source.ReconsumeTimes = int32(h.failures)
+	it.Delivery.Redelivered = it.Delivery.Redelivered || h.action != 0
+	l.core.Process(ctx, h.batch.Items, 1)
+	it.Source.ReconsumeTimes = reconsumed
+
+	pauses := []time.Duration{min(firstPause<<min(h.failures, 5), maxPause)}
+	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
+		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
+	}
+	// The store cannot count the attempts of a transaction, because a rollback leaves nothing behind.
+	lastOfTx := it.Delivery.Tx != nil && h.failures+1 == it.Delivery.Policy.MaxAttempts
+	if lastOfTx || h.failures >= int(l.options.MaxReconsumeTimes) {
+		pauses = nil
+	}
+	var failed int
+	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
+	h.action, h.due, h.failures = action, time.Now().Add(pause), h.failures+failed
+	if action == core.DeadLetter {
+		l.core.Guard.MarkDead(ctx, it.Delivery, it.Result)
+	}
+}
+
+// waitAfter reports whether err is nil. Otherwise it pauses the queue, and logs the first such error of a message.
+func (l *DedupOrderlyListener) waitAfter(err error, h *head) bool {
+	if err == nil {
+		return true
+	}
+	h.due = time.Now().Add(firstPause)
+	if it := h.batch.Items[0]; !h.logged {
+		h.logged = true
+		l.core.Log.Error("dedup: a queue is blocked; trying again", "consumerGroup", l.group,
+			"topic", it.Delivery.Key.Topic, "msgId", it.Source.MsgId, "error", err)
+	}
+	return false
+}
+
+// suspend has an orderly consumer deliver msgs again after a pause; ConsumeRetryLater would lose them. It resets
+// their retry counts, because the client dead-letters a whole batch that exceeds its limit. c may be nil.
+func suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d time.Duration) consumer.ConsumeResult {
+	for _, m := range msgs {
+		m.ReconsumeTimes = -1 // The client adds one.
+	}
+	if c != nil {
+		c.SuspendCurrentQueueTimeMillis = int((max(d, 0) + time.Millisecond - 1) / time.Millisecond)
+	}
+	return consumer.SuspendCurrentQueueAMoment
+}
