@@ -42,7 +42,8 @@ func (s Steps) Validate() error {
 // StepTransactor is a Store that can save the user's own data and the steps of a claimed key in one transaction.
 type StepTransactor interface {
 	// TransactStep begins a transaction and calls do, which writes the user's data through tx and returns the new
-	// steps. It saves them as [Store].SaveSteps does, and commits both. The record is not locked before do returns.
+	// steps. It saves them as [Store].SaveSteps does, and commits both. The claim can be renewed while do runs,
+	// unless the database has only one writer.
 	//
 	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after
 	// an *Error that is not MaybeApplied, nothing is committed. After MaybeApplied both may be committed; the next

@@ -11,7 +11,7 @@ import (
 // call is one write request: either changes to records, or a function that gets a transaction of its own.
 type call struct {
 	op       string
-	steps    []step
+	changes  []change
 	alone    func(w *writer, now int64) (changed bool, err error) // runs in a transaction without other calls
 	queuedAt time.Time
 	state    atomic.Int32
@@ -25,8 +25,8 @@ const (
 	cancelled
 )
 
-// step is a change of one record. Its decide function edits it in memory and saves the result for the caller.
-type step struct {
+// change is a write to one record. Its decide function edits the record in memory and saves the result for the caller.
+type change struct {
 	key    store.Key // bounded
 	hash   store.Digest
 	decide func(row *rule.Record, now int64) (changed bool)

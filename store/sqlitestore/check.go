@@ -49,7 +49,7 @@ func (w *writer) check(o Options, now int64) error {
 // writeTestRecord inserts and updates a test record, and verifies that a SELECT returns it.
 func (w *writer) writeTestRecord(now int64) error {
 	t := store.NewOwner()
-	s := stepOf(store.Key{Application: "check", Topic: "check", ID: t.String()}, nil)
+	s := changeOf(store.Key{Application: "check", Topic: "check", ID: t.String()}, nil)
 	f, err := w.find(&s)
 	if err != nil {
 		return err

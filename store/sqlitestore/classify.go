@@ -10,6 +10,7 @@ import (
 
 // Primary result codes of SQLite; see https://sqlite.org/rescode.html.
 const (
+	codeError  = 1
 	codeBusy   = 5
 	codeLocked = 6
 	codeFull   = 13

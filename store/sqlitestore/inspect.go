@@ -22,7 +22,9 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if row.Absent(now) {
 		return store.Record{}, store.ErrNoRecord
 	}
-	return recordOf(bounded, &row, now), nil
+	r := recordOf(bounded, &row, now)
+	r.Steps = row.Steps
+	return r, nil
 }
 
 // LookUp tells which keys are done, with one SELECT for each. It does not wait for writers.

@@ -22,7 +22,7 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
-	total := 2*sqlitestore.SweepStep + 10
+	total := 2*sqlitestore.SweepBatch + 10
 	var batch []store.Claim
 	for i := range total {
 		batch = append(batch, request(strconv.Itoa(i)))

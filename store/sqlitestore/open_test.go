@@ -111,12 +111,13 @@ func TestAnUnusablePathIsRefused(t *testing.T) {
 func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after, want string }{
-		"another table":     {before: `CREATE TABLE dedup_record (id INTEGER PRIMARY KEY, status TEXT)`, want: "key_hash is missing, want BLOB"},
-		"a view":            {before: `CREATE VIEW dedup_record AS SELECT 1`, want: `"dedup_record" is already the name of a view, want table`},
-		"a table for index": {before: `CREATE TABLE dedup_record_expiry (x)`, want: `"dedup_record_expiry" is already the name of a table, want index`},
-		"a lost column":     {after: `ALTER TABLE dedup_record DROP COLUMN fence`, want: "fence is missing, want INTEGER"},
-		"another type":      {after: `ALTER TABLE dedup_record DROP COLUMN fence; ALTER TABLE dedup_record ADD COLUMN fence TEXT`, want: "fence is TEXT"},
-		"upper case":        {before: `CREATE TABLE DEDUP_RECORD (id)`, want: "has the wrong columns"},
+		"another table":       {before: `CREATE TABLE dedup_record (id INTEGER PRIMARY KEY, status TEXT)`, want: "key_hash is missing, want BLOB"},
+		"no column for steps": {before: strings.Replace(sqlitestore.Schema, "  steps ", "  other ", 1), want: "steps is missing, want BLOB"},
+		"a view":              {before: `CREATE VIEW dedup_record AS SELECT 1`, want: `"dedup_record" is already the name of a view, want table`},
+		"a table for index":   {before: `CREATE TABLE dedup_record_expiry (x)`, want: `"dedup_record_expiry" is already the name of a table, want index`},
+		"a lost column":       {after: `ALTER TABLE dedup_record DROP COLUMN fence`, want: "fence is missing, want INTEGER"},
+		"another type":        {after: `ALTER TABLE dedup_record DROP COLUMN fence; ALTER TABLE dedup_record ADD COLUMN fence TEXT`, want: "fence is TEXT"},
+		"upper case":          {before: `CREATE TABLE DEDUP_RECORD (id)`, want: "has the wrong columns"},
 	} {
 		path := filepath.Join(t.TempDir(), "dedup.db")
 		if c.after != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-// maxSteps is the most record changes that calls may share in one transaction. A larger call runs alone.
-const maxSteps = 1024
+// maxChanges is the most record changes that calls may share in one transaction. A larger call runs alone.
+const maxChanges = 1024
 
 var errClosed = errors.New("the store is closed")
 
@@ -75,9 +75,9 @@ func (q *writeQueue) close() bool {
 // send executes a batch of calls in as few transactions as possible.
 func (q *writeQueue) send(_ context.Context, calls []*call) {
 	for len(calls) > 0 {
-		n, steps := 1, len(calls[0].steps)
-		for n < len(calls) && calls[0].alone == nil && calls[n].alone == nil && steps+len(calls[n].steps) <= maxSteps {
-			steps += len(calls[n].steps)
+		n, size := 1, len(calls[0].changes)
+		for n < len(calls) && calls[0].alone == nil && calls[n].alone == nil && size+len(calls[n].changes) <= maxChanges {
+			size += len(calls[n].changes)
 			n++
 		}
 		q.transact(calls[:n])

@@ -10,11 +10,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// rowColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound.
+// rowColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound. The column
+// steps comes after them, except in a scan.
 const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time`
 
 // values holds the scanned columns of a row. SQLite can return any type in any column.
-type values [9]any
+type values [10]any
+
+// The positions of two columns in values.
+const expiresColumn, stepsColumn = 8, 9
 
 // row converts the scanned columns to a record. If a value is of the wrong type or out of range, the record gets an
 // empty status, which means corrupt. A record without a valid expiry never expires.
@@ -40,7 +44,8 @@ func (v *values) row() rule.Record {
 		}
 		*number.to = n
 	}
-	r.Status = status
+	steps, _ := v[stepsColumn].([]byte) // the query casts every value but NULL
+	r.Status, r.Steps = status, store.Steps(steps)
 	if !ok || !r.Valid() {
 		r.Status = ""
 	}
@@ -63,9 +68,13 @@ func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
 }
 
 // arguments returns the SQL arguments that save a record: for the UPDATE if its row exists, else for the INSERT.
-func arguments(s *step, r *rule.Record, exists bool) []any {
+func arguments(s *change, r *rule.Record, exists bool) []any {
+	var steps any
+	if r.Steps != "" {
+		steps = []byte(r.Steps)
+	}
 	args := append(make([]any, 0, len(columns)), r.Status, r.Owner[:], r.Attempts, r.Runs,
-		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, s.hash[:])
+		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, steps, s.hash[:])
 	if exists {
 		return args
 	}

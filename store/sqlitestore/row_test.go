@@ -52,7 +52,7 @@ func FuzzRow(f *testing.F) {
 	) {
 		const now = int64(1) << 40
 		most := store.MaxDuration.Milliseconds()
-		row := sqlitestore.Decode([9]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires})
+		row := sqlitestore.Decode([10]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires})
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
 			row.Expires != expires || row.FencingToken != fence) {
 			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)

@@ -87,10 +87,10 @@ func (x *scan) readRows(ctx context.Context, where string, args ...any) error {
 	var key [5][]byte
 	var v values
 	query := x.store.withTable(`SELECT ` + keyColumns + rowColumns + ` FROM dedup_record ` + where)
-	err := sqlrows.ForEach(ctx, x.store.db, query, sqlrows.Targets(key[:], sqlrows.Targets(v[:])...), func() {
+	err := sqlrows.ForEach(ctx, x.store.db, query, sqlrows.Targets(key[:], sqlrows.Targets(v[:stepsColumn])...), func() {
 		x.left--
 		x.at.Names = []string{string(key[0])}
-		x.at.Expires, _ = v[len(v)-1].(int64)
+		x.at.Expires, _ = v[expiresColumn].(int64)
 		x.addIfMatching(store.Key{
 			Application: string(key[1]), Topic: string(key[2]), Tag: string(key[3]), ID: string(key[4]),
 		}, v.row())

@@ -22,7 +22,7 @@ var columns = []struct{ name, kind string }{
 	{"key_hash", "BLOB"}, {"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
 	{"status", "TEXT"}, {"owner", "BLOB"}, {"attempts", "INTEGER"}, {"runs", "INTEGER"},
 	{"lease_ms", "INTEGER"}, {"horizon_ms", "INTEGER"}, {"keep_ms", "INTEGER"}, {"fence", "INTEGER"},
-	{"expire_time", "INTEGER"},
+	{"expire_time", "INTEGER"}, {"steps", "BLOB"},
 }
 
 // ensureSchema checks the tables that exist and creates the missing ones. The caller runs it in one write

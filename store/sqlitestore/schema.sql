@@ -14,7 +14,8 @@ CREATE TABLE IF NOT EXISTS "dedup_record" (
   horizon_ms  INTEGER NOT NULL,             -- a claim's attempt retention: its lease ends this long before expire_time
   keep_ms     INTEGER NOT NULL,             -- retention of a done or dead key
   fence       INTEGER NOT NULL,             -- the latest fencing token, 0 if none
-  expire_time INTEGER NOT NULL              -- from this time on the row counts as absent, whatever its status
+  expire_time INTEGER NOT NULL,             -- from this time on the row counts as absent, whatever its status
+  steps       BLOB                          -- the saved steps of a key that is not done, NULL if none
 );
 CREATE INDEX IF NOT EXISTS "dedup_record_expiry" ON "dedup_record" (status, expire_time);
 -- Metadata for operators. The column board holds the group.

@@ -2,16 +2,95 @@ package sqlitestore
 
 import (
 	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// SaveSteps is not supported by this store.
-func (*Store) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
-	return store.ErrInvalid
+var _ store.StepTransactor = (*Store)(nil)
+
+// SaveSteps replaces the steps of k. Concurrent calls share a transaction.
+func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+	if err := wrapInvalid("save steps", errors.Join(k.ValidateOwned(t), steps.Validate())); err != nil {
+		return err
+	}
+	return s.writeOne(ctx, "save steps", k, func(row *rule.Record, now int64) (bool, error) {
+		return row.SaveSteps(t, steps, now)
+	})
 }
 
-// LoadSteps is not supported by this store.
-func (*Store) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
-	return "", store.ErrInvalid
+// LoadSteps returns the steps of k. It does not wait for writers.
+func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
+	if err := wrapInvalid("load steps", k.ValidateOwned(t)); err != nil {
+		return "", err
+	}
+	row, now, err := s.readRecord(ctx, k.Bounded())
+	if err != nil {
+		return "", storeError("load steps", classify(err), err)
+	}
+	return row.LoadSteps(t, now)
+}
+
+var errStepEnded = fmt.Errorf("sqlitestore: transact step: %w: the transaction ended inside the step, so its data may"+
+	" be committed: return the errors of your statements, and remove Commit and Rollback", store.ErrInvalid)
+
+// TransactStep runs do in a transaction that then saves the steps of k. As with [Store.Transact], all other calls that
+// write wait for it. Renewals wait too, so keep do much shorter than the lease.
+func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
+	const op = "transact step"
+	if err := wrapInvalid(op, k.ValidateOwned(t)); err != nil {
+		return err
+	}
+	tx, err := s.beginLocked(ctx)
+	if err != nil {
+		return storeError(op, classify(err), err)
+	}
+	defer tx.Rollback() // does nothing after the commit
+	// The savepoint exists for as long as the transaction does. Without it, the steps could be committed on their own
+	// after SQLite has rolled the user's data back.
+	if _, err := tx.ExecContext(ctx, `SAVEPOINT dedup_step`); err != nil {
+		return storeError(op, classify(err), err)
+	}
+	steps, err := do(ctx, tx)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `RELEASE dedup_step`)
+	// An ended context causes ErrTxDone too, but then database/sql has rolled everything back.
+	if resultCode(err) == codeError || errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
+		return errStepEnded
+	}
+	if err == nil {
+		err = (&transaction{s, tx, changeOf(k, nil), t}).saveSteps(ctx, steps)
+	}
+	if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) {
+		return fmt.Errorf("sqlitestore: %s: %w", op, err)
+	}
+	if err != nil {
+		return storeError(op, classify(err), err)
+	}
+	if err := tx.Commit(); err != nil {
+		return storeError(op, classifyCommit(err), err)
+	}
+	return nil
+}
+
+// saveSteps replaces the steps in the key's record.
+func (x *transaction) saveSteps(ctx context.Context, steps store.Steps) error {
+	if err := steps.Validate(); err != nil {
+		return err
+	}
+	row, found, err := x.read(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := row.SaveSteps(x.owner, steps, time.Now().UnixMilli()); err != nil {
+		return err
+	}
+	return x.write(ctx, &row, found)
 }

@@ -62,18 +62,18 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 func writeAll[E any](ctx context.Context, q *writeQueue, requests []E,
 	describe func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
-	c, copies := &call{steps: make([]step, 0, len(requests))}, slices.Clone(requests)
+	c, copies := &call{changes: make([]change, 0, len(requests))}, slices.Clone(requests)
 	for i := range requests {
 		op, k, err := describe(&requests[i])
 		*err = wrapInvalid(op, validate(&requests[i]))
 		if *err == nil {
 			c.op = op
-			c.steps = append(c.steps, stepOf(k, func(row *rule.Record, now int64) (changed bool) {
+			c.changes = append(c.changes, changeOf(k, func(row *rule.Record, now int64) (changed bool) {
 				return decide(row, &copies[i], now)
 			}))
 		}
 	}
-	if len(c.steps) == 0 {
+	if len(c.changes) == 0 {
 		return
 	}
 	failure := q.do(ctx, c)
@@ -110,7 +110,7 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (i
 func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 	decide func(*rule.Record, int64) (bool, error)) error {
 	found := new(error) // may still be written after this call has returned
-	err := s.queue.do(ctx, &call{op: op, steps: []step{stepOf(k, func(row *rule.Record, now int64) bool {
+	err := s.queue.do(ctx, &call{op: op, changes: []change{changeOf(k, func(row *rule.Record, now int64) bool {
 		changed, err := decide(row, now)
 		*found = err
 		return changed
@@ -121,9 +121,9 @@ func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 	return *found
 }
 
-func stepOf(k store.Key, decide func(*rule.Record, int64) bool) step {
+func changeOf(k store.Key, decide func(*rule.Record, int64) bool) change {
 	k = k.Bounded()
-	return step{key: k, hash: rule.Hash(k), decide: decide}
+	return change{key: k, hash: rule.Hash(k), decide: decide}
 }
 
 // wrapInvalid adds the driver's and the operation's name to a validation error. It returns nil for nil.

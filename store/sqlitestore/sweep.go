@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// sweepStep is how many rows Sweep removes in one transaction. It is small, so that claims can run in between.
-const sweepStep = 500
+// sweepBatch is how many rows Sweep removes in one transaction. It is small, so that claims can run in between.
+const sweepBatch = 500
 
 // Sweep removes up to limit expired records, in transactions of a few hundred.
 func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
@@ -20,7 +20,7 @@ func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
 	}
 	removed := 0
 	for removed < limit {
-		n, most := new(int), min(sweepStep, limit-removed)
+		n, most := new(int), min(sweepBatch, limit-removed)
 		err := s.queue.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
 			*n, err = w.sweep(s.options.Table, now, most)
 			return *n > 0, err

@@ -19,12 +19,12 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if err := wrapInvalid("transact", r.Validate()); err != nil {
 		return store.ClaimResult{}, err
 	}
-	tx, err := s.db.BeginTx(ctx, nil)
+	tx, err := s.beginLocked(ctx)
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	defer tx.Rollback() // does nothing after the commit
-	x := &transaction{s, tx, stepOf(r.Key, nil), r.Owner}
+	x := &transaction{s, tx, changeOf(r.Key, nil), r.Owner}
 	v, err := x.claim(ctx)
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -38,23 +38,34 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	return v, x.commit(ctx)
 }
 
-// transaction is a transaction of Transact, which has both the user's statements and the record of one key.
-type transaction struct {
-	store *Store
-	tx    *sql.Tx
-	step  step // the key and its hash
-	owner store.Owner
-}
-
-// claim takes the database's write lock with a DELETE that matches no row, and then claims the key.
-func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
-	err := x.store.retryWhileBusy(ctx, func() error {
-		_, err := x.tx.ExecContext(ctx, x.store.withTable(`DELETE FROM dedup_record WHERE key_hash = x''`))
+// beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
+// the lock, a transaction that first reads could not write after another connection's commit.
+func (s *Store) beginLocked(ctx context.Context) (*sql.Tx, error) {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = s.retryWhileBusy(ctx, func() error {
+		_, err := tx.ExecContext(ctx, s.withTable(`DELETE FROM dedup_record WHERE key_hash = x''`))
 		return err
 	})
 	if err != nil {
-		return store.ClaimResult{}, storeError("transact", classify(err), err)
+		_ = tx.Rollback() // it has written nothing
+		return nil, err
 	}
+	return tx, nil
+}
+
+// transaction is a transaction that has both the user's statements and the record of one key.
+type transaction struct {
+	store  *Store
+	tx     *sql.Tx
+	change change // the key and its hash
+	owner  store.Owner
+}
+
+// claim claims the key inside the transaction.
+func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	row, found, err := x.read(ctx)
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
@@ -102,7 +113,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	if class == store.MaybeApplied {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 		defer cancel()
-		row, _, errRead := x.store.readRecord(ctx, x.step.key)
+		row, _, errRead := x.store.readRecord(ctx, x.change.key)
 		switch {
 		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.owner:
 			return nil
@@ -115,7 +126,7 @@ func (x *transaction) commit(ctx context.Context) error {
 
 // read returns the key's record, or a zero record if there is none.
 func (x *transaction) read(ctx context.Context) (row rule.Record, found bool, err error) {
-	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), x.step.hash[:]))
+	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), x.change.hash[:]))
 }
 
 func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) error {
@@ -123,6 +134,6 @@ func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) e
 	if found {
 		query = updateQuery
 	}
-	_, err := x.tx.ExecContext(ctx, x.store.withTable(query), arguments(&x.step, row, found)...)
+	_, err := x.tx.ExecContext(ctx, x.store.withTable(query), arguments(&x.change, row, found)...)
 	return err
 }

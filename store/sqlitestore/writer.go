@@ -24,10 +24,11 @@ type writer struct {
 }
 
 const (
-	findQuery   = `SELECT ` + rowColumns + ` FROM dedup_record WHERE key_hash = ?`
-	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, key_hash, application, topic, tag, id)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `) = (?, ?, ?, ?, ?, ?, ?, ?, ?) WHERE key_hash = ?`
+	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) FROM dedup_record WHERE key_hash = ?`
+	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, steps, key_hash, application, topic, tag, id)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+		WHERE key_hash = ?`
 )
 
 // newWriter prepares the statements. The writer takes over the connection, and closes it if preparing fails.
@@ -114,8 +115,8 @@ func (w *writer) execute(calls []*call) (changed bool, err error) {
 		if c.alone != nil {
 			return c.alone(w, now)
 		}
-		for i := range c.steps {
-			s := &c.steps[i]
+		for i := range c.changes {
+			s := &c.changes[i]
 			f := loaded[s.hash]
 			if f == nil {
 				if f, err = w.find(s); err != nil {
@@ -140,26 +141,26 @@ func (w *writer) execute(calls []*call) (changed bool, err error) {
 
 // loadedRow is a record that a transaction has read. All calls edit it in memory, and it is then saved once.
 type loadedRow struct {
-	step    *step
+	change  *change
 	row     rule.Record
 	exists  bool
 	changed bool
 }
 
-func (w *writer) find(s *step) (*loadedRow, error) {
+func (w *writer) find(s *change) (*loadedRow, error) {
 	row, exists, err := readRow(w.selectRow.QueryRow(s.hash[:]))
-	return &loadedRow{step: s, row: row, exists: exists}, err
+	return &loadedRow{change: s, row: row, exists: exists}, err
 }
 
 // write inserts or updates the row. It deletes the row if the record is zero.
 func (w *writer) write(f *loadedRow) (err error) {
 	switch {
 	case f.row == rule.Record{}:
-		_, err = w.deleteRow.Exec(f.step.hash[:])
+		_, err = w.deleteRow.Exec(f.change.hash[:])
 	case f.exists:
-		_, err = w.update.Exec(arguments(f.step, &f.row, true)...)
+		_, err = w.update.Exec(arguments(f.change, &f.row, true)...)
 	default:
-		_, err = w.insert.Exec(arguments(f.step, &f.row, false)...)
+		_, err = w.insert.Exec(arguments(f.change, &f.row, false)...)
 	}
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
