@@ -1,0 +1,49 @@
+package steps_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Decode must not skip anything that it cannot read, because a skipped step would run again.
+func FuzzDecode(f *testing.F) {
+	for _, seed := range []string{
+		"", "00000001", "00000002d\ta\t1\ns\tb\t\nl\tc\t\n", "00000001d\ta\t1", "00000001x\ta\t\n", "00000001d\ta\n",
+		"00000001d\ta\t1\t2\n", "00000001\n", "00000000d\ta\t1\n", "d\ta\t1\n", "1",
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		list, version, err := steps.Decode(store.Steps(text))
+		if err != nil || text == "" {
+			if list != nil || version != 0 || text == "" && err != nil {
+				t.Errorf("%q: got %q, version %d, %v, want no steps", text, list, version, err)
+			}
+			return
+		}
+		if got := list.Encode(version); string(got) != text || version < 1 {
+			t.Errorf("got %q with version %d, want %q with a version from 1", got, version, text)
+		}
+	})
+}
+
+func FuzzEncode(f *testing.F) {
+	f.Add("lock stock", `{"id":"a\tb\n"}`, uint32(0))
+	f.Add("扣库存 1", "\"\xff\r\"", uint32(99_999_998))
+	f.Fuzz(func(t *testing.T, name, result string, n uint32) {
+		if strings.ContainsAny(name+result, "\t\n") {
+			t.Skip("neither a name nor compact JSON has a tab or a line break")
+		}
+		version, done := int(n%99_999_999)+1, steps.Step{State: steps.Done, Name: name, Result: result}
+		other := steps.Step{State: steps.Lost, Name: name + "2"}
+		list := steps.List{{State: steps.Started, Name: name}}.With(other).With(done)
+		got, gotVersion, err := steps.Decode(list.Encode(version))
+		if want := (steps.List{other, done}); !slices.Equal(got, want) || gotVersion != version || err != nil {
+			t.Errorf("got %q, version %d, %v, want %q, version %d", got, gotVersion, err, want, version)
+		}
+	})
+}
