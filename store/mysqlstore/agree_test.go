@@ -118,7 +118,7 @@ func (a *agreement) now(ctx context.Context) (ms int64, err error) {
 func (a *agreement) draw(ctx context.Context) (what string, got answer, decide decision) {
 	i, keep, ran := a.random.IntN(len(a.tokens)), a.duration(), a.random.IntN(2) == 0
 	token := a.tokens[i]
-	switch n := a.random.IntN(10); n {
+	switch n := a.random.IntN(13); n {
 	case 0, 1, 2, 3:
 		claim := store.Claim{Key: a.key, Owner: token, Lease: a.duration(), AttemptRetention: a.duration()}
 		return fmt.Sprintf("claim %d", i), judged(a.claim(ctx, claim)),
@@ -128,6 +128,13 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 		settlement := store.Settlement{Key: a.key, Owner: token, End: end, Retention: keep, Ran: ran}
 		return fmt.Sprintf("%v %d, ran %v", end, i, ran), settled(a.settle(ctx, settlement)),
 			func(r *rule.Record, now int64) answer { r.Settle(&settlement, now); return settled(settlement) }
+	case 10, 11, 12:
+		steps := store.NewSteps(1+a.random.IntN(12), fmt.Sprint("\xff", keep))
+		return fmt.Sprintf("save %d %q", i, steps), answer{text: fmt.Sprint(a.s.SaveSteps(ctx, a.key, token, steps))},
+			func(r *rule.Record, now int64) answer {
+				_, err := r.SaveSteps(token, steps, now)
+				return answer{text: fmt.Sprint(err)}
+			}
 	case 7:
 		return fmt.Sprintf("renew %d", i), answer{text: fmt.Sprint(a.renew(ctx, token))},
 			func(r *rule.Record, now int64) answer {
@@ -215,10 +222,10 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 	var got rule.Record
 	var owner []byte
 	err := a.db.QueryRowContext(ctx, fmt.Sprintf(
-		"SELECT status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time FROM %s WHERE %s",
+		"SELECT status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, note FROM %s WHERE %s",
 		a.s.Table(), a.s.Where(a.key))).
 		Scan(&got.Status, &owner, &got.Attempts, &got.Runs, &got.Lease,
-			&got.AttemptRetention, &got.Retention, &got.FencingToken, &got.Expires)
+			&got.AttemptRetention, &got.Retention, &got.FencingToken, &got.Expires, &got.Steps)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}

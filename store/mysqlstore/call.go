@@ -17,6 +17,8 @@ const (
 	opClaim        = "claim"
 	opRenew        = "renew"
 	opFencingToken = "fencing token"
+	opSaveSteps    = "save steps"
+	opLoadSteps    = "load steps"
 	opTransact     = "transact" // inserts a done record inside the user's transaction
 )
 
@@ -34,6 +36,7 @@ type call struct {
 	ran                                bool          // for a release: the handler has run
 	noTakeOver                         bool          // for a claim
 	linger                             time.Duration // how long the call may wait for others to share its statement
+	steps                              store.Steps   // for a save of steps
 
 	claimResult    store.ClaimResult
 	completeResult store.CompleteResult

@@ -166,8 +166,13 @@ func (s *Store) checkStatements(ctx context.Context) error {
 		{"claim of another", claim(b), "busy 0"},
 		{"claim of another, with more", together(b), "busy 0"},
 		{"renew", func() (string, error) { return done(one.Renew(ctx, k, a)) }, ""},
+		{"save steps", func() (string, error) { return done(s.SaveSteps(ctx, k, a, store.NewSteps(1, "\xff"))) }, ""},
 		{"release", func() (string, error) { return done(one.Release(ctx, k, a, true)) }, ""},
 		{"claim of a released key", together(b), "claimed 2"},
+		{"load steps", func() (string, error) {
+			steps, err := s.LoadSteps(ctx, k, b)
+			return string(steps), err
+		}, "00000001\xff"},
 		{"complete", func() (string, error) {
 			c, err := one.Complete(ctx, k, b, time.Minute)
 			return c.String(), err

@@ -37,6 +37,7 @@ const (
 	erNoDatabase       = 1046
 	erNoTable          = 1146
 	erNoVariable       = 1193
+	erNoSavepoint      = 1305
 	erManyPrepared     = 1461
 	erLockTableFull    = 1206
 	erRecordChanged    = 1020
@@ -269,7 +270,7 @@ const rowFormat = "set binlog_format to ROW or MIXED on the server, or use REPEA
 // such marks. The apostrophe in a word like "can't" does not count.
 var quotes = regexp.MustCompile("(?s)(^|[^A-Za-z]|\\b[Xx])['\"`](.*['\"`]|.*)")
 
-// withoutKeys removes the business keys of the calls from a MySQL error with an unknown number. A trigger can
+// withoutKeys removes the business keys and steps of the calls from a MySQL error with an unknown number. A trigger can
 // raise an error that contains a key without quotation marks.
 func withoutKeys(err error, calls ...*call) error {
 	serverErr, ok := err.(*mysql.MySQLError)
@@ -282,6 +283,9 @@ func withoutKeys(err error, calls ...*call) error {
 	hidden := *serverErr
 	for _, c := range calls {
 		hidden.Message = strings.ReplaceAll(hidden.Message, c.parts.ID, "…")
+		if c.steps != "" { // The message could contain any part of a step's result.
+			hidden.Message = "…"
+		}
 	}
 	return &hidden
 }

@@ -104,6 +104,15 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 		fails(t, "transact", err, store.NotApplied)
 		b.answersTx(k, store.Claimed)
 		b.answersTx(k, store.Done)
+		sharesSaves(t, b.s)
+		k, want := newKey(), int64(0) // MySQL cannot prepare SAVEPOINT, so the step does not start.
+		if isOn(t, "MariaDB") {
+			want = 1
+		}
+		if err := b.deliver(k, b.sellStep(k, nil)); (serverError(err) == 1295) != (want == 0) {
+			t.Errorf("StepTx: got %v", err)
+		}
+		b.sold(k, want)
 	})
 }
 

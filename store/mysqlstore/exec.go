@@ -15,6 +15,7 @@ import (
 
 const (
 	maxRows            = 128 // the most rows that one statement handles
+	maxSaves           = 16  // the most saves of steps in one statement, which then stays below 1 MiB
 	maxDeadlockRetries = 8   // how often a statement is retried after a deadlock
 )
 
@@ -47,6 +48,9 @@ func (s *Store) execOnConn(ctx context.Context, calls []*call) {
 	}
 	s.execChunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRenew }),
 		func(calls []*call) string { return s.ownedText(s.statements.renew, calls) })
+	for saves := range slices.Chunk(batcher.Filter(calls, func(c *call) bool { return c.op == opSaveSteps }), maxSaves) {
+		s.execOrSplit(ctx, conn, saves, s.saveStepsText)
+	}
 	for _, c := range calls {
 		if c.op == opDeadLetter || c.op == opFencingToken {
 			s.execOrSplit(ctx, conn, []*call{c}, s.singleRowUpdate)

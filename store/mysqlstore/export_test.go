@@ -61,3 +61,16 @@ func (s *Store) DigestsQuery(q store.DigestQuery) string {
 	}
 	return s.digestsAfter(at, q)
 }
+
+// SaveTogether saves steps[i] for claims[i], all in one batch, and returns the errors.
+func (s *Store) SaveTogether(ctx context.Context, claims []store.Claim, steps []store.Steps) (errs []error) {
+	calls := make([]call, len(claims))
+	for i, c := range claims {
+		s.initCall(&calls[i], opSaveSteps, c.Key, c.Owner)
+		calls[i].steps = steps[i]
+	}
+	for _, c := range s.run(ctx, calls) {
+		errs = append(errs, c.storeError())
+	}
+	return errs
+}

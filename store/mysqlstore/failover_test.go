@@ -26,6 +26,7 @@ import (
 func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[string]func(context.Context) error {
 	one, k, token := single.Of(s), held[0].Key, held[0].Owner
 	note := store.Metadata{Group: "board", Name: k.ID, Text: "text", Retention: time.Hour}
+	steps := store.NewSteps(1, "")
 	want := func(ok bool, err error) error {
 		if err == nil && !ok {
 			return errors.New("the answer is from a server without the latest records")
@@ -55,10 +56,15 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 				{Key: k, Owner: token, End: store.Release}, {Key: held[1].Key, Owner: held[1].Owner, End: store.Release},
 			})[0].Err
 		},
-		"park":   func(ctx context.Context) error { return one.DeadLetter(ctx, k, token, time.Hour) },
-		"fence":  func(ctx context.Context) error { _, err := s.FencingToken(ctx, k, token); return err },
-		"forget": func(ctx context.Context) error { return s.Forget(ctx, done) },
-		"get":    func(ctx context.Context) error { _, err := s.Get(ctx, done); return err },
+		"park":  func(ctx context.Context) error { return one.DeadLetter(ctx, k, token, time.Hour) },
+		"fence": func(ctx context.Context) error { _, err := s.FencingToken(ctx, k, token); return err },
+		"save steps": func(ctx context.Context) error { // The second save changes nothing, so it reads the record.
+			return errors.Join(s.SaveSteps(ctx, k, token, steps), s.SaveSteps(ctx, k, token, steps))
+		},
+		"load steps":    func(ctx context.Context) error { _, err := s.LoadSteps(ctx, k, token); return err },
+		"transact step": func(ctx context.Context) error { return s.TransactStep(ctx, k, token, savesTx(steps)) },
+		"forget":        func(ctx context.Context) error { return s.Forget(ctx, done) },
+		"get":           func(ctx context.Context) error { _, err := s.Get(ctx, done); return err },
 		"know": func(ctx context.Context) error {
 			questions := []store.DoneQuery{{Key: done}}
 			s.LookUp(ctx, questions)
@@ -200,7 +206,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 	t.Run("read_only, and the user may write anyway", func(t *testing.T) {
 		f.demote(t)
 		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, "root", f.oldAddr, true) },
-			"pulse", "get", "scan", "check")
+			"pulse", "get", "scan", "check", "load steps")
 	})
 	t.Run("read_only, and there is no new primary", func(t *testing.T) {
 		s := over(t, opened(t, f.user+"@tcp("+f.oldAddr+")/dedup?innodb_lock_wait_timeout=1"), f.table)

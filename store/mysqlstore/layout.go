@@ -131,7 +131,7 @@ func sqlFile(name string) string {
 // call fills in, such as its keys.
 type statements struct {
 	upsert, readBack, renew, deadLetter, fencingToken   []string
-	lookUp, digests                                     []string
+	lookUp, digests, saveSteps, loadSteps               []string
 	scan, forget, findExpired, sweep                    []string
 	heartbeat, heartbeatReply, putMetadata, getMetadata []string
 	release                                             [2][]string // index 1 if the handler ran, 0 if it did not
@@ -214,7 +214,9 @@ func (l *layout) statements(table string) statements {
 		renew:          l.render("renew", table, "{owned}"),
 		deadLetter:     l.render("dead_letter", table, "{retention}", "{retention}", "{owned}"),
 		fencingToken:   l.render("fencing_token", table, "{owned}"),
-		scan:           l.render("scan", table, "{where}"),
+		saveSteps:      l.render("save_steps", table, "{steps}", "{owned}"),
+		loadSteps:      l.render("load_steps", table, "{owned}"),
+		scan:           l.render("scan", table, "{steps}", "{where}"),
 		forget:         l.render("forget", table, "{keys}"),
 		findExpired:    l.render("find_expired", table, "{status}", "{limit}"),
 		sweep:          l.render("sweep", table, "{keys}"),

@@ -23,6 +23,8 @@ func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 			t.Helper()
 			k, token := newKey(), store.NewOwner()
 			claims(t, s, request(k, token), 1)
+			sharesSaves(t, s)
+			transactsSteps(t, s)
 			completes(t, s, k, token, time.Hour, store.Completed)
 			r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 			for _, want := range []store.State{store.Claimed, store.Done} {

@@ -24,7 +24,7 @@ func (s *Store) setResults(ctx context.Context, from sqlrows.Querier, result sql
 	case errID != nil || errRows != nil:
 	case id == usualID && setUsualResults(calls, rows), len(calls) == 1 && calls[0].decodeResult(id, rows):
 		return nil
-	case calls[0].op == opRenew && rows == int64(len(calls)): // Every row was renewed.
+	case (calls[0].op == opRenew || calls[0].op == opSaveSteps) && rows == int64(len(calls)): // Every row matched.
 		return nil
 	}
 	var err error
@@ -101,7 +101,7 @@ func (c *call) decodeClaim(code, number int64) bool {
 	switch code {
 	case codeClaimed:
 		const most = 1<<22 - 1 // The attempt and the run count have 22 bits each.
-		c.claimResult = store.ClaimResult{State: store.Claimed, Attempt: int(number & most), Runs: int(number >> 22)}
+		c.claimResult = store.ClaimResult{State: store.Claimed, Attempt: max(int(number&most), 1), Runs: int(number >> 22)}
 	case codeBusy, codeBusyRestored:
 		c.claimResult = store.ClaimResult{State: store.Busy, LeaseLeft: time.Duration(number) * time.Millisecond}
 	case codeDone, codeDoneRestored:
@@ -152,6 +152,9 @@ type row struct {
 
 // readBack selects the rows that a statement has just tried to write, and derives each call's result from its row.
 func (s *Store) readBack(ctx context.Context, from sqlrows.Querier, calls []*call) error {
+	if calls[0].op == opSaveSteps {
+		return s.readBackSteps(ctx, from, calls)
+	}
 	byID := make(map[[sha256.Size]byte]row, len(calls))
 	var key [4]sql.RawBytes
 	var state, owner sql.RawBytes

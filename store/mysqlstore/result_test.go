@@ -62,6 +62,8 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 					executes(t, db, "CREATE TABLE %s (n INT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB", log)
 					executes(t, db, "%s", strings.NewReplacer("{t}", name, "{log}", log).Replace(statement))
 					owns(t, s)
+					sharesSaves(t, s)
+					transactsSteps(t, s)
 					transactsOnce(t, s)
 					for i, a := range pasts {
 						meets(t, s, a)

@@ -88,6 +88,7 @@ func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words 
 	_, fence := single.Of(s).FencingToken(within(t, ample), k, token)
 	for what, err := range map[string]error{
 		"claim": claim, "complete": complete, "fence": fence,
+		"save steps":          s.SaveSteps(within(t, ample), k, token, store.NewSteps(1, "")),
 		"release":             single.Of(s).Release(within(t, ample), k, token, true),
 		"park":                single.Of(s).DeadLetter(within(t, ample), k, token, time.Hour),
 		"renew":               single.Of(s).Renew(within(t, ample), k, token),

@@ -21,7 +21,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	}
 	var c call
 	s.initCall(&c, "", k, store.Owner{})
-	entries, err := s.entries(ctx, string(s.appendKey(nil, &c)))
+	entries, err := s.entries(ctx, "note", string(s.appendKey(nil, &c)))
 	switch {
 	case err != nil:
 		return store.Record{}, s.storeError("get", err)
@@ -48,7 +48,7 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	}
 	var page store.Page
 	for left := q.Limit; left > 0; {
-		entries, err := s.entries(ctx, s.pageClause(at, stages)+" LIMIT "+strconv.Itoa(left))
+		entries, err := s.entries(ctx, "X''", s.pageClause(at, stages)+" LIMIT "+strconv.Itoa(left))
 		if err != nil {
 			return store.Page{}, s.storeError("scan", err)
 		}
@@ -78,24 +78,28 @@ type entry struct {
 	record      store.Record
 }
 
-// entries reads the rows that meet an SQL condition from the primary.
-func (s *Store) entries(ctx context.Context, where string) ([]entry, error) {
-	return readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, where) })
+// entries reads the rows that meet an SQL condition from the primary. steps is SQL for the records' steps.
+func (s *Store) entries(ctx context.Context, steps, where string) ([]entry, error) {
+	query := s.statements.scan[0] + steps + s.statements.scan[1] + where + s.statements.scan[2]
+	return readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, query) })
 }
 
-func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, where string) (entries []entry, err error) {
+func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, query string) (entries []entry, err error) {
 	names := make([]string, len(s.layout.keyColumns))
-	var state string
+	var state, steps string
 	var owner []byte
 	var attempts, runs, lease, attemptRetention, retention, fencingToken, expires, leaseLeft, left int64
 	var absent bool
 	targets := sqlrows.Targets(names, &state, &owner, &attempts, &runs, &lease, &attemptRetention, &retention,
-		&fencingToken, &expires, &leaseLeft, &left, &absent)
-	err = sqlrows.ForEach(ctx, conn, s.statements.scan[0]+where+s.statements.scan[1], targets, func() {
+		&fencingToken, &expires, &leaseLeft, &left, &absent, &steps)
+	err = sqlrows.ForEach(ctx, conn, query, targets, func() {
 		r := store.Record{
 			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fencingToken,
 		}
 		copy(r.Owner[:], owner)
+		if r.Status != store.StatusDone { // A Java consumer that completes a key leaves its steps in the row.
+			r.Steps = store.Steps(steps)
+		}
 		switch r.Status {
 		case store.StatusRunning, store.StatusRetrying:
 			r.Lease, r.AttemptRetention = duration(lease), duration(attemptRetention)

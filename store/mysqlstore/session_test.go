@@ -76,6 +76,19 @@ func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {
 	wants(k, store.StatusRunning)
 	between()
 	answers(t, s, k, store.Busy)
+	for version := 1; version <= 2; version++ {
+		between()
+		steps := store.NewSteps(version, "")
+		var err error
+		if version == 1 {
+			err = s.SaveSteps(within(t, ample), k, token, steps)
+		} else {
+			err = s.TransactStep(within(t, ample), k, token, savesTx(steps))
+		}
+		if r, errGet := seen.Get(within(t, ample), k); err != nil || r.Steps != steps {
+			t.Errorf("save: got %v, and another user sees %q, %v, want %q", err, r.Steps, errGet, steps)
+		}
+	}
 	between()
 	completes(t, s, k, token, time.Hour, store.Completed)
 	wants(k, store.StatusDone)

@@ -1,6 +1,7 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -32,7 +33,8 @@ var (
 	_ store.Sweeper   = (*Sharded)(nil)
 	_ store.Monitor   = (*Sharded)(nil)
 
-	_ store.Transactor = (*Sharded)(nil)
+	_ store.Transactor     = (*Sharded)(nil)
+	_ store.StepTransactor = (*Sharded)(nil)
 )
 
 // NewSharded returns a Store over the shards. pick returns the index of the shard for a
@@ -214,6 +216,33 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 		return v, failure
 	}
 	return v, err
+}
+
+// SaveSteps replaces the steps of k at its shard.
+func (s *Sharded) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+	return s.onShard(opSaveSteps, k, func(shard *Store) error { return shard.SaveSteps(ctx, k, t, steps) })
+}
+
+// LoadSteps reads the steps of k at its shard.
+func (s *Sharded) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (steps store.Steps, err error) {
+	err = s.onShard(opLoadSteps, k, func(shard *Store) (err error) {
+		steps, err = shard.LoadSteps(ctx, k, t)
+		return err
+	})
+	return steps, err
+}
+
+// TransactStep runs do in a transaction at the shard of k. That database must have the tables that do needs.
+func (s *Sharded) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
+	var failure error // the step's error, which is returned without a shard number
+	err := s.onShard(opTransact, k, func(shard *Store) error {
+		return shard.TransactStep(ctx, k, t, func(ctx context.Context, tx *sql.Tx) (steps store.Steps, _ error) {
+			steps, failure = do(ctx, tx)
+			return steps, failure
+		})
+	})
+	return cmp.Or(failure, err)
 }
 
 // Get reads the record of k at its shard.

@@ -1,27 +1,130 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// SaveSteps is not supported by this store.
-func (*Store) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
-	return store.ErrInvalid
+// SaveSteps replaces the steps of k with one statement, which concurrent saves share.
+func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+	calls := []call{{steps: steps}}
+	s.initValidCall(&calls[0], opSaveSteps, k, t, errors.Join(k.ValidateOwned(t), steps.Validate()))
+	return s.run(ctx, calls)[0].storeError()
 }
 
-// LoadSteps is not supported by this store.
-func (*Store) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
-	return "", store.ErrInvalid
+// LoadSteps reads the steps of k from the primary. It waits for a transaction that is saving them.
+func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (steps store.Steps, err error) {
+	c := new(call)
+	s.initValidCall(c, opLoadSteps, k, t, k.ValidateOwned(t))
+	if c.err == nil {
+		steps, c.err = readFromPrimary(ctx, s, func(conn *sql.Conn) (store.Steps, error) { return s.readSteps(ctx, conn, c) })
+		s.repairConnections(ctx, []*call{c})
+	}
+	return steps, c.storeError()
 }
 
-// SaveSteps is not supported by this store.
-func (*Sharded) SaveSteps(context.Context, store.Key, store.Owner, store.Steps) error {
-	return store.ErrInvalid
+// TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
+// hidden errors and [Connector] apply. If the transaction has ended while do ran, through Commit, a statement such as
+// CREATE TABLE, or a hidden deadlock without a Connector, the error wraps [store.ErrInvalid].
+func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) (err error) {
+	if err := k.ValidateOwned(t); err != nil {
+		return fmt.Errorf("mysqlstore: transact: %w", err)
+	}
+	x := &transaction{store: s}
+	s.initCall(&x.record, opSaveSteps, k, t)
+	if _, err := x.begin(ctx, x.setSavepoint); err != nil {
+		return s.transactFailed(err, store.NotApplied)
+	}
+	defer x.rollback(ctx) // This does nothing after the commit.
+	x.record.steps, err = do(ctx, x.tx)
+	if err != nil {
+		return x.abort(ctx, err)
+	}
+	ending, cancel := context.WithTimeout(ctx, endTimeout)
+	defer cancel()
+	err = x.saveSteps(ending)
+	if err == nil {
+		return x.commit(ending)
+	}
+	x.rollback(ctx)
+	// An ended context causes ErrTxDone too, but then database/sql has rolled everything back.
+	if errorNumber(err) == erNoSavepoint || errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
+		return errStepEnded
+	}
+	return s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 }
 
-// LoadSteps is not supported by this store.
-func (*Sharded) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
-	return "", store.ErrInvalid
+var errStepEnded = fmt.Errorf("mysqlstore: transact: %w: the transaction ended inside the step, so its data may be"+
+	" committed: return the errors of your statements, and remove Commit, Rollback and statements such as CREATE TABLE",
+	store.ErrInvalid)
+
+// setSavepoint checks the session's settings and sets a savepoint, which exists for as long as the transaction does.
+// Unlike a write to the record, a savepoint does not block renewals.
+func (x *transaction) setSavepoint(ctx context.Context) (v store.ClaimResult, err error) {
+	if _, err := x.tx.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
+		return v, err
+	}
+	_, err = x.tx.ExecContext(ctx, "SAVEPOINT dedup_step")
+	return v, err
+}
+
+// saveSteps verifies that the transaction is still open, and then saves the steps. It checks first, because after a
+// rollback the write would be committed on its own.
+func (x *transaction) saveSteps(ctx context.Context) error {
+	if x.state.aborted.Load() {
+		return errRolledBack
+	}
+	if _, err := x.tx.ExecContext(ctx, "RELEASE SAVEPOINT dedup_step"); err != nil {
+		return err
+	}
+	if err := x.record.steps.Validate(); err != nil {
+		return err
+	}
+	return x.write(ctx, &x.record, x.store.saveStepsText)
+}
+
+// saveStepsText returns one UPDATE that saves the steps of each call. It puts the highest versions first, because
+// two calls may be for the same claim.
+func (s *Store) saveStepsText(calls []*call) string {
+	slices.SortFunc(calls, func(a, b *call) int { return cmp.Compare(b.steps, a.steps) })
+	fragments := s.statements.saveSteps
+	text := []byte(fragments[0])
+	for _, c := range calls {
+		text = s.appendOwned(append(text, " WHEN "...), []*call{c})
+		text = appendHex(append(text, " THEN "...), c.steps)
+	}
+	text = s.appendEach(append(text, fragments[1]...), calls, func(text []byte, c *call) []byte {
+		text = append(s.appendOwned(text, []*call{c}), " AND LEFT(note, 8) <= "...) // the eight digits of the version
+		return appendHex(text, c.steps[:8])
+	})
+	return string(append(text, fragments[2]...))
+}
+
+// readSteps returns the steps of the call's record, or ErrNotOwner.
+func (s *Store) readSteps(ctx context.Context, from sqlrows.Querier, c *call) (steps store.Steps, err error) {
+	err = from.QueryRowContext(ctx, s.ownedText(s.statements.loadSteps, []*call{c})).Scan(&steps)
+	if errors.Is(err, sql.ErrNoRows) {
+		return "", store.ErrNotOwner
+	}
+	return steps, err
+}
+
+// readBackSteps finds out which saves have succeeded, when their statement has not changed every row.
+func (s *Store) readBackSteps(ctx context.Context, from sqlrows.Querier, calls []*call) error {
+	for _, c := range calls {
+		saved, err := s.readSteps(ctx, from, c)
+		if err != nil && err != store.ErrNotOwner {
+			return err
+		}
+		c.err = requireOwner(saved == c.steps)
+	}
+	return nil
 }

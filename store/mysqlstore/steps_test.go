@@ -3,133 +3,326 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// newKey is a key that no other test uses.
-func newKey() store.Key {
-	return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: store.NewOwner().String()}
-}
-
-func newKeys(n int) []store.Key {
-	var keys []store.Key
-	for range n {
-		keys = append(keys, newKey())
+// deliver runs a handler through a guard over the shop's store.
+func (b *shop) deliver(k store.Key, handler func(context.Context) error) error {
+	g, err := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample, ClaimTimeout: ample})
+	if err != nil {
+		return err
 	}
-	return keys
+	_, err = g.Do(within(b.t, ample), k, dedup.Policy{Lease: 5 * time.Minute}, handler)
+	return err
 }
 
-// request is a claim that does not lapse during a test.
-func request(k store.Key, t store.Owner) store.Claim {
-	return store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Hour}
-}
-
-// requests are claims of the keys by new tokens.
-func requests(keys []store.Key) []store.Claim {
-	var all []store.Claim
-	for _, k := range keys {
-		all = append(all, request(k, store.NewOwner()))
-	}
-	return all
-}
-
-// claimMany makes the claims together, and returns them with their answers.
-func claimMany(ctx context.Context, s store.Store, claims []store.Claim) []store.Claim {
-	s.Claim(ctx, claims)
-	return claims
-}
-
-// settleMany makes the settlements together, and returns them with their answers.
-func settleMany(ctx context.Context, s store.Store, settlements []store.Settlement) []store.Settlement {
-	s.Settle(ctx, settlements)
-	return settlements
-}
-
-// claims wants a claim to be granted as the given attempt.
-func claims(t testing.TB, s store.Store, r store.Claim, attempt int) {
-	t.Helper()
-	v, err := single.Of(s).Claim(within(t, ample), r)
-	if err != nil || v.State != store.Claimed || v.Attempt != attempt {
-		t.Fatalf("claim: got %+v, %v, want claimed attempt %d", v, err, attempt)
+// sellStep is a handler with one StepTx, which sells k and then calls then.
+func (b *shop) sellStep(k store.Key, then func(context.Context, *sql.Tx) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
+			if err := b.sell(k)(ctx, tx, 0); err != nil || then == nil {
+				return 1, err
+			}
+			return 1, then(ctx, tx)
+		})
+		return err
 	}
 }
 
-// claimsAll wants all claims of a batch to be granted.
-func claimsAll(t testing.TB, s *mysqlstore.Store, all []store.Claim) {
-	t.Helper()
-	for i, a := range claimMany(within(t, ample), s, all) {
-		if a.Err != nil || a.Result.State != store.Claimed {
-			t.Fatalf("claim %d of a batch: got %+v, %v, want claimed", i, a.Result, a.Err)
+// savesTx is a callback of TransactStep that only returns the steps.
+func savesTx(steps store.Steps) func(context.Context, *sql.Tx) (store.Steps, error) {
+	return func(context.Context, *sql.Tx) (store.Steps, error) { return steps, nil }
+}
+
+// Each case disturbs the first attempt of a StepTx. The handler then fails in any case, and the key is delivered again.
+func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		proxy := testserver.NewProxy(t, address)
+		var atCommit atomic.Pointer[func()]
+		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+			if f := atCommit.Swap(nil); f != nil {
+				(*f)()
+			}
+		})))
+		b.through.SetMaxOpenConns(1)
+		b.stock = b.newStock()
+		made := table(t, b.db)
+		var k store.Key
+		var cancel func()
+		const saved, undone, lost = "saved", "undone", "lost" // lost: the step is not repeated, and has no result
+		unlessTold, soldUnlessTold := lost, int64(1)
+		if tell {
+			unlessTold, soldUnlessTold = undone, 0
+		}
+		for _, c := range []struct {
+			name string
+			then func(ctx context.Context, tx *sql.Tx) error
+			want string
+			sold int64 // after the first attempt
+		}{
+			{"nothing", nil, saved, 1},
+			{"an error", func(context.Context, *sql.Tx) error { return errHandler }, undone, 0},
+			{"a panic", func(context.Context, *sql.Tx) error { panic("out") }, undone, 0},
+			{"Goexit", func(context.Context, *sql.Tx) error { runtime.Goexit(); return nil }, undone, 0},
+			{"an ended context", func(context.Context, *sql.Tx) error { cancel(); return nil }, undone, 0},
+			{"a cut connection", func(context.Context, *sql.Tx) error { proxy.Cut(); return nil }, undone, 0},
+			{"a lost reply to COMMIT", func(context.Context, *sql.Tx) error {
+				cut := func() { proxy.CutReplies(1) }
+				atCommit.Store(&cut)
+				return nil
+			}, saved, 1},
+			{"a takeover", func(ctx context.Context, _ *sql.Tx) error {
+				_, err := b.db.ExecContext(ctx, "UPDATE "+b.s.Table()+" SET owner = 'other', status = 'RELEASED' WHERE "+b.s.Where(k))
+				return err
+			}, undone, 0},
+			{"a returned deadlock", func(ctx context.Context, tx *sql.Tx) error {
+				b.deadlock(ctx, tx, lastOnes["a text"])
+				return errHandler
+			}, undone, 0},
+			{"a hidden deadlock", func(ctx context.Context, tx *sql.Tx) error {
+				b.deadlock(ctx, tx, lastOnes["a text"])
+				return nil
+			}, unlessTold, 0},
+			{"a write after a hidden deadlock", func(ctx context.Context, tx *sql.Tx) error {
+				b.deadlock(ctx, tx, lastOnes["a text"])
+				_ = b.sell(k)(ctx, tx, 0)            // Only a Connector refuses it.
+				_, _ = tx.ExecContext(ctx, "COMMIT") // MySQL 5.6 does not commit it on its own.
+				return nil
+			}, unlessTold, soldUnlessTold},
+			{"Commit", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return nil }, lost, soldUnlessTold},
+			{"Rollback", func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() }, lost, 0},
+			{"CREATE TABLE", func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB")
+				return err
+			}, lost, 1},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				b.t, k = t, newKey()
+				first, ended := errHandler, make(chan struct{})
+				go func() { // Goexit ends this goroutine.
+					defer close(ended)
+					_ = b.deliver(k, func(ctx context.Context) error {
+						ctx, cancel = context.WithCancel(ctx)
+						defer cancel()
+						first = b.sellStep(k, c.then)(ctx)
+						return errHandler
+					})
+				}()
+				<-ended
+				if (first == nil) != (c.want == saved) || atCommit.Load() != nil {
+					t.Errorf("first attempt: got %v, want the step %s", first, c.want)
+				}
+				b.sold(k, c.sold)
+				err := b.deliver(k, b.sellStep(k, nil))
+				if c.want == lost && errors.Is(first, dedup.ErrStepResultLost) && errors.Is(err, dedup.ErrStepResultLost) {
+					b.sold(k, c.sold)
+					return
+				}
+				if err != nil || c.want == lost {
+					t.Errorf("got %v and then %v, want the step %s", first, err, c.want)
+				}
+				b.sold(k, 1)
+			})
+		}
+	})
+}
+
+func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
+		stock := b.newStock()
+		rival, err := b.db.BeginTx(within(t, ample), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rival.Rollback() // it is not about the rival
+		if err := lastOnes["a text"](within(t, ample), rival, stock); err != nil {
+			t.Fatal(err)
+		}
+		err = b.deliver(k, b.sellStep(k, func(ctx context.Context, tx *sql.Tx) error {
+			_ = lastOnes["a text"](ctx, tx, stock) // This is the hidden timeout.
+			return nil
+		}))
+		wantErrorText(t, err, "return the errors of your statements")
+		b.sold(k, 0)
+	})
+}
+
+// The snapshot of the transaction is older than the renewal.
+func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		b, c := newShop(t, address, connectorTo(t, address, "")), request(newKey(), store.NewOwner())
+		claims(t, b.s, c, 1)
+		err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+			return store.NewSteps(1, ""), errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)),
+				single.Of(b.s).Renew(ctx, c.Key, c.Owner))
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestALoadWaitsForATransactionThatHasSavedSteps(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		var b *shop
+		c, steps := request(newKey(), store.NewOwner()), store.NewSteps(1, "sold")
+		b = newShop(t, address, watched(t, address, "COMMIT", func() {
+			if got, err := b.s.LoadSteps(within(t, ample), c.Key, c.Owner); serverError(err) != 1205 {
+				t.Errorf("before the commit: got %q, %v, want a lock wait timeout", got, err)
+			}
+		}))
+		claims(t, b.s, c, 1)
+		if err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, savesTx(steps)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The record then no longer shows whether the commit happened.
+func TestAStepWhoseCommitReplyIsLostBeforeATakeoverMayBeApplied(t *testing.T) {
+	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
+		proxy := testserver.NewProxy(t, address)
+		var b *shop
+		var committed bool
+		b = newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, proxy.Addr(), ""),
+			func(_ context.Context, statement string) {
+				if statement == "COMMIT" {
+					committed = true
+					proxy.CutReplies(1)
+				} else if committed && statement == "START TRANSACTION READ WRITE" {
+					executes(t, b.db, "UPDATE %s SET owner = 'other'", b.s.Table())
+				}
+			}}))
+		c := request(newKey(), store.NewOwner())
+		claims(t, b.s, c, 1)
+		fails(t, "step", b.s.TransactStep(within(t, ample), c.Key, c.Owner, savesTx(store.NewSteps(1, ""))), store.MaybeApplied)
+	})
+}
+
+// sharesSaves sends saves of all kinds in one batch: new, repeated, delayed, and of an earlier owner.
+func sharesSaves(t *testing.T, s *mysqlstore.Store) {
+	ctx, cs := within(t, ample), requests(newKeys(2))
+	claimsAll(t, s, cs)
+	a, b, stale := cs[0], cs[1], request(cs[1].Key, store.NewOwner())
+	one, two, three := store.NewSteps(1, "\xff'\\"), store.NewSteps(2, "\x00"), store.NewSteps(3, "")
+	for _, batch := range []struct {
+		claims []store.Claim
+		steps  []store.Steps
+		want   []error
+	}{
+		{[]store.Claim{a, b}, []store.Steps{one, one}, []error{nil, nil}},
+		{[]store.Claim{a}, []store.Steps{one}, []error{nil}},
+		{[]store.Claim{a, stale, b}, []store.Steps{one, three, two}, []error{nil, store.ErrNotOwner, nil}},
+		{[]store.Claim{a, a, b}, []store.Steps{two, three, one}, []error{store.ErrNotOwner, nil, store.ErrNotOwner}},
+	} {
+		if got := s.SaveTogether(ctx, batch.claims, batch.steps); !slices.Equal(got, batch.want) {
+			t.Errorf("saves of %q: got %v, want %v", batch.steps, got, batch.want)
+		}
+	}
+	for c, want := range map[store.Claim]store.Steps{a: three, b: two} {
+		if got, err := s.LoadSteps(ctx, c.Key, c.Owner); err != nil || got != want {
+			t.Errorf("load: got %q, %v, want %q", got, err, want)
 		}
 	}
 }
 
-// answers wants a claim to be answered with a state other than Claimed.
-func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.ClaimResult {
-	t.Helper()
-	v, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
-	if err != nil || v.State != want {
-		t.Fatalf("claim: got %+v, %v, want %v", v, err, want)
-	}
-	return v
-}
-
-// completes wants a complete to be answered with want.
-func completes(t testing.TB, s store.Store, k store.Key, token store.Owner, keep time.Duration, want store.CompleteResult) {
-	t.Helper()
-	got, err := single.Of(s).Complete(within(t, ample), k, token, keep)
-	if err != nil || got != want {
-		t.Fatalf("complete: got %v, %v, want %v", got, err, want)
+// transactsSteps saves steps in transactions: new, repeated and delayed ones.
+func transactsSteps(t *testing.T, s *mysqlstore.Store) {
+	c := request(newKey(), store.NewOwner())
+	claims(t, s, c, 1)
+	for i, want := range []error{nil, nil, store.ErrNotOwner} {
+		if err := s.TransactStep(within(t, ample), c.Key, c.Owner, savesTx(store.NewSteps(2-i/2, ""))); err != want {
+			t.Errorf("transaction %d: got %v, want %v", i, err, want)
+		}
 	}
 }
 
-// releases wants a release to be granted.
-func releases(t testing.TB, s store.Store, k store.Key, token store.Owner) {
-	t.Helper()
-	if err := single.Of(s).Release(within(t, ample), k, token, true); err != nil {
+func TestManySavesOfTheLargestSizeFitIntoPackets(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		s, cs := migrated(t, pool(t, address, "maxAllowedPacket=1048576"), mysqlstore.Options{}), requests(newKeys(140))
+		claimsAll(t, s, cs)
+		steps := slices.Repeat([]store.Steps{store.NewSteps(1, strings.Repeat("\xff", store.MaxSteps-8))}, len(cs))
+		if err := errors.Join(s.SaveTogether(within(t, ample), cs, steps)...); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAKeyThatTheOriginalHasFinishedOrRecreatedHasNoSteps(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		_, db, s := shared(t, address, time.Millisecond)
+		ctx, o, cs := within(t, ample), newOriginal(db), requests(newKeys(2))
+		sharesSaves(t, s)
+		transactsSteps(t, s)
+		claimsAll(t, s, cs)
+		if err := errors.Join(s.SaveTogether(ctx, cs, []store.Steps{store.NewSteps(1, "a"), store.NewSteps(1, "b")})...); err != nil {
+			t.Fatal(err)
+		}
+		o.mustSucceed(t, cs[0].Key)
+		o.mustFail(t, cs[1].Key)
+		if _, err := o.meets(ctx, cs[1].Key); err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range cs {
+			r, err := s.Get(ctx, c.Key)
+			_, errLoad := s.LoadSteps(ctx, c.Key, c.Owner)
+			if err != nil || r.Steps != "" || errLoad != store.ErrNotOwner {
+				t.Errorf("got %+v, %v, and from the load %v, want no steps and no owner", r, err, errLoad)
+			}
+			executes(t, db, "UPDATE %s SET expire_time = 1 WHERE %s", s.Table(), s.Where(c.Key))
+			claims(t, s, c, 1)
+			if steps, err := s.LoadSteps(ctx, c.Key, c.Owner); err != nil || steps != "" {
+				t.Errorf("after the expiry: got %q, %v, want no steps", steps, err)
+			}
+		}
+	})
+}
+
+func TestStepsTakeFewStatements(t *testing.T) {
+	t.Parallel()
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
+	var writes atomic.Int32
+	b := newShop(t, address, mysqlstore.Connector(watched(t, address, "", func() { writes.Add(1) })))
+	b.through.SetMaxOpenConns(1)
+	if err := claimAndComplete(b.s, newKey()); err != nil { // This prepares the statements.
 		t.Fatal(err)
 	}
-}
-
-// fails wants an error of a class.
-func fails(t testing.TB, what string, err error, want store.ErrorClass) {
-	t.Helper()
-	if err == nil || store.ErrorClassOf(err) != want {
-		t.Fatalf("%s: got %v, want an error of class %q", what, err, want)
+	for _, c := range []struct {
+		steps, txSteps int
+		want           int32
+	}{{0, 0, 2}, {3, 0, 5}, {0, 1, 8}} {
+		writes.Store(0)
+		err := b.deliver(newKey(), func(ctx context.Context) (err error) {
+			for i := range c.steps {
+				_, err = dedup.Step(ctx, fmt.Sprint("step", i), func(context.Context) (int, error) { return i, err })
+			}
+			if c.txSteps > 0 {
+				_, err = dedup.StepTx(ctx, "tx", func(context.Context, *sql.Tx) (int, error) { return 0, nil })
+			}
+			return err
+		})
+		if got := writes.Load(); err != nil || got != c.want {
+			t.Errorf("%+v: got %d round trips and %v", c, got, err)
+		}
 	}
-}
-
-// executes runs a statement behind the store.
-func executes(t testing.TB, db *sql.DB, format string, args ...any) {
-	t.Helper()
-	if _, err := db.ExecContext(within(t, ample), fmt.Sprintf(format, args...)); err != nil {
-		t.Fatalf("%s: %v", fmt.Sprintf(format, args...), err)
-	}
-}
-
-// number is what a query of one number says.
-func number(t testing.TB, db *sql.DB, format string, args ...any) (n int64) {
-	t.Helper()
-	if err := db.QueryRowContext(within(t, ample), fmt.Sprintf(format, args...)).Scan(&n); err != nil {
-		t.Fatalf("%s: %v", fmt.Sprintf(format, args...), err)
-	}
-	return n
-}
-
-// briefly calls with a deadline, and wants the call to return soon after it.
-func briefly(t testing.TB, d time.Duration, call func(ctx context.Context) error) error {
-	t.Helper()
-	const late = 2 * time.Second // for a busy machine
-	began := time.Now()
-	err := call(within(t, d))
-	if took := time.Since(began); took > d+late {
-		t.Fatalf("a call with %v to go returned after %v: %v", d, took, err)
-	}
-	return err
 }

@@ -37,6 +37,8 @@ var (
 	_ store.Sweeper    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
 	_ store.Monitor    = (*Store)(nil)
+
+	_ store.StepTransactor = (*Store)(nil)
 )
 
 // New returns a Store that uses db. Use this pool for nothing else: a handler that

@@ -33,7 +33,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	x := &transaction{store: s}
 	s.initCall(&x.record, opTransact, r.Key, r.Owner)
 	x.record.retention = r.Retention.Milliseconds()
-	v, err := x.begin(ctx)
+	s.prepare(ctx, &x.record) // Preparing needs a connection, and the pool may have only one.
+	v, err := x.begin(ctx, x.insert)
 	if err != nil {
 		return store.ClaimResult{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 	}
@@ -56,7 +57,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // transaction is a user's transaction that also writes the record of a key.
 type transaction struct {
 	store    *Store
-	record   call // the call that inserts the done record
+	record   call // the call that inserts the done record, or saves the steps
 	tx       *sql.Tx
 	state    *txState
 	inserted bool // the key had no record, so a done record was inserted at the start
@@ -86,6 +87,9 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 		x.store.closeIdleConns(failure)
 		return failure
 	}
+	if x.record.op == opSaveSteps { // The steps are saved last, so the handler cannot have committed them.
+		return failure
+	}
 	mine, err := x.committed(ctx, "")
 	x.store.closeIdleConns(err)
 	if mine {
@@ -94,24 +98,23 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 	return failure
 }
 
-// begin starts the transaction and claims the key. It first tries to insert a done record, because most keys
-// are new. If the key has a record, it starts a new transaction for the claim: the failed INSERT holds a
+// begin starts the transaction and calls first in it. Transact first tries to insert a done record, because most
+// keys are new. If the key has a record, begin starts a new transaction for the claim: the failed INSERT holds a
 // shared lock on the row, and two such transactions would deadlock. Deadlocks are retried here, because the
 // handler has not run yet.
-func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error) {
-	x.store.prepare(ctx, &x.record) // Preparing needs a connection, and the pool may have only one.
-	claim := x.insert
+func (x *transaction) begin(ctx context.Context,
+	first func(context.Context) (store.ClaimResult, error)) (v store.ClaimResult, err error) {
 	for try := 0; ; try++ {
 		x.state = new(txState)
 		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, txStateKey{}, x.state), nil)
 		if err != nil {
 			return v, x.store.noConn(err)
 		}
-		v, err = claim(ctx)
+		v, err = first(ctx)
 		if err == nil {
 			return v, nil
 		}
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && x.record.op == opTransact {
 			err = fmt.Errorf("%w: another transaction may have locked the record; set innodb_lock_wait_timeout below"+
 				" the deadline of this call", err)
 		}
@@ -120,7 +123,7 @@ func (x *transaction) begin(ctx context.Context) (v store.ClaimResult, err error
 		if errorNumber(err) == erDuplicate && x.inserted {
 			x.store.prepare(ctx, &call{op: opClaim})
 			x.store.prepare(ctx, &call{op: opComplete})
-			claim, x.inserted = x.claim, false
+			first, x.inserted = x.claim, false
 			continue
 		}
 		if isBadSession(err) {
@@ -153,7 +156,7 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	claim := x.record
 	claim.op, claim.retention = opClaim, 0
 	claim.lease, claim.attemptRetention = time.Minute.Milliseconds(), time.Minute.Milliseconds() // never committed
-	err := x.upsert(ctx, &claim)
+	err := x.write(ctx, &claim, x.store.upsertText)
 	return claim.claimResult, err
 }
 
@@ -177,7 +180,7 @@ func (x *transaction) complete(ctx context.Context) error {
 	}
 	complete := x.record
 	complete.op = opComplete
-	if err := x.upsert(ctx, &complete); err != nil {
+	if err := x.write(ctx, &complete, x.store.upsertText); err != nil {
 		return err
 	}
 	if complete.completeResult != store.Completed {
@@ -186,9 +189,9 @@ func (x *transaction) complete(ctx context.Context) error {
 	return nil
 }
 
-// upsert claims the key or marks it done, inside the transaction.
-func (x *transaction) upsert(ctx context.Context, c *call) error {
-	result, err := x.execute(ctx, c, func() string { return x.store.upsertText([]*call{c}) })
+// write executes the call inside the transaction and sets its result.
+func (x *transaction) write(ctx context.Context, c *call, text func([]*call) string) error {
+	result, err := x.execute(ctx, c, func() string { return text([]*call{c}) })
 	if err == nil {
 		err = x.store.setResults(ctx, x.tx, result, c)
 	}
@@ -231,6 +234,8 @@ func (x *transaction) commit(ctx context.Context) error {
 		switch {
 		case errRead == nil && mine:
 			return nil
+		case errRead == nil && x.record.op == opSaveSteps: // Another owner may have taken over after the commit.
+			return x.store.transactFailed(err, store.MaybeApplied)
 		case errRead == nil:
 			return x.store.transactFailed(err, store.NotApplied)
 		}
@@ -269,11 +274,15 @@ func (x *transaction) rollback(ctx context.Context) {
 // handler's context may have no deadline, so a lost reply would otherwise block until TCP gives up.
 const endTimeout, readBackTimeout = 5 * time.Second, 5 * time.Second
 
-// committed reports whether the record is done and has the owner ID of this transaction. With the
+// committed reports whether the record has the owner ID of this transaction, and is done or has its steps. With the
 // locking clause LOCK IN SHARE MODE it first waits for the transaction to end on the server.
 func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
+	written := " AND status = 'CONSUMED'"
+	if x.record.op == opSaveSteps {
+		written = string(appendHex([]byte(" AND note = "), x.record.steps))
+	}
 	return readFromPrimary(ctx, x.store, func(conn *sql.Conn) (bool, error) {
-		return x.ownsRow(ctx, conn, " AND status = 'CONSUMED'"+lockingClause)
+		return x.ownsRow(ctx, conn, written+lockingClause)
 	})
 }
 

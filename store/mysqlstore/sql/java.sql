@@ -1,6 +1,6 @@
 -- The table of the Java original after its upgrade, version 1. Java consumers use only the first six columns and
 -- leave the others at their defaults. Keys are compared byte for byte. status stays a text column, because Java
--- consumers read it as a string.
+-- consumers read it as a string. note holds the saved steps of an unfinished key, or metadata text.
 CREATE TABLE IF NOT EXISTS {table} (
   application_name VARBINARY(766) NOT NULL,
   topic            VARBINARY(766) NOT NULL,

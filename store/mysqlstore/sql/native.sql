@@ -18,7 +18,7 @@ CREATE TABLE IF NOT EXISTS {table} (
   decision     BIGINT         NOT NULL DEFAULT 0 COMMENT 'temporary value of a statement',
   change_time  BIGINT         NOT NULL COMMENT 'when status or owner changed last',
   expire_time  BIGINT         NOT NULL COMMENT 'when the record counts as absent; the lease of a claim ends horizon_ms before',
-  note         VARBINARY(16000) NOT NULL DEFAULT '' COMMENT 'metadata text, in rows with the status NOTE',
+  note         VARBINARY(16000) NOT NULL DEFAULT '' COMMENT 'saved steps of an unfinished key; metadata text in rows with the status NOTE',
   PRIMARY KEY (key_hash),
   KEY status_expire_time (status, expire_time)
 ) ENGINE=InnoDB DEFAULT CHARSET=utf8 COMMENT='rocketmq-dedup records, version 1'

@@ -3,7 +3,8 @@
 -- A claim whose column found holds the code "busy" does not take over an expired claim.
 --
 -- For an existing row the first assignment computes the column decision: a code times 2^44, plus a number. For
--- "busy" the number is the remaining lease; for "claimed" it is the attempt plus the run count times 2^22. The
+-- "busy" the number is the remaining lease; for "claimed" it is the attempt plus the run count times 2^22, or 0
+-- for the first attempt on an expired row. Such a claim and every complete clear the steps in the column note. The
 -- following assignments read the decision. The last one resets it to 0, so that a refused claim does not change
 -- the row. If the server does not evaluate the assignments in order, the last one fails the statement.
 --
@@ -25,7 +26,7 @@ decision = CASE
 		WHEN {state} = 'CONSUMING' THEN IF(owner = VALUES(owner), {completed}, {late})
 		WHEN {state} IN ('RELEASED', 'PARKED') THEN {late}
 		ELSE {repaired} END
-	WHEN {wasAbsent} THEN {claimed} + 1
+	WHEN {wasAbsent} THEN {claimed}
 	WHEN {state} = 'CONSUMED' THEN IF(expire_time - {expirySlack} > {wasLatestExpiry}, {doneRestored}, {done})
 	WHEN {state} = 'PARKED' AND RIGHT(owner, 8) NOT IN (X'0000000000000000', RIGHT(VALUES(owner), 8)) THEN
 		{claimed} + attempts + 1
@@ -38,7 +39,7 @@ decision = CASE
 	WHEN {state} IN ('CONSUMING', 'RELEASED') THEN {claimed} + attempts + 1 + runs * 4194304
 	ELSE {corrupt} END,
 attempts = CASE
-	WHEN {code} = {claimed.code} THEN decision & 4194303
+	WHEN {code} = {claimed.code} THEN GREATEST(decision & 4194303, 1)
 	WHEN {code} IN ({recreated.code}, {repaired.code}) THEN 0
 	ELSE attempts END,
 runs = IF({code} = {claimed.code}, decision >> 22 & 4194303, runs),
@@ -60,6 +61,7 @@ found = CASE
 	WHEN {code} IN ({ended.codes}) THEN {code}
 	WHEN {code} = {repeated.code} THEN {completed.code}
 	ELSE found END,
+note = IF(decision = {claimed} OR VALUES(status) = 'CONSUMED', X'', note),
 {setDecided}
 decision = CASE
 	WHEN decision = {completed} THEN 0
