@@ -186,6 +186,16 @@ func TestHandle(t *testing.T) {
 			f.want(<-f.handle(f.Context(), order("A"), returns(nil)), nil)
 			f.wantCounts(2, 1)
 		},
+		"a dead letter that comes again does not run after later messages, but a resent one does": func(f *fixture) {
+			f.start()
+			m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+			f.want(<-f.handle(f.Context(), m, returns(errTry)), nil)
+			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+			f.wantCounts(3, 2)
+			m.ID = "0@9"
+			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+			f.wantCounts(4, 2)
+		},
 		"MaxAttempts counts the runs of a message across restarts": func(f *fixture) {
 			f.options.Policy.MaxAttempts = 3
 			m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
@@ -396,6 +406,21 @@ func TestHandleTxCommitsOneRowForEachOrder(t *testing.T) {
 	if want := []int{1, 1, 2}; !slices.Equal(rows, want) {
 		t.Errorf("the runs saw %v rows, want %v: a rollback, A and B", rows, want)
 	}
+}
+
+func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
+	f := newFixture(t)
+	records, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "shop.db"), sqlitestore.Options{})
+	f.want(err, nil)
+	defer records.Close()
+	l, err := anylistener.New("billing", records, f.options)
+	f.want(err, nil)
+	m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+	reject := func(context.Context, *sql.Tx) error { f.runs.Add(1); return dedup.Permanent(errTry) }
+	f.want(l.Run(t.Context(), func(ctx context.Context) error {
+		return errors.Join(l.HandleTx(ctx, m, reject), l.HandleTx(ctx, m, reject))
+	}), nil)
+	f.wantCounts(1, 2)
 }
 
 func BenchmarkHandle(b *testing.B) {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -538,6 +539,37 @@ func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 			t.Errorf("got the runs %v, want a and b", got)
 		}
 	})
+}
+
+// A crash before the commit rewinds the offset in the same way.
+func TestAnOrderedDeadLetterDoesNotRunAgainAfterARewind(t *testing.T) {
+	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition} {
+		t.Run(order.String(), func(t *testing.T) {
+			onEach(t, 1, func(r *fixture) {
+				ran, failOnce := &handlerLog{}, fails(1, errTry)
+				o := kafkalistener.Options{Order: order, Retries: []time.Duration{}}
+				r.send("a-created", "a-paid")
+				for range 2 {
+					stop := r.start(o, func(_ context.Context, m *kgo.Record) error {
+						ran.add(string(m.Value))
+						if m.Offset == 0 {
+							return failOnce("")
+						}
+						return nil
+					})
+					r.eventually("all is committed", func() bool { return len(ran.all()) >= 2 && r.lag() == 0 })
+					var start kadm.Offsets
+					start.AddOffset(r.orders, 0, 0, -1)
+					if err := errors.Join(stop(), kadm.NewClient(r.client).CommitAllOffsets(r.Context(), r.group, start)); err != nil {
+						r.Fatal(err)
+					}
+				}
+				if got := ran.all(); !slices.Equal(got, []string{"a-created", "a-paid"}) {
+					r.Errorf("got the runs %v, want one of each record", got)
+				}
+			})
+		})
+	}
 }
 
 // noSettlements is a store that grants claims, but records nothing while refuses is true.
