@@ -30,10 +30,13 @@ const (
 // Effect tells the person who confirms the action what it does. It is "" for an unknown action.
 func (a Action) Effect() string {
 	return map[Action]string{
-		Forget:   "The records are removed. The next delivery runs, even if the work was done.",
-		Release:  "The next delivery can run at once. A handler that is still running is cancelled, but may overlap with it.",
-		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened.",
-		Replay:   "The messages are sent to this consumer group again and run, even if the work was done.",
+		Forget: "The records are removed. The next delivery runs, even if the work was done. Finished steps run again.",
+		Release: "The next delivery can run at once. A handler that is still running is cancelled, but may overlap " +
+			"with it. Finished steps are kept and do not run again.",
+		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened. " +
+			"Saved steps are removed, and the remaining steps do not run.",
+		Replay: "The messages are sent to this consumer group again and run, even if the work was done. " +
+			"A retrying or dead key resumes behind its finished steps; any other key runs all its steps again.",
 	}[a]
 }
 
@@ -92,7 +95,7 @@ func refusal(action Action, s Status) error {
 
 // Result is the outcome of a change for one key.
 type Result struct {
-	Entry     Entry
+	Entry     Entry  // as it was before the change, with its steps
 	MessageID string // Replay: the message that was found
 	Changed   bool   // the action was carried out; for a Replay, the message was sent
 
@@ -187,6 +190,12 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	var begun backport.WaitGroup
 	for i := range changes {
 		s := &changes[i]
+		if s.Err == nil && c.DryRun && s.Entry.Status != Done { // only an unfinished key has steps to report
+			if ctx.Err() != nil {
+				break
+			}
+			s.Err = a.reread(ctx, c, s)
+		}
 		if s.Err != nil || c.DryRun {
 			finish(s.Result)
 			continue

@@ -67,6 +67,8 @@ type Entry struct {
 	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
 	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
 	Operator  string // the last change by a person, with the reason
+
+	withResults bool
 }
 
 func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry {
@@ -113,6 +115,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
 		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
 		NextDelivery string  `json:"next_delivery"`
+		Steps        []Step  `json:"steps,omitempty"`
 
 		Since      time.Time `json:"since,omitzero"`
 		LeaseEnds  time.Time `json:"lease_ends,omitzero"`
@@ -120,7 +123,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		OperatorAt time.Time `json:"operator_at,omitzero"`
 	}{
 		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.Operator,
-		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(),
+		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(), e.Steps(),
 		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt,
 	})
 }

@@ -35,11 +35,8 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 		return err
 	}
 	defer unlock()
-	switch now, err := a.record(ctx, e.Key); {
-	case err != nil:
+	if err := a.reread(ctx, c, s); err != nil {
 		return err
-	case now.Status != e.Record.Status || now.Owner != e.Record.Owner:
-		return ErrChanged
 	}
 	if (c.Action == Forget || c.Action == Replay) && e.Status != Dead {
 		if _, err := a.askCache(ctx, e.Key); err != nil {
@@ -68,6 +65,30 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 		return errStillCached
 	}
 	return nil
+}
+
+// reread reads a key's record again for its steps, which a list leaves out. It returns an error if the record has
+// changed since it was selected, or if a replay would lose its steps.
+func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
+	now, err := a.record(ctx, s.Entry.Key)
+	switch {
+	case err != nil:
+		return err
+	case now.Status != s.Entry.Record.Status || now.Owner != s.Entry.Record.Owner:
+		return ErrChanged
+	}
+	s.Entry.Record.Steps = now.Steps
+	if c.Action == Replay && now.Steps != "" && refusesAllClaims(now) {
+		return errors.New("a replay would lose its steps, because its record is corrupt or names no message: finish " +
+			"the work by hand and use mark-done, or forget the key to run all steps again")
+	}
+	return nil
+}
+
+// refusesAllClaims reports whether a record must be removed before any message can run its key.
+func refusesAllClaims(r store.Record) bool {
+	dead := r.Status == store.StatusDead
+	return r.Status == store.StatusDone || r.Status == store.StatusCorrupt || dead && r.Owner.Message() == 0
 }
 
 // lease is how long an Admin's own claims last. It exceeds the time limit for changing one key.
@@ -160,13 +181,14 @@ func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
 	defer cancel()
-	owner, left := e.Record.Owner, cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
+	owner := e.Record.Owner
 	var err error
 	switch e.Status {
 	case Done:
+		left := cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
 		_, err = single.Of(a.database()).Complete(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left)
 	case Dead:
-		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(owner.Message()).AsDead(), left)
+		_, err = a.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
 	default:
 		return fmt.Errorf("%w; repeat the command with the whole key", cause)
 	}
@@ -202,12 +224,12 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 // reopen sets a key to retrying before its message is resent, so that dedupctl stuck lists the key if the message
 // gets lost. It claims a dead or retrying key where it can: deleting might erase a success that has just happened.
 func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
-	e, retention := s.Entry, max(settings.ChangeRetention, s.Entry.Record.ExpiresIn)
-	switch deadMessage, dead := e.Record.Owner.Message(), e.Record.Status == store.StatusDead; {
-	case e.Status == Done, e.Status == Corrupt, dead && deadMessage == 0:
+	e := s.Entry
+	switch {
+	case refusesAllClaims(e.Record):
 		err = forget(ctx, a.database(), e.Key)
-	case dead: // only a different message may claim a dead key
-		_, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(deadMessage+1), retention)
+	case e.Record.Status == store.StatusDead: // only a different message may claim a dead key
+		_, err = a.claimAndRelease(ctx, e, store.NewOwner().For(e.Record.Owner.Message()+1))
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -215,7 +237,7 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 	case err != nil:
 		return err
 	}
-	s.runs, err = a.claimAndRelease(ctx, e.Key, store.NewOwner().For(s.message.Number), retention)
+	s.runs, err = a.claimAndRelease(ctx, e, store.NewOwner().For(s.message.Number))
 	if errors.Is(err, ErrChanged) && e.Status == Done {
 		return fmt.Errorf("%w: its done record is removed, and a duplicate is running it now", err)
 	}
@@ -223,11 +245,10 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 }
 
 // claimAndRelease claims a key and releases it at once, which leaves the key retrying under the given owner ID. It
-// returns how many runs of the key have failed.
-func (a *Admin) claimAndRelease(
-	ctx context.Context, k store.Key, t store.Owner, retention time.Duration,
-) (runs int, _ error) {
-	one := single.Of(a.database())
+// returns how many runs of the key have failed. The record keeps its steps and its count of attempts, and does not
+// expire sooner than it would have.
+func (a *Admin) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
+	one, k, retention := single.Of(a.database()), e.Key, max(settings.ChangeRetention, e.Record.ExpiresIn)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {
 	case err != nil:

@@ -33,8 +33,9 @@ func WithClass(class string, err error) error {
 	return &classedError{err, strings.Map(printable, fmt.Sprintf("%.80s", class))}
 }
 
-// ClassOf returns the class of err: the one given to [WithClass], else "panic", "timeout" or "cancelled",
-// else the Go type of its cause, or "error". It never has the text of err. ClassOf(nil) is "".
+// ClassOf returns the class of err: the one given to [WithClass], else "panic", "outcome unknown" or
+// "result lost" for a step, "timeout" or "cancelled", else the Go type of its cause, or "error". It never has the
+// text of err. ClassOf(nil) is "".
 func ClassOf(err error) string {
 	if classed, ok := backport.AsType[*classedError](err); ok {
 		return classed.class
@@ -44,6 +45,10 @@ func ClassOf(err error) string {
 		return ""
 	case panicked:
 		return "panic"
+	case errors.Is(err, ErrStepUnknown):
+		return "outcome unknown"
+	case errors.Is(err, ErrStepResultLost):
+		return "result lost"
 	case errors.Is(err, ErrMaxConsumeTime), errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
 	case errors.Is(err, ErrLeaseLost), errors.Is(err, context.Canceled):

@@ -123,6 +123,7 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	s := newSite(t, "")
 	long := store.Key{Application: "billing", Topic: strings.Repeat("W", 255), ID: strings.Repeat("华东仓订单", 17)}
 	s.add(t, store.StatusRunning, long)
+	s.addSteps(t, long, strings.Repeat("W", 199), strings.Repeat("W", 3000))
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
 	a, _ := admin.New(s, admin.Options{
@@ -137,7 +138,7 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	for language, scheme := range map[string]string{"en": "light", "zh": "dark"} {
 		b.Emulate(360, scheme)
 		for path, last := range map[string]string{
-			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&q=" + key: ".body", "storage?": ".badge",
+			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&results=1&q=" + key: ".group .body", "storage?": ".badge",
 			"change?action=release&key=" + key: ".badge", "configuration?": "pre", "find?q=missing": ".group",
 		} {
 			b.Open(address + path + "&lang=" + language)

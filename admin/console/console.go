@@ -33,7 +33,8 @@ type Options struct {
 	// Retention is how long a key stays done after "Mark as done" on the page; 0 means 24 hours.
 	Retention time.Duration
 
-	// ShowBodies lets every visitor ask for the body of a message. Set it only if the page is behind a login.
+	// ShowBodies lets every visitor ask for the body of a message and the results of steps. Set it only if the page is
+	// behind a login.
 	ShowBodies bool
 }
 

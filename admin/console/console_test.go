@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -102,6 +103,18 @@ func (s *site) add(t *testing.T, status store.Status, keys ...store.Key) {
 	}
 }
 
+// addSteps saves one step in each state for a running key. All names begin with name.
+func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
+	t.Helper()
+	r, _ := s.Get(t.Context(), k) // without a record, the save fails
+	list := steps.List{
+		{State: steps.Done, Name: name, Result: result}, {State: steps.Started, Name: name + "2"}, {State: steps.Lost, Name: name + "3"},
+	}
+	if err := s.SaveSteps(t.Context(), k, r.Owner, list.Encode(1)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
 	r, w := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form)), httptest.NewRecorder()
 	if r.Header.Set("Content-Type", "application/x-www-form-urlencoded"); method == "GET" {
@@ -138,6 +151,30 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestStepsAreListedAndTheirResultsShownOnlyOnRequest(t *testing.T) {
+	s := newSite(t, "")
+	s.add(t, store.StatusRunning, order("A1"))
+	s.addSteps(t, order("A1"), hostile, "secret"+hostile)
+	a, _ := admin.New(s, admin.Options{})
+	for _, c := range []struct {
+		path, form, want string
+		allowed, shown   bool
+	}{
+		{"/find", "lang=en", "outcome unknown", true, false},
+		{"/find", "lang=zh&results=1", "结果丢失", false, false},
+		{"/find", "lang=en&results=1", "result lost", true, true},
+		{"/change", "lang=en&results=1&action=forget", "Finished steps run again", true, false},
+		{"/change", "lang=zh&action=release", "步骤会保留", true, false},
+	} {
+		s.handler = console.New(a, console.Options{ShowBodies: c.allowed, Authorize: func(*http.Request) string { return "ann" }})
+		_, body := s.ask(t.Context(), "GET", c.path, c.form+"&q=billing:orders::A1&key=billing:orders::A1")
+		if !strings.Contains(body, c.want) || strings.Contains(body, "secret") != c.shown ||
+			strings.Count(body, "<li>") != 3 || strings.Contains(body, "<evil") {
+			t.Errorf("%+v: got\n%s", c, body)
+		}
+	}
 }
 
 // silentBroker finds one message, and then does not answer.

@@ -109,6 +109,7 @@ var buttons = map[admin.Action]string{
 var words = map[string]string{
 	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录",
 	"absent": "无记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
+	"finished": "已完成", "outcome unknown": "是否成功未知", "result lost": "已执行，结果丢失", "damaged": "步骤记录已损坏",
 
 	admin.Absent.NextDelivery():  "会正常消费",
 	admin.Running.NextDelivery(): "会等待本次消费结束",
@@ -120,10 +121,11 @@ var words = map[string]string{
 	admin.CachedUnreachable.NextDelivery(): "可能被去重：该幂等键未完成，但缓存无响应",
 	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被去重",
 
-	admin.Forget.Effect():   "去重记录会被删除。即使业务已经处理过，下一条消息也会再次执行。",
-	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消，但两者可能短暂并发。",
-	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。",
-	admin.Replay.Effect():   "消息会经 Broker 重新投递给本消费者组。即使业务已经处理过，也会再次执行。",
+	admin.Forget.Effect():   "去重记录会被删除。即使业务已经处理过，下一条消息也会再次执行。已完成的步骤也会重新执行。",
+	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消，但两者可能短暂并发。已完成的步骤会保留，不再执行。",
+	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。已保存的步骤会被删除，剩余步骤不再执行。",
+	admin.Replay.Effect(): "消息会经 Broker 重新投递给本消费者组。即使业务已经处理过，也会再次执行。" +
+		"待重试和死信状态的幂等键会跳过已完成的步骤，其他状态的会重新执行全部步骤。",
 
 	"it is done already": "已经是已完成状态",
 	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",

@@ -19,7 +19,7 @@ import (
 type messages struct {
 	Found  []admin.Message
 	Err    error // why there may be more
-	Bodies bool  // visitors may ask for a body
+	Bodies bool  // visitors may ask for a body, and for the results of steps
 
 	MoreRecords bool // the records were found through an incomplete search for messages
 }
@@ -36,7 +36,6 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	}
 	if v.Searches() {
 		_ = http.NewResponseController(w).Flush() // without it, the page arrives in one piece
-		v.Messages.Bodies = c.options.ShowBodies
 		v.Messages.Err = c.search(r.Context(), func(ctx context.Context) (err error) {
 			v.Messages.Found, err = c.admin.Messages(ctx, v.wanted(), 0)
 			return err
@@ -52,6 +51,7 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 // findAnywhere looks up the key in the store. If that needs a scan and the store does not support scans, it searches
 // the broker for messages with the business key, and uses their tags to look up the records.
 func (c *console) findAnywhere(v *view) error {
+	v.Messages.Bodies = c.options.ShowBodies
 	err := c.queued(c.find)(v)
 	if !errors.Is(err, errors.ErrUnsupported) || !v.Searches() {
 		return err
@@ -99,6 +99,9 @@ func (v *view) Searches() bool { return v.HasBroker() && v.wanted().ID != "" }
 func (v *view) ShowsBody(m admin.Message) bool {
 	return v.Messages.Bodies && v.Form.Get("body") == strconv.FormatUint(m.Number, 10)
 }
+
+// ShowsResults reports whether the visitor has asked for the results of steps, and may see them.
+func (v *view) ShowsResults() bool { return v.Messages.Bodies && v.Form.Has("results") }
 
 // Retentions returns the known retention of each topic that the key in the search box may belong to.
 func (v *view) Retentions() map[string]time.Duration { return v.admin.Retentions(v.wanted().Topic) }

@@ -71,6 +71,8 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 		return usageError("KEY has no record, and its application, topic or tag is not in the file: check its spelling")
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
+	case o.DryRun:
+		fmt.Fprintln(op.stderr, o.Action.Effect())
 	}
 	ctx, stop := untilHangup(ctx)
 	defer stop()
@@ -141,7 +143,8 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 		MessageID string       `json:"message_id,omitempty"`
 		Run       string       `json:"run,omitempty"`
 		Error     string       `json:"error,omitempty"`
-	}{Key: r.Entry.Key.String(), Was: r.Entry.Status, Changed: r.Changed, MessageID: r.MessageID}
+		Steps     []admin.Step `json:"steps,omitempty"`
+	}{Key: r.Entry.Key.String(), Was: r.Entry.Status, Changed: r.Changed, MessageID: r.MessageID, Steps: r.Entry.Steps()}
 	switch {
 	case errors.Is(r.Err, admin.ErrNotRun):
 		line.Run = "not yet"
@@ -155,16 +158,25 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 	}
 	_ = op.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
 		fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
+		printSteps(w, r.Entry)
 	})
 }
 
+// printSteps prints the saved steps of a key below its line in a list.
+func printSteps(w io.Writer, e admin.Entry) {
+	for _, s := range e.Steps() {
+		fmt.Fprintln(w, "    step", describeStep(s))
+	}
+}
+
 // outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
-type outcomes struct{ total, fine, stillCached, failed, notRun int }
+type outcomes struct{ total, fine, stillCached, failed, notRun, withSteps int }
 
 func (n *outcomes) count(r admin.Result) {
 	switch {
 	case r.Err == nil:
 		n.fine++
+		n.withSteps += min(len(r.Entry.Steps()), 1)
 	case errors.Is(r.Err, admin.ErrRunFailed):
 		n.failed++
 	case errors.Is(r.Err, admin.ErrNotRun):
@@ -188,6 +200,10 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 			text += fmt.Sprintf("; %d %s", count, what)
 		}
 	}
+	add(n.withSteps, "with steps, "+map[admin.Action]string{
+		admin.Replay: "resumed behind the finished ones", admin.Release: "which are kept",
+		admin.MarkDone: "which are removed", admin.Forget: "which will run again",
+	}[o.Action])
 	add(n.failed, "failed")
 	add(n.notRun, admin.ErrNotRun.Error())
 	add(n.stillCached, "removed, but consumers may still skip it: restart them")

@@ -36,7 +36,7 @@ func (t *tool) get() *cobra.Command {
 	g.keys.keyFlags(c)
 	g.keys.tagFlag(c)
 	f := c.Flags()
-	f.BoolVar(&g.bodies, "body", false, "also print the first 64 KiB of each message's body")
+	f.BoolVar(&g.bodies, "body", false, "also print the first 64 KiB of each message's body, and the results of steps")
 	f.DurationVar(&g.timeout, "timeout", settings.SearchTimeout, "how long to search for messages; 0: only the record")
 	f.IntVar(&g.depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 	return c
@@ -66,6 +66,11 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 		k = entries[0].Key
 	case op.application != everyApplication:
 		k.Application = op.application
+	}
+	if g.bodies {
+		for i, e := range entries {
+			entries[i] = e.WithResults()
+		}
 	}
 	err = op.printRecords(entries, a.Retentions(k.Topic))
 	if g.timeout == 0 || err != nil && !errors.Is(err, errNoRecord) {
@@ -134,9 +139,17 @@ func describe(w io.Writer, e admin.Entry) {
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", report.FormatTime(e.LeaseEnds), rounded(r.LeaseLeft))
 	line(e.Error != "", "last error", "%s", e.Error)
+	for _, s := range e.Steps() {
+		line(true, "step", "%s", describeStep(s))
+	}
 	line(e.Operator != "", "operator", "%s (%s)", e.Operator, report.FormatTime(e.OperatorAt))
 	line(r.ExpiresIn > 0, "expires", "%s (in %v)", report.FormatTime(e.Expires), rounded(r.ExpiresIn))
 	line(true, "next delivery", "%s", e.NextDelivery())
+}
+
+// describeStep formats a step as its name, its status in parentheses and its result, if that was asked for.
+func describeStep(s admin.Step) string {
+	return strings.TrimSpace(fmt.Sprintf("%s (%s) %s", s.Name, s.Status, s.Result))
 }
 
 func (t *tool) ls() *cobra.Command {

@@ -122,6 +122,7 @@ func printSome(w io.Writer, entries []admin.Entry, of int) {
 	entries = entries[:min(len(entries), 3)]
 	for _, e := range entries {
 		fmt.Fprintf(w, "  %v  %s  %s\n", e.Key, statusSince(e), owner(e))
+		printSteps(w, e)
 	}
 	if of > len(entries) {
 		fmt.Fprintf(w, "  and %d more\n", of-len(entries))

@@ -1,0 +1,40 @@
+package admin
+
+import "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+
+// Step is a step that a handler has saved for an unfinished key; see dedup.Step. Its texts are safe to print.
+type Step struct {
+	Name string `json:"name"`
+
+	// Status is "finished", "outcome unknown" for a StepOnce that has started but not succeeded, "result lost" for a
+	// step that has had its effect but has no result, or "damaged".
+	Status string `json:"status"`
+
+	// Result is the JSON that a finished step has returned. It is "" unless you call [Entry.WithResults].
+	Result string `json:"result,omitempty"`
+}
+
+// Steps returns the saved steps of the key, the oldest first. Steps that cannot be read are returned as one "damaged"
+// step without a name. Entries from [Admin.List] and [Admin.Select] have no steps: use [Admin.Get].
+func (e Entry) Steps() (list []Step) {
+	saved, _, err := steps.Decode(e.Record.Steps)
+	if err != nil {
+		return []Step{{Status: "damaged"}}
+	}
+	words := map[steps.State]string{steps.Done: "finished", steps.Started: "outcome unknown", steps.Lost: "result lost"}
+	for _, s := range saved {
+		step := Step{Name: printable(s.Name, ""), Status: words[s.State]}
+		if e.withResults {
+			step.Result = printable(s.Result, "")
+		}
+		list = append(list, step)
+	}
+	return list
+}
+
+// WithResults returns a copy of e whose steps have their results, also in its JSON. Results are business data like
+// the body of a message: show them only on request, and never log them.
+func (e Entry) WithResults() Entry {
+	e.withResults = true
+	return e
+}

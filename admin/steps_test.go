@@ -1,0 +1,156 @@
+//go:build go1.26
+
+package admin_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// order is a handler with the steps lock and pay, for the key "1".
+type order struct {
+	*shop
+	locks, payments int
+}
+
+// run delivers a message whose handler runs the step lock and then rest.
+func (o *order) run(message uint64, rest func(context.Context) error) dedup.Result {
+	o.messages = []admin.Message{{Key: key("1"), Number: message, Send: func(context.Context) error { return o.down }}}
+	d := dedup.Delivery{Key: key("1"), Message: message, Policy: dedup.Policy{Retention: 72 * time.Hour}}
+	return o.guard.Deliver(o.Context(), d, func(ctx context.Context) error {
+		if _, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { o.locks++; return 0, nil }); err != nil {
+			return err
+		}
+		return rest(ctx)
+	})
+}
+
+func returns(err error) func(context.Context) error {
+	return func(context.Context) error { return err }
+}
+
+func TestStepsAreKeptByEveryChangeButForget(t *testing.T) {
+	for name, c := range map[string]struct {
+		action  admin.Action
+		message uint64
+		failure error
+		broker  error
+		life    time.Duration // the least time that the record has left after the change
+		locks   int
+	}{
+		"replay of a retrying key":      {admin.Replay, 1, errBug, nil, 23 * time.Hour, 1},
+		"replay of a dead key":          {admin.Replay, 1, dedup.Permanent(errBug), nil, 71 * time.Hour, 1},
+		"a replay that is taken back":   {admin.Replay, 1, dedup.Permanent(errBug), errors.New("down"), 71 * time.Hour, 1},
+		"replay of a done key":          {admin.Replay, 1, nil, nil, 0, 2},
+		"forget":                        {admin.Forget, 1, dedup.Permanent(errBug), nil, 0, 2},
+		"replay without message number": {admin.Replay, 0, errBug, nil, 0, 1},
+	} {
+		inShop(t, func(s *shop) {
+			o := &order{shop: s}
+			o.run(c.message, returns(c.failure))
+			s.down = c.broker
+			err := s.apply(admin.Change{Action: c.action}, s.selected(everything))
+			if e, _ := s.Get(s.Context(), key("1")); e.Record.ExpiresIn < c.life {
+				s.Errorf("%s: the steps expire in %v, want at least %v", name, e.Record.ExpiresIn, c.life)
+			}
+			if r := o.run(c.message, returns(nil)); !errors.Is(err, c.broker) || r.Outcome != dedup.Ran || o.locks != c.locks {
+				s.Errorf("%s: got %v, %v and %d locks, want %d", name, err, r, o.locks, c.locks)
+			}
+		})
+	}
+}
+
+func TestAReleasedKeyKeepsItsSteps(t *testing.T) {
+	inShop(t, func(s *shop) {
+		o := &order{shop: s}
+		o.run(1, func(context.Context) error {
+			if err := s.apply(admin.Change{Action: admin.Release}, s.selected(everything)); err != nil {
+				s.Error(err)
+			}
+			return errBug
+		})
+		if r := o.run(1, returns(nil)); r.Outcome != dedup.Ran || o.locks != 1 {
+			s.Errorf("got %v and %d locks, want one", r, o.locks)
+		}
+	})
+}
+
+func TestAReplayThatWouldLoseStepsIsRefused(t *testing.T) {
+	inShop(t, func(s *shop) {
+		(&order{shop: s}).run(0, returns(dedup.Permanent(errBug)))
+		for _, dryRun := range []bool{true, false} {
+			err := s.apply(admin.Change{Action: admin.Replay, DryRun: dryRun}, s.selected(everything))
+			if e, _ := s.Get(s.Context(), key("1")); err == nil || !strings.Contains(err.Error(), "lose its steps") || len(e.Steps()) != 1 {
+				s.Errorf("dry run %v: got %v and the steps %v, want a refusal", dryRun, err, e.Steps())
+			}
+		}
+	})
+}
+
+// This follows "A step has an unknown outcome or a lost result" in docs/operations.md.
+func TestAStepWithoutAResultCanBeResolved(t *testing.T) {
+	for status, c := range map[string]struct {
+		result         string
+		failure, cause error
+		lookUp         string // the name of the step that asks the callee
+	}{
+		"outcome unknown": {"", context.DeadlineExceeded, dedup.ErrStepUnknown, "pay"},
+		"result lost":     {strings.Repeat("x", store.MaxSteps), nil, dedup.ErrStepResultLost, "look-up-payment"},
+	} {
+		for _, remedy := range []admin.Action{admin.Replay, admin.MarkDone, admin.Forget} {
+			inShop(t, func(s *shop) {
+				o, result, failure := &order{shop: s}, c.result, c.failure
+				pay := func(ctx context.Context) error {
+					_, err := dedup.StepOnce(ctx, "pay", func(context.Context) (string, error) { o.payments++; return result, failure })
+					return err
+				}
+				o.run(1, pay)
+				result, failure = "", nil
+				if err := s.apply(replay, s.selected(everything)); err != nil || !dedup.IsPermanent(o.run(1, pay).Err) {
+					s.Errorf("%s: got %v, want a replay alone to end in a dead letter again", status, err)
+				}
+				time.Sleep(2 * time.Second)
+				e, _ := s.Get(s.Context(), key("1"))
+				if got := e.Steps(); len(got) != 2 || got[1] != (admin.Step{Name: "pay", Status: status}) || e.Error != status {
+					s.Errorf("got %v and the error %q, want %s", got, e.Error, status)
+				}
+				err := s.apply(admin.Change{Action: remedy}, []admin.Entry{e})
+				r := o.run(1, func(ctx context.Context) error {
+					err := pay(ctx)
+					if remedy == admin.Replay && errors.Is(err, c.cause) {
+						_, err = dedup.Step(ctx, c.lookUp, func(context.Context) (string, error) { return "P1", nil })
+					}
+					return err
+				})
+				want := map[admin.Action]int{admin.Replay: 1, admin.MarkDone: 1, admin.Forget: 2}[remedy]
+				if err != nil || !r.Outcome.Finished() || o.locks != want || o.payments != want {
+					s.Errorf("%s, %s: got %v, %v, %d locks and %d payments, want %d", status, remedy, err, r, o.locks, o.payments, want)
+				}
+			})
+		}
+	}
+}
+
+func TestStepsAreSafeToPrint(t *testing.T) {
+	for saved, want := range map[store.Steps][2]string{
+		store.NewSteps(1, "d\ta\x1b\t\"\u202e\"\n"): {
+			`[{"name":"a\\x1b","status":"finished"}]`, `[{"name":"a\\x1b","status":"finished","result":"\"\\u202e\""}]`,
+		},
+		store.NewSteps(1, "d\tcut"): {`[{"name":"","status":"damaged"}]`, `[{"name":"","status":"damaged"}]`},
+	} {
+		e := admin.Entry{Record: store.Record{Steps: saved}}
+		for i, e := range []admin.Entry{e, e.WithResults()} {
+			if got, err := json.Marshal(e); !strings.Contains(string(got), `"steps":`+want[i]) {
+				t.Errorf("got %s, %v, want %s", got, err, want[i])
+			}
+		}
+	}
+}
