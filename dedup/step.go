@@ -9,10 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 )
 
 // Errors of steps that must not run again and have no result. Both are marked as [Permanent].
@@ -119,14 +118,12 @@ var errStepPanicked error = &PanicError{Value: "in a step"}
 // insideStep is the context key for the name of the step that a run is in.
 type insideStep struct{ run *run }
 
-const maxStepName = 200
-
 // check returns an error if the step has a bad name or cannot be called from this context.
 func (c stepCall) check(ctx context.Context, r *run) error {
-	unprintable := func(r rune) bool { return !unicode.IsGraphic(r) }
+	if err := steps.CheckName(c.name); err != nil {
+		return err
+	}
 	switch {
-	case c.name == "", len(c.name) > maxStepName, !utf8.ValidString(c.name), strings.ContainsFunc(c.name, unprintable):
-		return fmt.Errorf("want a name of 1 to %d printable bytes", maxStepName)
 	case r == nil:
 		return errors.New("want the context of a handler for one message: a handler for a batch has no steps")
 	case enclosing(ctx).contains(func(r *run) bool { return r.tx != nil }):

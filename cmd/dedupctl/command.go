@@ -25,10 +25,18 @@ type message struct {
 	body  []byte
 }
 
-// handle runs the --exec command for one message, and turns its exit code into the handler's result.
+// handle runs the command of --exec, or those of --step, for one message.
 func (c *command) handle(ctx context.Context, m message) error {
+	if len(c.steps) > 0 {
+		return c.runSteps(ctx, m)
+	}
+	return c.execute(ctx, c.line, m)
+}
+
+// execute runs a command line with additional variables, and turns its exit code into a handler's result.
+func (c *command) execute(ctx context.Context, line string, m message, env ...string) error {
 	claim, _ := dedup.FromContext(ctx)
-	state, stopCause, err := c.run(ctx, append(c.env, messageEnv(claim, m)...), m.body)
+	state, stopCause, err := c.run(ctx, line, slices.Concat(c.env, messageEnv(claim, m), env), m.body)
 	if err != nil {
 		return fmt.Errorf("command: %w", err)
 	}
@@ -84,6 +92,5 @@ func messageEnv(claim dedup.Running, m message) []string {
 
 // inheritedEnv returns the environment without the DEDUP_ variables, some of which are secrets.
 func inheritedEnv(env []string) []string {
-	kept := slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, "DEDUP_") })
-	return slices.Clip(kept) // no spare capacity, so concurrent appends each get a copy
+	return slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, "DEDUP_") })
 }

@@ -11,6 +11,8 @@ import (
 
 // command is a stub: running commands needs Unix sessions.
 type command struct {
+	line  string
+	steps []step
 	grace time.Duration
 	env   []string
 }
@@ -21,6 +23,6 @@ func runAsInit() (int, error) { return 0, errUnix }
 
 func newCommand(string, time.Duration, *tool) (*command, error) { return nil, errUnix }
 
-func (c *command) run(context.Context, []string, []byte) (*os.ProcessState, error, error) {
+func (c *command) run(context.Context, string, []string, []byte) (*os.ProcessState, error, error) {
 	return nil, nil, errUnix
 }

@@ -94,7 +94,7 @@ func TestAWatchdogForgetsSignalsFromWhileItWasIdle(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if _, told, err := c.run(t.Context(), nil, nil); told != nil || err != nil {
+		if _, told, err := c.run(t.Context(), c.line, nil, nil); told != nil || err != nil {
 			t.Errorf("after %v to the guard: got %v, %v, want a command that was left alone", sig, told, err)
 		}
 	}

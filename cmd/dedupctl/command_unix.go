@@ -27,9 +27,10 @@ const prelude = `echo $$ >&3; exec 3>&-; trap '[ $? = 199 ] && exit 199; exit 14
 var errAllStopped = errors.New("the command was told to stop together with dedupctl, which would have let it finish: " +
 	"with systemd, set KillMode=mixed")
 
-// command runs the --exec command line for each message. It is safe for concurrent use.
+// command runs the command lines of --exec or --step for each message. It is safe for concurrent use.
 type command struct {
 	line           string
+	steps          []step // instead of line
 	grace          time.Duration
 	stdout, stderr io.Writer
 	env            []string
@@ -45,10 +46,10 @@ func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
 	return &command{line: line, grace: grace, stdout: t.stdout, stderr: t.stderr, env: inheritedEnv(t.env)}, nil
 }
 
-// run runs the command once and kills any processes that it leaves behind. stopCause says why the command got
+// run runs a command line once and kills any processes that it leaves behind. stopCause says why the command got
 // SIGTERM, and is nil if it got none. err, a [dedup.NotStarted], is set only if the command could not start.
 func (c *command) run(
-	ctx context.Context, env []string, body []byte,
+	ctx context.Context, line string, env []string, body []byte,
 ) (state *os.ProcessState, stopCause, err error) {
 	if ctx.Err() != nil {
 		return nil, nil, dedup.NotStarted(context.Cause(ctx))
@@ -62,7 +63,7 @@ func (c *command) run(
 	if err != nil {
 		return nil, nil, dedup.NotStarted(err)
 	}
-	cmd := exec.Command(shell, "-c", prelude+c.line)
+	cmd := exec.Command(shell, "-c", prelude+line)
 	cmd.Env = env
 	cmd.Stdin = stdin
 	cmd.Stdout, cmd.Stderr = c.stdout, c.stderr

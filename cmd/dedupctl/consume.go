@@ -25,6 +25,7 @@ const defaultGrace = 5 * time.Second
 // consumeFlags are the flags of "dedupctl consume".
 type consumeFlags struct {
 	file, line      string
+	steps           []string
 	metrics, probes string // addresses
 	grace           time.Duration
 }
@@ -32,7 +33,7 @@ type consumeFlags struct {
 func (t *tool) consume() *cobra.Command {
 	var s consumeFlags
 	c := newVerb("consume", "Run a command once for each business key",
-		func(ctx context.Context, _ []string) error { return t.runConsume(ctx, s) }, "config", "exec")
+		func(ctx context.Context, _ []string) error { return t.runConsume(ctx, s) }, "config")
 	f := c.Flags()
 	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
 	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`, and the probes too")
@@ -42,6 +43,9 @@ func (t *tool) consume() *cobra.Command {
 		"exit code 0: done, 65: dead-letter queue, any other: run again later; after SIGTERM only 199 means done:\n"+
 		"  trap \"\" TERM         # a charge that has begun is not interrupted\n"+
 		"  charge && exit 199")
+	f.StringArrayVar(&s.steps, "step", nil, "`NAME=COMMAND`, repeated, instead of --exec: the commands run in order,\n"+
+		"and a retry skips those that have finished; each also gets DEDUP_STEP_KEY, may write a result\n"+
+		"to the file $DEDUP_RESULT, and finds earlier results in $DEDUP_RESULTS/NAME")
 	f.DurationVar(&s.grace, "kill-after", 0, "how long after SIGTERM a command is killed, at most lease;\n"+
 		"0: after 5s, or after lease if that is shorter")
 	return c
@@ -50,6 +54,13 @@ func (t *tool) consume() *cobra.Command {
 func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if s.grace < 0 {
 		return usageError("consume: --kill-after is below zero, want a duration such as 5s")
+	}
+	if (s.line == "") == (len(s.steps) == 0) {
+		return usageError("consume: want either --exec COMMAND or --step NAME=COMMAND")
+	}
+	steps, err := parseSteps(s.steps)
+	if err != nil {
+		return err
 	}
 	c, err := t.load(s.file)
 	if err != nil {
@@ -68,6 +79,7 @@ func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if err != nil {
 		return err
 	}
+	cmd.steps = steps
 	stopMetrics, err := t.serveMetrics(ctx, c, s.metrics)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@
 //	dedupctl ls | stuck | stats | doctor | serve     -c FILE
 //	dedupctl replay | release | mark-done | forget   -c FILE ID --reason WHY
 //	dedupctl consume -c FILE --exec COMMAND
+//	dedupctl consume -c FILE --step NAME=COMMAND --step NAME=COMMAND
 //	dedupctl produce -c FILE --topic TOPIC --key KEY
 //	dedupctl config validate FILE
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
@@ -86,6 +87,18 @@
 //
 // In a container you need no other init: as the first process, dedupctl also collects the
 // processes that commands leave behind.
+//
+// # Steps
+//
+// With --step NAME=COMMAND, repeated, the commands run in order, and a retry or a replay skips
+// those that have finished. Each is run as described above, but 0 and 199 finish only its own
+// step. The message is done after the last step. Each command also gets:
+//
+//	DEDUP_STEP_KEY  an idempotency key for the service that it calls, the same in every attempt
+//	DEDUP_RESULT    an empty file, to which it may write its result
+//	DEDUP_RESULTS   a directory with the result of each earlier step, under the step's name
+//
+// docs/operations.md has an example and the limits.
 package main
 
 import (

@@ -4,12 +4,18 @@ package main_test
 
 import (
 	"context"
+	"database/sql"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -195,4 +201,68 @@ func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 			eventually(t, "another run", func() bool { return len(s.read("runs")) == runs+2 })
 		}
 	})
+}
+
+// consumeSteps starts the command with --step that both runbooks show. Its step pay fails until there is a file "fixed".
+func (s fixture) consumeSteps(t *testing.T) {
+	t.Helper()
+	var examples []string
+	for _, page := range []string{"operations.md", "operations.zh.md"} {
+		text, _ := os.ReadFile("../../docs/" + page) // a missing page has no example
+		examples = append(examples, regexp.MustCompile(`dedupctl consume .*\\\n( +--step .*\n)+`).FindString(string(text)))
+	}
+	if examples[0] == "" || examples[0] != examples[1] {
+		t.Fatalf("got %q, want the same example in both languages", examples)
+	}
+	for name, script := range map[string]string{
+		"lock-stock.sh": `echo lock >>runs; printf 'L-%s\033' "$(cat)"`,
+		"pay.sh":        `echo "$2" >>keys; test -e fixed || exit 3; echo pay >>runs`,
+		"ship.sh":       `echo ship "$2" >>runs`,
+	} {
+		if err := os.Chmod(s.write(t, name, "#!/bin/sh\n"+script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := prepare(nil)
+	p.Path, p.Args, p.Dir = "/bin/sh", []string{"sh", "-c", "exec " + filepath.Dir(binary) + "/" + examples[0]}, s.dir
+	p.start(t)
+	p.says(t, consuming)
+}
+
+func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
+	t.Parallel()
+	for name, move := range map[string]func(*testing.T, fixture) fixture{
+		"redis":  func(_ *testing.T, s fixture) fixture { return s },
+		"layers": func(t *testing.T, s fixture) fixture { return s.withLayers(t, "redis") },
+		"mysql": func(t *testing.T, s fixture) fixture {
+			address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
+			table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
+			return s.variant(t, "consumer.yaml", "store: {", "store: {type: mysql, mysql: {address: '"+address+
+				"', database: dedup, username: root, migrate: true, table: "+table+"}, ")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onBothBrokers(t, func(t *testing.T, s fixture) {
+				s = move(t, s)
+				s.consumeSteps(t)
+				s.produce(t, "K", "--body", "42")
+				const get = "get K --timeout 0"
+				s.answers(t, get, `step: +lock \(finished\)\nexpires`, "exit status 3 in step pay", "dead letter")
+				s.says(t, 0, get+" -o json", `"steps":[{"name":"lock","status":"finished"}]`)
+				s.says(t, 0, get+" --body", `lock (finished) {"text":"L-42\u001b"}`)
+				s.says(t, 2, "forget K --reason=r", "step lock (finished)\n"+admin.Forget.Effect())
+				s.says(t, 0, "forget --status dead --dry-run", "step lock (finished)\n"+
+					"forget: 1 of 1 would be changed; 1 with steps, which will run again\n"+admin.Forget.Effect())
+				s.write(t, "fixed", "")
+				s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done; 1 with steps, resumed")
+				if got := s.read("runs"); got != "lock\npay\nship L-42\x1b\n" {
+					t.Errorf("got %q, want each step once, and the first one's result in the last", got)
+				}
+				if keys := strings.Fields(s.read("keys")); len(keys) != 3 || len(slices.Compact(keys)) != 1 {
+					t.Errorf("got %q, want the same step key in three attempts", s.read("keys"))
+				}
+			})
+		})
+	}
 }

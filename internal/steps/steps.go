@@ -3,8 +3,11 @@ package steps
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -24,6 +27,17 @@ type Step struct {
 	State  State
 	Name   string // has no tab and no line break
 	Result string // JSON without line breaks if State is Done; otherwise ""
+}
+
+const maxName = 200
+
+// CheckName returns an error if a step cannot have this name.
+func CheckName(name string) error {
+	unprintable := func(r rune) bool { return !unicode.IsGraphic(r) }
+	if name == "" || len(name) > maxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unprintable) {
+		return fmt.Errorf("want a name of 1 to %d printable bytes", maxName)
+	}
+	return nil
 }
 
 // List holds the steps of a key in the order in which they were last saved.
