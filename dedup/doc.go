@@ -7,8 +7,8 @@
 // done key is skipped. A duplicate of a running key is deferred: have it delivered again later.
 //
 // No message is lost, only one consumer processes a key at a time, and a done key does not run again until
-// Retention has passed. A handler that failed or crashed half way runs again from the start. A handler that
-// ignores its cancelled context can overlap with the next run.
+// Retention has passed. A handler that failed or crashed half way runs again, but each [Step] that has returned is
+// skipped. A handler that ignores its cancelled context can overlap with the next run.
 //
 // DESIGN.md in this folder has a tour of the code, the file map, the state diagrams and the invariants.
 package dedup
