@@ -41,9 +41,9 @@
 // Only the server measures time: clocks of clients are never used. Every record
 // has an expiry. If the reply to a claim was lost, the claim is repeated, and the
 // server recognizes its owner ID. When the server is out of memory, claims fail, but
-// Settle and Renew work. Errors never contain a password.
+// Settle, Renew and SaveSteps work. Errors never contain a password.
 //
-// On Redis 6.2, Settle fails as well when memory is full, and scripts ignore
+// On Redis 6.2, Settle and SaveSteps fail as well when memory is full, and scripts ignore
 // min-replicas-to-write.
 //
 // # Batching
@@ -70,8 +70,9 @@
 //
 // Redis can lose records: the latest ones in a fail-over, because it replicates
 // after it has answered, or in a crash without appendonly; any of them if it evicts.
-// Keys without their records run again. Complete reports this as Recreated, and
-// [Store.Heartbeat] detects it, as well as a change of the server's clock.
+// Keys without their records run again, and so do steps whose save was lost. Complete
+// reports a lost record as Recreated, and [Store.Heartbeat] detects losses, as well as a change
+// of the server's clock.
 //
 // If a key is completed twice and the first retention was longer, the second complete
 // restores it in a second step. If the process ends between the two steps, the shorter
@@ -95,6 +96,9 @@
 // counts the claims, except those released before the handler ran. runs counts the claims
 // released after the handler ran. A claim has expired when the record's time to live is
 // no longer than its attempt retention.
+//
+// If a key that is not done has [store.Steps], a colon and the steps follow the last field. The
+// plain SET of a claim or complete returns the old value, so each of them receives the steps, too.
 //
 // [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and, after
 // a suspected loss, Options.Prefix{…}application:doubt for 31 days. Between the braces is the
@@ -187,7 +191,12 @@
 // a:b:c, share one record (rules 8 and 10).
 //
 // A claim of the original is Busy until it expires; of our calls only Complete
-// changes it. The original itself breaks some rules:
+// changes it.
+//
+// Steps are in the companion. The original does not see them, and runs its whole callback. If it
+// fails or crashes, the next Go consumer continues with the saved steps and the next attempt number.
+//
+// The original itself breaks some rules:
 //
 //   - It deletes and overwrites records of other owners (rules 5 and 6). If it
 //     deletes a Go consumer's claim, other Go consumers still respect that, and Java
@@ -203,6 +212,9 @@
 //     which is Corrupt for Go consumers.
 //   - It stores no durations (rule 7). If one of its records has lost its expiry, we
 //     set the original's default, a minute or a day.
+//   - When it completes a key, the steps stay until the companion expires (rule 11). If its done
+//     record expires first, the next message with that key continues with those steps. To prevent
+//     this, make the original's retention at least as long as the AttemptRetention of Go consumers.
 //
 // Use a lease that is shorter than the original's claims, as the default of 30 seconds
 // is: the original's last a minute. Claims of the two are told apart by their expiry.

@@ -155,11 +155,21 @@ func TestStepsWaitForTheOriginalToEndItsClaim(t *testing.T) {
 		}
 		claims(t, s, request(k, b), 2)
 		loads(t, s, k, b, largestSteps)
+		if released {
+			if err := s.DeadLetter(ctx, k, b, time.Hour); err != nil {
+				t.Fatal(err)
+			}
+			shows(k, store.StatusDead, largestSteps)
+		}
 
 		if err := java.succeeded(ctx, compatName(k)); err != nil {
 			t.Fatal(err)
 		}
 		shows(k, store.StatusDone, "")
+		completes(t, s, k, b, store.CompletedByOther)
+		if got := client.Get(ctx, companionName(k)).Val(); strings.Contains(got, ":") {
+			t.Errorf("the companion of a done key has %d bytes, want no steps", len(got))
+		}
 	}
 }
 
