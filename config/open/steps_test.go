@@ -1,0 +1,98 @@
+package open_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func TestStepsGoThroughEveryStoreAndWhatAListenerPutsAroundIt(t *testing.T) {
+	t.Parallel()
+	redis := testserver.Shared(t, "DEDUP_TEST_REDIS")
+	inMemory, behindMemory := configured(), inLayers(t, "")
+	inMemory.Store.Type, behindMemory.Store.Layered.Recent = "memory", "memory"
+	database := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
+	tables(t, database)
+	behindRedis := database
+	behindRedis.Store.Type, behindRedis.Store.Redis.Addrs = "layered", []string{redis}
+	for name, row := range map[string]struct {
+		config.Config
+		wantTxErr error
+	}{
+		"memory":               {inMemory, dedup.ErrTxUnsupported},
+		"Redis":                {at(redis), dedup.ErrTxUnsupported},
+		"SQLite":               {atFile(t), nil},
+		"SQLite behind memory": {behindMemory, nil},
+		"SQLite behind Redis":  {inLayers(t, redis), nil},
+		"MariaDB":              {database, nil},
+		"MariaDB behind Redis": {behindRedis, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var runs, steps, transactions int
+			deliver := listen(t, row.Config, func(ctx context.Context, _ *primitive.MessageExt) error {
+				runs++
+				got, err := dedup.Step(ctx, "plain", func(context.Context) (int, error) {
+					steps++
+					return steps, nil
+				})
+				if got != 1 || err != nil {
+					t.Errorf("Step: got %d, %v, want the result of its first run", got, err)
+				}
+				_, err = dedup.StepTx(ctx, "sql", func(ctx context.Context, tx *sql.Tx) (n int, err error) {
+					transactions++
+					err = tx.QueryRowContext(ctx, "SELECT 1").Scan(&n)
+					return n, err
+				})
+				if !errors.Is(err, row.wantTxErr) {
+					t.Errorf("StepTx: got %v, want %v", err, row.wantTxErr)
+				}
+				if runs == 1 {
+					return errors.New("no stock")
+				}
+				return nil
+			})
+			for range 3 { // a failure, a success and a duplicate
+				deliver()
+			}
+			wantTransactions := map[bool]int{true: 1}[row.wantTxErr == nil]
+			if runs != 2 || steps != 1 || transactions != wantTransactions {
+				t.Errorf("got %d runs, %d steps and %d transactions, want 2, 1 and %d",
+					runs, steps, transactions, wantTransactions)
+			}
+		})
+	}
+}
+
+// listen opens the store and the listener of c, and returns a function that delivers one and the same order to h.
+func listen(t *testing.T, c config.Config, h func(context.Context, *primitive.MessageExt) error) (deliver func()) {
+	t.Helper()
+	s, closeStore, err := open.Store(t.Context(), c)
+	must(t, err)
+	l, err := open.Listener(c, s, open.Options{})
+	must(t, err)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		must(t, errors.Join(l.Shutdown(ctx, stopper{}), closeStore()))
+	})
+	callbacks, order := subscriptions{}, store.NewOwner().String()
+	must(t, l.Subscribe(callbacks, "orders", consumer.MessageSelector{}, h))
+	return func() {
+		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
+		m.Topic = "orders"
+		m.WithKeys([]string{order})
+		_, err := callbacks["orders"](t.Context(), m)
+		must(t, err)
+	}
+}
