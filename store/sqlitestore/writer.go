@@ -24,7 +24,8 @@ type writer struct {
 }
 
 const (
-	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) FROM dedup_record WHERE key_hash = ?`
+	// The driver copies the name of each column for every query. A name of one letter needs no allocation.
+	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) AS s FROM dedup_record WHERE key_hash = ?`
 	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, steps, key_hash, application, topic, tag, id)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
