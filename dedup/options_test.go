@@ -105,7 +105,7 @@ func TestDefaultsFitTogether(t *testing.T) {
 		}
 	}
 	if p := (dedup.Policy{}).WithDefaults(); p.Lease != 30*time.Second || p.MaxConsumeTime != 10*time.Minute ||
-		p.Retention != 24*time.Hour || p.AttemptRetention != 3*time.Hour {
+		p.Retention != 24*time.Hour || p.AttemptRetention != 24*time.Hour {
 		t.Errorf("defaults: got %+v", p)
 	}
 }

@@ -90,8 +90,9 @@ type Policy struct {
 	MaxConsumeTime time.Duration
 	// Retention is how long a done key is remembered. The default is 24 hours.
 	Retention time.Duration
-	// AttemptRetention is how long the attempts of a key that is not done are remembered. The default is 3 hours;
-	// it should exceed the longest retry delay plus Lease.
+	// AttemptRetention is how long the attempts and saved steps of a key that is not done are remembered. It should
+	// exceed the longest retry delay plus Lease. The default is Retention, so that a dead letter keeps its steps for
+	// as long as it is shown, but at least 3 hours.
 	AttemptRetention time.Duration
 
 	MaxAttempts int             // runs before a message goes to the dead-letter queue; 0: no limit
@@ -112,7 +113,7 @@ func (p Policy) WithDefaults() Policy {
 		p.Lease = min(settings.Lease, p.MaxConsumeTime)
 	}
 	p.Retention = cmp.Or(p.Retention, settings.Retention)
-	p.AttemptRetention = cmp.Or(p.AttemptRetention, max(settings.AttemptRetention, p.Lease))
+	p.AttemptRetention = cmp.Or(p.AttemptRetention, max(settings.AttemptRetention, p.Lease, p.Retention))
 	p.Mode = cmp.Or(p.Mode, Enforce)
 	p.OnStoreDown = cmp.Or(p.OnStoreDown, WaitForStore)
 	p.StoreWait = cmp.Or(p.StoreWait, settings.StoreWait)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -18,7 +19,7 @@ type claim struct {
 
 // acquire claims the key. It returns false if a consumer or another reconciler has handled the key since the scan.
 func (c *claim) acquire(ctx context.Context) (bool, error) {
-	v, err := c.sendClaim(ctx)
+	v, err := c.sendClaim(ctx, max(c.seen.AttemptRetention, limits.MinDuration))
 	switch {
 	case err != nil:
 		if store.ErrorClassOf(err) == store.MaybeApplied {
@@ -36,6 +37,9 @@ func (c *claim) acquire(ctx context.Context) (bool, error) {
 	unchanged, err := false, error(nil)
 	if v.Attempt == c.seen.Attempt+1 {
 		unchanged, err = c.takeFencingToken(ctx)
+	} else if v.Attempt > 1 && c.seen.AttemptRetention < c.options.Retention {
+		// That run may have made the key a dead letter, whose steps must stay for the longer time.
+		_, err = c.sendClaim(ctx, c.options.Retention)
 	}
 	if err != nil || !unchanged {
 		return false, errors.Join(err, c.release(ctx))
@@ -43,12 +47,11 @@ func (c *claim) acquire(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-func (c *claim) sendClaim(ctx context.Context) (store.ClaimResult, error) {
+func (c *claim) sendClaim(ctx context.Context, attemptRetention time.Duration) (store.ClaimResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	return c.store.Claim(ctx, store.Claim{
-		Key: c.seen.Key, Owner: c.owner, Lease: c.options.Lease,
-		AttemptRetention: max(c.seen.AttemptRetention, limits.MinDuration),
+		Key: c.seen.Key, Owner: c.owner, Lease: c.options.Lease, AttemptRetention: attemptRetention,
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -120,6 +121,34 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 				}
 				if got := record(t, s, "A1"); got.Status == store.StatusRunning && got.Owner != token {
 					t.Errorf("got %+v, want the reconciler's claim given back", got)
+				}
+			})
+		})
+	}
+}
+
+func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
+	for name, becomesDead := range map[string]bool{"an overdue key": false, "a key that becomes dead after the scan": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, w, ctx, owner := memory(t), newWorld(), t.Context(), store.NewOwner()
+				w.answer("A1", store.NotHappened)
+				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1), horizon
+				take(t, s, "A1", owner)
+				if err := s.SaveSteps(ctx, keyOf("A1"), owner, saved); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(lease + time.Hour)
+				meanwhile := sync.OnceFunc(func() {
+					if becomesDead {
+						owner, life = store.NewOwner().For(7), defaultRetention
+						take(t, s, "A1", owner)
+						_ = single.Of(s).DeadLetter(ctx, keyOf("A1"), owner, life) // A failure shows in the expiry.
+					}
+				})
+				passed(t, reconciler(t, &hasty{s, meanwhile}, w, reconcile.Options{}))
+				if got := record(t, s, "A1"); got.Steps != saved || got.Attempt < 1 || got.ExpiresIn < life {
+					t.Errorf("got %+v, want its steps and an attempt for %v", got, life)
 				}
 			})
 		})
