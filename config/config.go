@@ -191,9 +191,6 @@ func (c Config) PolicyOf(t Topic) dedup.Policy {
 	if p.BusyWait == off {
 		p.BusyWait = 0
 	}
-	if c.UsesKafka() && p.AttemptRetention == 0 {
-		p.AttemptRetention = settings.KafkaAttemptRetention(c.Kafka.Retries, p.WithDefaults().Lease)
-	}
 	return p.WithDefaults()
 }
 

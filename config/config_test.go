@@ -109,7 +109,7 @@ func TestPolicyInEffect(t *testing.T) {
 defaults: {max_consume_time: 5m, max_attempts: 3, on_store_down: run, store_wait: 1m, busy_wait: 5s}
 `)
 	base := dedup.Policy{
-		Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 24 * time.Hour, AttemptRetention: 3 * time.Hour,
+		Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 24 * time.Hour, AttemptRetention: 24 * time.Hour,
 		MaxAttempts: 3, Mode: dedup.Enforce, OnStoreDown: dedup.RunUnprotected, StoreWait: time.Minute,
 		BusyWait: 5 * time.Second,
 	}

@@ -49,7 +49,7 @@
 //	rocketmq.secret_key_file                 none            file that holds the secret
 //	rocketmq.tls                             false           encrypt the connection; the client does not verify the
 //	                                                         server
-//	rocketmq.message_model                   clustering      broadcasting is refused
+//	rocketmq.message_model                   clustering      broadcasting is refused; give each instance a group
 //	rocketmq.consume_from                    last            first or last message of the topic: where a new group
 //	                                                         begins
 //	rocketmq.consume_message_batch_max_size  1               messages per batch, 1 to 1024
@@ -165,7 +165,8 @@
 //	defaults.lease              30s      how long a key stays blocked when its consumer dies
 //	defaults.max_consume_time   10m      time limit for one run of the handler
 //	defaults.retention          24h      how long a done key is remembered; longer than all retries together
-//	defaults.attempt_retention  3h       how long the attempts of a retrying key are remembered
+//	defaults.attempt_retention  24h      how long the attempts and saved steps of a retrying key are remembered; if
+//	                                     it is left out, as long as retention, but at least 3h
 //	defaults.max_attempts       0        runs before a message goes to the dead-letter queue; 0: no limit of its own
 //	defaults.mode               enforce  enforce skips duplicates; shadow only counts them, and never waits for a store
 //	                                     that is down

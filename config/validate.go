@@ -72,7 +72,8 @@ func (m RocketMQ) check(r *report) {
 	r.oneOf("rocketmq.consume_from", m.ConsumeFrom, "first", "last")
 	if m.MessageModel == "broadcasting" {
 		r.wrong("rocketmq.message_model", shown(m.MessageModel),
-			"not supported: a broadcasting consumer drops what it cannot finish; want clustering")
+			"not supported: a broadcasting consumer drops what it cannot finish; "+
+				"want clustering, with one consumer group for each instance (see docs/brokers.md)")
 	}
 	r.oneOf("rocketmq.message_model", m.MessageModel, "clustering")
 	r.between("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize, 1, 1024)
@@ -105,7 +106,6 @@ func (m RocketMQ) checkDelays(r *report) {
 }
 
 var (
-	groupName = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,255}$`)
 	topicName = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,127}$`)
 	namespace = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,100}$`)
 )
@@ -116,7 +116,7 @@ func (m RocketMQ) checkNames(r *report) {
 		r.wrong("rocketmq.group", "", "missing; want the consumer group")
 	case m.Group == "DEFAULT_CONSUMER":
 		r.wrong("rocketmq.group", shown(m.Group), "the client refuses this name; choose another")
-	case !groupName.MatchString(m.Group):
+	case !settings.RocketMQGroup.MatchString(m.Group):
 		r.wrong("rocketmq.group", shown(m.Group), "want 1 to 255 letters, digits and %% | _ -")
 	}
 	if m.Namespace != "" && !namespace.MatchString(m.Namespace) {

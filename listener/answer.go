@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -18,9 +19,7 @@ const deadLetter = -1
 // answer returns the single ConsumeResult that the client takes for a whole batch. If any message needs a retry, all
 // are redelivered, and the done ones are then skipped. The batch is dead-lettered only if all its messages are dead.
 func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) consumer.ConsumeResult {
-	if len(items) > 1 {
-		l.split(ctx, items)
-	}
+	l.split(ctx, items)
 	if allFinished(items) {
 		return consumer.ConsumeSuccess
 	}
@@ -37,27 +36,39 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 		rmq.SetOrigin(it.Source)
 	}
 	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil {
-		if level := l.level(items, open); level != 0 {
-			c.DelayLevelWhenNextConsume = level
-		}
+		c.DelayLevelWhenNextConsume = l.level(ctx, items, open)
 	}
 	return consumer.ConsumeRetryLater
 }
 
 // level returns the delay level for retrying a batch; open lists the messages that are not recorded as done. The
-// delay outlasts other consumers' leases on their keys. It returns deadLetter if all messages are dead, and 0 (the
-// broker or the handler chooses) if all open ones have failed.
-func (l *DedupConcurrentListener) level(items, open []*item) int {
+// delay outlasts other consumers' leases on their keys. It is at least as long as [dedup.RetryAfter] has asked for.
+// It returns deadLetter if all messages are dead, and the handler's level if all open ones have simply failed.
+func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item) int {
 	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
 		return deadLetter
 	}
 	deferred := func(it *item) bool { return it.Result.Outcome != dedup.Failed }
-	if !slices.ContainsFunc(open, deferred) {
-		return 0
+	chosen := handlersLevel(ctx)
+	if !slices.ContainsFunc(open, deferred) && (chosen < 0 || !slices.ContainsFunc(open, isDelayed)) {
+		return chosen
 	}
-	table, longest := levels(l.options.DelayLevels), 0
+	table := levels(l.options.DelayLevels)
+	longest := min(max(chosen, 0), len(table))
 	for _, it := range open {
-		longest = table.longer(longest, table.forBusy(it.Result.RetryAfter, it.Source.ReconsumeTimes))
+		longest = table.longer(longest, table.forRetry(&it.Result, it.Source.ReconsumeTimes))
 	}
 	return longest
 }
+
+// handlersLevel returns the delay level that the handler has set in the client's context. With 0 the broker chooses,
+// and a negative level asks for the dead-letter queue.
+func handlersLevel(ctx context.Context) int {
+	if c, _ := primitive.GetConcurrentlyCtx(ctx); c != nil {
+		return c.DelayLevelWhenNextConsume
+	}
+	return 0
+}
+
+// isDelayed reports whether the message must wait because of [dedup.RetryAfter].
+func isDelayed(it *item) bool { return core.RequestedDelay(&it.Result) > 0 }

@@ -5,6 +5,7 @@ package listener_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -105,22 +106,24 @@ func TestNoNeighbourHasAMessageRunAgainAfterAnAcceptedRetention(t *testing.T) {
 	for _, keep := range []time.Duration{20 * time.Second, 3 * time.Minute, 3 * time.Hour, 24 * time.Hour} {
 		policies = append(policies, dedup.Policy{Lease: 10 * time.Second, MaxConsumeTime: time.Minute, Retention: keep})
 	}
-	accepted(t, 8, policies, func(t *testing.T, r *fixture, o listener.Options) {
-		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
-			if m.GetKeys() == "fails" {
-				time.Sleep(59 * time.Second)
-				return errBoom
+	for _, failure := range []error{errBoom, dedup.RetryAfter(errBoom, math.MaxInt64)} {
+		accepted(t, 8, policies, func(t *testing.T, r *fixture, o listener.Options) {
+			cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
+				if m.GetKeys() == "fails" {
+					time.Sleep(59 * time.Second)
+					return failure
+				}
+				if err := r.handler()(ctx, m); m.GetKeys() != "parked" {
+					return err
+				}
+				return dedup.Permanent(errBoom)
+			})
+			for retries := range o.MaxReconsumeTimes + 1 {
+				_, level := consume(t, cb, delivered("orders", "done", retries), delivered("orders", "parked", retries),
+					delivered("orders", "fails", retries))
+				time.Sleep(delay(o, level, retries) + 100*time.Millisecond)
 			}
-			if err := r.handler()(ctx, m); m.GetKeys() != "parked" {
-				return err
-			}
-			return dedup.Permanent(errBoom)
+			r.wantRan(t, "done", "parked")
 		})
-		for retries := range o.MaxReconsumeTimes + 1 {
-			_, level := consume(t, cb, delivered("orders", "done", retries), delivered("orders", "parked", retries),
-				delivered("orders", "fails", retries))
-			time.Sleep(delay(o, level, retries) + 100*time.Millisecond)
-		}
-		r.wantRan(t, "done", "parked")
-	})
+	}
 }

@@ -82,6 +82,12 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 	return found
 }
 
+// retains reports whether the Retention of a policy would be long enough if the broker had the given delay levels.
+func (o Options) retains(p dedup.Policy, delays []time.Duration) bool {
+	o.DelayLevels = delays
+	return !slices.ContainsFunc(o.Conflicts(p), func(c Conflict) bool { return c.Field == "Retention" })
+}
+
 // warnOfPlainConsumer logs the warnings that apply only to a consumer that was made without ConsumerOptions.
 func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	logged := l.options.warnings(true)

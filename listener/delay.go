@@ -1,8 +1,11 @@
 package listener
 
 import (
+	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -46,6 +49,22 @@ func (l levels) longer(a, b int) int {
 // duplicate's retries.
 func (l levels) forBusy(left time.Duration, reconsumed int32) int {
 	return l.longer(l.brokerDefault(reconsumed), l.covering(left))
+}
+
+// forRetry returns the delay level for a message that is not done, and was already retried so many times. It waits at
+// least as long as dedup.RetryAfter has asked for, which needs no margin, and otherwise follows forBusy.
+func (l levels) forRetry(r *dedup.Result, reconsumed int32) int {
+	requested := core.RequestedDelay(r)
+	if requested == 0 {
+		return l.forBusy(r.RetryAfter, reconsumed)
+	}
+	shortest := slices.Max(l)
+	for _, delay := range l {
+		if delay >= requested {
+			shortest = min(shortest, delay)
+		}
+	}
+	return l.longer(l.brokerDefault(reconsumed), slices.Index(l, shortest)+1)
 }
 
 // totalDelay returns the sum of the broker's default delays for the given number of retries.

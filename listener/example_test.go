@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"regexp"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -110,6 +112,57 @@ func ExampleTopic() {
 	// run events created
 	// run events paid
 	// run orders created
+}
+
+// A handler that hits a rate limit asks for a pause. RocketMQ gets the first delay level that is long enough.
+func Example_retryAfter() {
+	records, _ := memstore.New(memstore.Options{})
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no"), Guard: quiet()})
+	if err != nil {
+		panic(err)
+	}
+	errRateLimit := errors.New("too many requests")
+	charge := func(context.Context, []byte) error { return errRateLimit }
+	callback := l.Each(func(ctx context.Context, m *primitive.MessageExt) error {
+		err := charge(ctx, m.Body)
+		if errors.Is(err, errRateLimit) {
+			return dedup.RetryAfter(err, 90*time.Second)
+		}
+		return err
+	})
+
+	client := primitive.NewConsumeConcurrentlyContext() // The client passes this to the callback.
+	_, _ = callback(primitive.WithConcurrentlyCtx(context.Background(), client), example(`{"no":1}`))
+	fmt.Println("comes again after", listener.DefaultDelayLevels()[client.DelayLevelWhenNextConsume-1])
+	// Output: comes again after 2m0s
+}
+
+// groupOfInstance returns a consumer group for one host. It replaces the characters that RocketMQ refuses.
+func groupOfInstance(service, host string) string {
+	return service + "-" + regexp.MustCompile(`[^a-zA-Z0-9-]`).ReplaceAllString(host, "_")
+}
+
+// Instead of broadcasting, give each instance a consumer group of its own. Each then runs every key once, although
+// all share one store.
+func Example_groupForEachInstance() {
+	records, _ := memstore.New(memstore.Options{})
+	for _, host := range []string{"web-0.example.com", "web-1.example.com"} { // In a service, this is os.Hostname.
+		group := groupOfInstance("cache", host)
+		l, err := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.JSON("no"), Guard: quiet()})
+		if err != nil {
+			panic(err)
+		}
+		callback := l.Each(func(_ context.Context, m *primitive.MessageExt) error {
+			fmt.Printf("%s evicts %s\n", group, m.Body)
+			return nil
+		})
+		for range 2 { // The broker delivers the message and its duplicate to every group.
+			_, _ = callback(context.Background(), example(`{"no":7}`))
+		}
+	}
+	// Output:
+	// cache-web-0_example_com evicts {"no":7}
+	// cache-web-1_example_com evicts {"no":7}
 }
 
 func example(body string) *primitive.MessageExt {

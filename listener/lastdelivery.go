@@ -14,11 +14,13 @@ import (
 )
 
 // rescueLastDeliveries keeps a message out of the dead-letter queue if its last retry met a busy key or a store
-// outage. It republishes the message with fresh retries, or else waits up to LastWait to run it here.
+// outage. It republishes the message with fresh retries, or else waits up to LastWait to run it here. A message
+// that [dedup.RetryAfter] has delayed never runs here.
 func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, items []*item) {
 	var waiting []*item
 	for _, it := range items {
-		if l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it)) && !l.republish(ctx, it) {
+		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it))
+		if blameless && !l.republish(ctx, it) && !isDelayed(it) {
 			it.Delivery.MaxWait = l.options.LastWait
 			waiting = append(waiting, it)
 		}
@@ -39,8 +41,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	if allFinished(items) || l.draining(items) {
 		return
 	}
-	c, _ := primitive.GetConcurrentlyCtx(ctx)
-	requested := c != nil && c.DelayLevelWhenNextConsume < 0 // The handler has asked for the dead-letter queue.
+	requested := handlersLevel(ctx) < 0
 	var marking backport.WaitGroup
 	defer marking.Wait()
 	for _, it := range items {
@@ -89,23 +90,26 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 	}
 	m := l.copyOf(it.Source, rmq.RetryPrefix)
 	m.WithProperty(rmq.RepublishedProperty, strconv.Itoa(before+1))
-	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forBusy(it.Result.RetryAfter, 0))
+	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forRetry(&it.Result, 0))
 	it.Moved = l.publish(ctx, it.Source, m, 0)
 	return it.Moved
 }
 
 // split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
 // acknowledged. It acts only where the client's retry of the whole batch would do harm: a done message has no
-// retries left and would become a dead letter, or all the other messages have failed permanently.
+// retries left and would become a dead letter, or all the other messages have failed permanently. It also acts after
+// [dedup.RetryAfter], because the client drops the delay level when its own request for a retry fails.
 func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
 	atRisk := func(it *item) bool { return it.Finished() && l.isLast(it) }
-	if l.draining(items) || slices.ContainsFunc(items, alive) && !slices.ContainsFunc(items, atRisk) {
+	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
+	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
+	if l.draining(items) || !harmful && !delayed {
 		return
 	}
 	for i, it := range items {
 		if !it.Finished() {
-			it.Moved = l.sendBack(ctx, it.Source, l.level(items[i:i+1], items[i:i+1]))
+			it.Moved = l.sendBack(ctx, it.Source, l.level(ctx, items[i:i+1], items[i:i+1]))
 		}
 	}
 }

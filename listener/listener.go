@@ -114,6 +114,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
+		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains),
 	}, s, shared)
 	if err != nil {
 		return err

@@ -127,6 +127,8 @@ func (o Options) validate(group string) error {
 			errs = append(errs, fmt.Errorf("listener: "+format, args...))
 		}
 	}
+	check(group == "" || settings.RocketMQGroup.MatchString(group),
+		"the consumer group is %q, want 1 to 255 letters, digits and %% | _ -: replace other characters", group)
 	check(o.Namespace == "" || !strings.HasPrefix(group, o.Namespace+"%"),
 		"the consumer group %q begins with Options.Namespace: pass it without", group)
 	check(o.MaxReconsumeTimes > 0, "Options.MaxReconsumeTimes is %d, want 1 or more, or 0 for the default",

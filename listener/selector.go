@@ -18,7 +18,7 @@ var (
 	errSubscribed = errors.New("the consumer has subscribed to this topic already, and would drop the messages of " +
 		"the first subscription: subscribe once, with tags such as \"created || paid\"")
 	errBroadcasting = errors.New("a broadcasting consumer drops the messages that it cannot finish, and its instances " +
-		"would skip each other's: use clustering, with one consumer group for each instance")
+		"would skip each other's: use clustering, with one consumer group for each instance (see docs/brokers.md)")
 )
 
 // Tags returns the selector for messages with one of the given tags. Use it with the push consumer's own Subscribe

@@ -16,6 +16,7 @@ import (
 func deadLetterScenarios() []scenario {
 	return []scenario{
 		{name: "a dead letter is shown, and runs when it is replayed or sent again", short: true, run: deadLettersAreShown},
+		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
 	}
 }
@@ -57,6 +58,24 @@ func deadLettersAreShown(f *Fixture) {
 	f.Send(Orders, Order("fails"), f.AwaitDeadLetter("panics"))
 	f.Replay("hangs")
 	f.AwaitRuns(2+f.Options.Retries, ids...)
+}
+
+// retryAfter asks for a longer delay than a retry has in any driver. A slow machine can only lengthen the pauses.
+func retryAfter(f *Fixture) {
+	const delay = 6 * time.Second
+	var failedAt atomic.Pointer[time.Time]
+	f.Handle = func(context.Context, Message, int) error {
+		now := time.Now()
+		if before := failedAt.Swap(&now); before != nil && now.Sub(*before) < delay {
+			f.Errorf("the message came again after %v, want %v or more", now.Sub(*before), delay)
+		}
+		return dedup.RetryAfter(ErrHandler, delay)
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("limited"))
+	f.AwaitDeadLetter("limited")
+	f.AwaitRuns(1+f.Options.Retries, "limited")
 }
 
 func unmarkedDeadLetter(f *Fixture) {

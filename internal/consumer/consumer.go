@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -31,6 +32,9 @@ type Broker[M any] struct {
 
 	// FitPolicy fills in the defaults of a policy and fits it to the broker's retries and timeouts.
 	FitPolicy func(dedup.Policy) dedup.Policy
+
+	// MaxRetryAfter is the cap for dedup.RetryAfter; see [Options.MaxRetryAfter].
+	MaxRetryAfter time.Duration
 
 	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.
 	KeyAlias func(name string) string

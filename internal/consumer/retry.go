@@ -1,12 +1,12 @@
 package consumer
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
@@ -58,10 +58,36 @@ func RequestedDelay(r *dedup.Result) time.Duration {
 	return min(r.RetryAfter, protocol.RequestedDelay(r.Err))
 }
 
-// FitToRetries fills in the defaults of p. By default, attempt counts are kept longer than the longest pause.
-func FitToRetries(p dedup.Policy, pauses []time.Duration) dedup.Policy {
-	p.AttemptRetention = cmp.Or(p.AttemptRetention, settings.KafkaAttemptRetention(pauses, p.WithDefaults().Lease))
-	return p.WithDefaults()
+// MaxRetryAfter returns the cap for [dedup.RetryAfter]: the longest of the candidates with which no record expires too
+// soon, even if every retry waits that long. retains reports whether a policy's Retention is enough for the given
+// pauses. All topics have one cap, because their retries share batches and partitions.
+func (o Options) MaxRetryAfter(
+	candidates, pauses []time.Duration, retains func(dedup.Policy, []time.Duration) bool,
+) time.Duration {
+	longest := limits.MinDuration
+	for _, candidate := range candidates {
+		raised, fits := make([]time.Duration, len(pauses)), true
+		for i, pause := range pauses {
+			raised[i] = max(pause, candidate)
+		}
+		for _, p := range o.Policies {
+			p = p.WithDefaults()
+			fits = fits && candidate+p.Lease <= p.AttemptRetention && retains(p, raised)
+		}
+		if fits {
+			longest = max(longest, candidate)
+		}
+	}
+	return longest
+}
+
+// MaxPause is MaxRetryAfter for a listener that counts retries by itself. Its broker has no delays, so the candidates
+// are its own pauses and the default delays of RocketMQ.
+func (o Options) MaxPause(pauses []time.Duration) time.Duration {
+	candidates := append(settings.RocketMQDelayLevels(), pauses...)
+	return o.MaxRetryAfter(candidates, pauses, func(p dedup.Policy, raised []time.Duration) bool {
+		return len(settings.CheckKafkaRetries(raised, p.Lease, p.Retention, p.AttemptRetention)) == 0
+	})
 }
 
 // ValidateRetries reports negative pauses, and retention times that are too short for the pauses. Each error begins
@@ -74,7 +100,7 @@ func (o Options) ValidateRetries(listener string, pauses []time.Duration) error 
 		}
 	}
 	for where, p := range o.Policies {
-		p = FitToRetries(p, pauses)
+		p = p.WithDefaults()
 		for _, err := range settings.CheckKafkaRetries(pauses, p.Lease, p.Retention, p.AttemptRetention) {
 			errs = append(errs, fmt.Errorf("%s: %s.%w", listener, where, err))
 		}

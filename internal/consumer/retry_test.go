@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 func TestNextActionKeepsARequestedDelay(t *testing.T) {
@@ -41,6 +42,30 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 		action, pause := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries)
 		if action != c.action || pause != c.pause || retries != c.after {
 			t.Errorf("%s: got action %d, %v and %d retries, want %d, %v and %d", name, action, pause, retries, c.action, c.pause, c.after)
+		}
+	}
+}
+
+func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
+	const m, h = time.Minute, time.Hour
+	usual := settings.KafkaRetries()
+	for name, c := range map[string]struct {
+		options consumer.Options
+		pauses  []time.Duration
+		want    time.Duration
+	}{
+		"the defaults":             {pauses: usual, want: 2 * h},
+		"no retries":               {want: 2 * h},
+		"a longer pause":           {pauses: []time.Duration{m, 6 * h}, want: 6 * h},
+		"100 retries":              {pauses: make([]time.Duration, 100), want: 10 * m},
+		"a short Retention":        {consumer.Options{Policy: dedup.Policy{Retention: h}}, usual, 7 * m},
+		"a short AttemptRetention": {consumer.Options{Policy: dedup.Policy{AttemptRetention: h}}, usual, 30 * m},
+		"a short one in any topic": {
+			consumer.Options{Topics: []consumer.Topic{{}, {Policy: dedup.Policy{Retention: 9 * h}}}}, usual, h,
+		},
+	} {
+		if got := c.options.MaxPause(c.pauses); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

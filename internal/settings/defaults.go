@@ -3,7 +3,10 @@
 // drivers or the Kafka listener, so both sides import this package.
 package settings
 
-import "time"
+import (
+	"regexp"
+	"time"
+)
 
 // Defaults of the engine and the listeners.
 const (
@@ -15,6 +18,9 @@ const (
 	RocketMQParallel       = 16
 	RocketMQConsumeTimeout = 15 * time.Minute
 )
+
+// RocketMQGroup matches the consumer groups that the RocketMQ client accepts.
+var RocketMQGroup = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,255}$`)
 
 // RocketMQDelayLevels returns the retry delays of a broker with the default messageDelayLevel.
 func RocketMQDelayLevels() []time.Duration {
@@ -30,7 +36,7 @@ const (
 	Lease            = 30 * time.Second
 	MaxConsumeTime   = 10 * time.Minute
 	Retention        = 24 * time.Hour
-	AttemptRetention = 3 * time.Hour
+	AttemptRetention = 3 * time.Hour // unless Retention is longer
 	MaxRetryAfter    = 2 * time.Hour // the longest of RocketMQDelayLevels
 	StoreWait        = 100 * time.Second
 	CallTimeout      = time.Second

@@ -24,14 +24,6 @@ func KafkaRetries() []time.Duration {
 	return []time.Duration{1 * s, 5 * s, 10 * s, 30 * s, 1 * m, 2 * m, 5 * m, 10 * m}
 }
 
-// KafkaAttemptRetention returns the default AttemptRetention of a policy. It covers the longest pause before a retry.
-func KafkaAttemptRetention(retries []time.Duration, lease time.Duration) time.Duration {
-	if len(retries) == 0 {
-		return AttemptRetention
-	}
-	return max(AttemptRetention, slices.Max(retries)+lease)
-}
-
 // CheckKafkaRetries returns an error for each retention of a policy that would end while Kafka records are
 // still being retried with the given pauses.
 func CheckKafkaRetries(retries []time.Duration, lease, retention, attemptRetention time.Duration) (errs []*FieldError) {

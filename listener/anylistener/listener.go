@@ -49,7 +49,8 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	}
 	l := &Listener{options: o, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
-		Name: name, DefaultKey: defaultKey, Decode: l.decode, FitPolicy: o.fitPolicy,
+		Name: name, DefaultKey: defaultKey, Decode: l.decode, FitPolicy: fitPolicy,
+		MaxRetryAfter: shared.MaxPause(o.Retries),
 	}, s, shared)
 	if err != nil {
 		return nil, err

@@ -179,6 +179,19 @@ func TestHandle(t *testing.T) {
 				f.Errorf("it took %v, want 61 s", got)
 			}
 		},
+		"RetryAfter lengthens the pauses up to its cap, which lets no step expire": func(f *fixture) {
+			f.options.Policy.Retention = 3 * time.Hour
+			f.start()
+			began, locks := time.Now(), 0
+			f.want(<-f.handle(f.Context(), order("A"), func(ctx context.Context) error {
+				_, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { locks++; return 1, nil })
+				return errors.Join(err, dedup.RetryAfter(errTry, 99*time.Hour))
+			}), nil)
+			f.wantCounts(3, 1)
+			if got := time.Since(began).Round(time.Second); got != 2*time.Hour || locks != 1 {
+				f.Errorf("it took %v and ran its step %d times, want two pauses of an hour and once", got, locks)
+			}
+		},
 		"a permanent error is not retried, and a message without an ID can be sent again": func(f *fixture) {
 			f.start()
 			f.want(<-f.handle(f.Context(), order("A"), returns(dedup.Permanent(errTry))), nil)

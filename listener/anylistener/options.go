@@ -75,9 +75,9 @@ func (o Options) shared(group string) consumer.Options {
 }
 
 // fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
-func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
+func fitPolicy(p dedup.Policy) dedup.Policy {
 	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
-	return consumer.FitToRetries(p, o.Retries)
+	return p.WithDefaults()
 }
 
 // validate reports every mistake at once.

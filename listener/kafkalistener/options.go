@@ -123,7 +123,7 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	if o.Order == OrderNone {
 		p.BusyWait = cmp.Or(p.BusyWait, defaultBusyWait)
 	}
-	return consumer.FitToRetries(p, o.Retries)
+	return p.WithDefaults()
 }
 
 // ownTopics returns the dead-letter topic and, with OrderNone, the retry topic. Ordered groups retry in memory, and

@@ -89,3 +89,46 @@ func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 		}
 	})
 }
+
+// Both records go through the same partition of the retry topic.
+func TestALongRetryAfterOutlastsARestartAndHoldsUpNoOtherRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
+		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Second}}
+		handle := func(_ context.Context, m *kgo.Record) error {
+			id := string(m.Value)
+			ran.add(id)
+			return dedup.RetryAfter(fail(id), map[string]time.Duration{"slow": 50 * time.Second}[id])
+		}
+		r.send("slow")
+		for life, want := range []int{3, 3, 4} {
+			stop := r.start(o, handle)
+			time.Sleep(5 * time.Second)
+			r.send("quick")
+			time.Sleep(15 * time.Second)
+			if err := stop(); err != nil || len(ran.all()) != want {
+				t.Errorf("life %d: got the runs %v and %v, want %d", life, ran.all(), err, want)
+			}
+		}
+	})
+}
+
+func TestRetryAfterHoldsUpAnOrderedPartitionButNoShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		o := kafkalistener.Options{Order: kafkalistener.OrderPartition}
+		handle := func(_ context.Context, m *kgo.Record) error {
+			ran.add(string(m.Value))
+			return dedup.RetryAfter(errTry, time.Hour)
+		}
+		r.send("a", "b")
+		for life := range 2 { // The pause is only in memory, so the record runs again after the restart.
+			began, stop := time.Now(), r.start(o, handle)
+			time.Sleep(20 * time.Second)
+			err := stop()
+			if got := ran.all(); err != nil || len(got) != life+1 || got[life] != "a" || time.Since(began) > time.Minute {
+				t.Errorf("life %d: got the runs %v and %v after %v, want one more of a", life, got, err, time.Since(began))
+			}
+		}
+	})
+}
