@@ -26,6 +26,10 @@
 // again, so without a transaction its effects must be repeatable, such as a payment with
 // an idempotency key.
 //
+// If the handler has steps, the faults also happen at each of their writes. The report then shows
+// that the effect of a [dedup.Step] can repeat until it is saved, and that a [dedup.StepOnce] can
+// leave a dead letter. [dedup.StepTx] needs a database in [Run].Records; count its rows in your check.
+//
 // # With testing/synctest
 //
 // Everything works inside a bubble, with memstore or another store without a network.

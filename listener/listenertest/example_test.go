@@ -93,6 +93,30 @@ func ExampleTestCrashes_chargedTwice() {
 	// 	delivery 2, process 2: charge, acknowledged
 }
 
+// With steps, the report also names their writes. This bank charges again if the process dies before the step is
+// saved, but not after that.
+func ExampleTestCrashes_steps() {
+	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
+		b := &bank{run: r, accounts: map[string]int{}, repeats: true}
+		r.Start(func(c *listenertest.Consumer, records store.Store) error { return consume(c, records, inStep{b}) })
+		r.Deliver(primitive.NewMessage("orders", []byte(`{"order":7}`)))
+		return b.check()
+	}, listenertest.CrashBefore)
+	fmt.Println(err)
+	// Output:
+	// listenertest: crash before save of step "pay": order 7 was charged 2 times, want 1
+	// 	delivery 1, process 1: charge, crash, unanswered
+	// 	delivery 2, process 2: charge, save of step "pay", acknowledged
+}
+
+// inStep charges in a step.
+type inStep struct{ payments }
+
+func (s inStep) Charge(ctx context.Context, order string) error {
+	_, err := dedup.Step(ctx, "pay", func(ctx context.Context) (bool, error) { return true, s.payments.Charge(ctx, order) })
+	return err
+}
+
 // A consumer delivers by hand: a copy of a finished message is acknowledged
 // without a call, and the events tell why. What has no usable key goes to
 // the dead-letter queue.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Fault is what goes wrong in one run of [TestCrashes].
@@ -13,6 +14,11 @@ type Fault uint8
 // The faults. Each happens at one place of one run: at an effect that was marked
 // with [Run.Effect], at a claim that is granted, at a complete, which records the
 // success of a handler, or at the acknowledgement.
+//
+// The faults of a complete also happen at each write of a step: the save of its result, the start of
+// a [dedup.StepOnce], and the commit of a [dedup.StepTx]. Refused then stands for a store that is
+// down for longer than the step waits. A lease is lost before the transaction of a StepTx, never
+// inside it, where the other process could wait for its locks.
 const (
 	// CrashBefore ends the process before the effect or complete.
 	CrashBefore Fault = iota + 1
@@ -58,16 +64,21 @@ func (f Fault) String() string {
 }
 
 // faultPoint is a place where a crash test can inject a fault: the nth call of Run.Effect with a given name, or the
-// nth claim, write of a done record, or acknowledgement.
+// nth claim, write of a step, write of a done record, or acknowledgement.
 type faultPoint struct {
-	step   string // claim, complete or acknowledgement; "" for an effect
-	effect string
-	nth    int // from 1
+	step   string // one of the constants below; "" for an effect
+	effect string // the name of the effect, or of the handler's step
+	inTx   bool   // the effect is inside a StepTx
+	nth    int    // from 1
 }
 
 // The steps of a delivery at which faults happen.
 const (
 	claim           = "claim" // only a claim that the store grants
+	start           = "start of step"
+	save            = "save of step"
+	transaction     = "transaction of a step"
+	commit          = "commit of step"
 	complete        = "complete"
 	acknowledgement = "acknowledgement"
 )
@@ -75,8 +86,8 @@ const (
 // String returns the name of the fault point in reports. The names of effects are quoted.
 func (p faultPoint) String() string {
 	s := p.step
-	if s == "" {
-		s = strconv.Quote(p.effect)
+	if s == "" || p.effect != "" {
+		s = strings.TrimSpace(s + " " + strconv.Quote(p.effect))
 	}
 	if p.nth > 1 {
 		s += fmt.Sprintf(" #%d", p.nth)
@@ -89,10 +100,14 @@ func (f Fault) appliesAt(p faultPoint) bool {
 	switch p.step {
 	case claim:
 		return slices.Contains([]Fault{CrashAfter, ReplyLost}, f)
-	case complete:
+	case transaction:
+		return f == LeaseLost
+	case commit:
+		return slices.Contains([]Fault{CrashBefore, CrashAfter, Refused, ReplyLost}, f)
+	case start, save, complete:
 		return slices.Contains([]Fault{CrashBefore, CrashAfter, Refused, ReplyLost, LeaseLost}, f)
 	case acknowledgement:
 		return f == DuplicateAfterAck
 	}
-	return f >= CrashBefore && f <= Cancelled
+	return f >= CrashBefore && f <= ReplyLost || !p.inTx && (f == LeaseLost || f == Cancelled)
 }

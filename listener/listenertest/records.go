@@ -63,18 +63,12 @@ func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement)
 		s.Store.Settle(ctx, settlements)
 		return nil
 	}
-	r := s.process.run
-	t, fault := r.deliveryOf(ctx), r.reach(faultPoint{step: complete})
-	switch fault {
-	case CrashBefore:
-		t.die()
-		return errDown
-	case Refused:
-		t.addStep("complete refused")
-		r.unrecorded = true
-		return errDown
-	case LeaseLost:
-		r.takeOver(ctx, t, false)
+	fault, err := s.injectBefore(ctx, faultPoint{step: complete})
+	if fault == Refused {
+		s.process.run.unrecorded = true
+	}
+	if err != nil {
+		return err
 	}
 	s.Store.Settle(ctx, settlements)
 	return s.injectAfter(ctx, complete, fault)
@@ -95,6 +89,26 @@ func (s faultyStore) FencingToken(ctx context.Context, k store.Key, t store.Owne
 		return 0, errDown
 	}
 	return s.Store.FencingToken(ctx, k, t)
+}
+
+// injectBefore injects the fault that is due before a store call. If it returns an error, the call must not be made.
+func (s faultyStore) injectBefore(ctx context.Context, p faultPoint) (Fault, error) {
+	if s.process.crashed() {
+		return 0, errDown
+	}
+	r := s.process.run
+	t, fault := r.deliveryOf(ctx), r.reach(p)
+	switch fault {
+	case CrashBefore:
+		t.die()
+		return fault, errDown
+	case Refused:
+		t.addStep(p.String() + " refused")
+		return fault, errDown
+	case LeaseLost:
+		r.takeOver(ctx, t, false)
+	}
+	return fault, nil
 }
 
 // injectAfter injects a crash or a lost reply after a store call has been applied, and returns the error that the

@@ -20,7 +20,7 @@ const maxDeliveries = 40
 // zero Run has no fault; use it in other tests with the same fakes.
 type Run struct {
 	// Records is the store, which survives crashes. The default is an empty memstore. Set
-	// it before Start to test with another store.
+	// it before Start to test with another store, such as a new sqlitestore for [dedup.StepTx].
 	Records store.Store
 
 	fault   Fault
@@ -133,7 +133,7 @@ func (r *Run) restart() {
 func (r *Run) Effect(ctx context.Context, name string, do func() error) error {
 	t := r.deliveryOf(ctx)
 	t.exitIfDead()
-	fault := r.reach(faultPoint{effect: name})
+	fault := r.reach(faultPoint{effect: name, inTx: ctx.Value(inTransaction{}) != nil})
 	switch fault {
 	case CrashBefore:
 		t.crash()

@@ -130,6 +130,20 @@ var wrongPrograms = map[string]wrong{
 		faults: []listenertest.Fault{listenertest.CrashAfter},
 		want:   []string{"crash after complete"},
 	},
+	"charges in a Step": {
+		program: func(w *world) { w.handle(w.inStep(dedup.Step, w.charge)) },
+		want: []string{
+			`crash after "charge"`, `panic after "charge"`, `lost reply of "charge"`,
+			`lost lease before "charge"`, `cancellation before "charge"`,
+			`crash before save of step "pay"`, `refusal of save of step "pay"`, `lost lease before save of step "pay"`,
+		},
+	},
+	"charges in a StepOnce and never asks the bank": { // no run charges twice; these do not charge
+		program: func(w *world) { w.handle(w.inStep(dedup.StepOnce, w.charge)) },
+		want: []string{
+			`crash after start of step "pay"`, `crash before "charge"`, `panic before "charge"`, `refusal of "charge"`,
+		},
+	},
 	"acknowledges what it cannot claim": {
 		program: func(w *world) { w.start = w.byHand(true, w.chargeOnce) },
 		want:    []string{"lost reply of claim"},
@@ -167,6 +181,8 @@ func TestEveryKindOfPointCatchesAWrongProgram(t *testing.T) {
 		`refusal of "charge"`, `lost reply of "charge"`, `lost lease before "charge"`, `cancellation before "charge"`,
 		"crash after claim", "lost reply of claim", "crash before complete", "crash after complete",
 		"refusal of complete", "lost reply of complete", "lost lease before complete", "duplicate after acknowledgement",
+		`crash before save of step "pay"`, `refusal of save of step "pay"`, `lost lease before save of step "pay"`,
+		`crash after start of step "pay"`,
 	} {
 		if !slices.Contains(caught, point) {
 			t.Errorf("nothing is caught by %s", point)

@@ -1,0 +1,78 @@
+package listenertest
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// inTransaction is the context key that marks the function of a StepTx.
+type inTransaction struct{}
+
+func (s faultyStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, next store.Steps) error {
+	t := s.process.run.deliveryOf(ctx)
+	defer t.exitIfDead()
+	saved, _ := s.Store.LoadSteps(ctx, k, o) // only needed for the name of the fault point
+	p := savePoint(saved, next)
+	fault, err := s.injectBefore(ctx, p)
+	if err == nil {
+		err = s.Store.SaveSteps(ctx, k, o, next)
+	}
+	return s.afterSave(ctx, p, fault, err)
+}
+
+func (s faultyStore) TransactStep(ctx context.Context, k store.Key, o store.Owner,
+	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	transactor, ok := store.As[store.StepTransactor](s.Store)
+	if !ok {
+		return dedup.ErrTxUnsupported
+	}
+	defer s.process.run.deliveryOf(ctx).exitIfDead()
+	if _, err := s.injectBefore(ctx, faultPoint{step: transaction}); err != nil {
+		return err
+	}
+	var p faultPoint
+	var fault Fault
+	err := transactor.TransactStep(ctx, k, o, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+		next, err := do(context.WithValue(ctx, inTransaction{}, true), tx)
+		if err != nil {
+			return "", err
+		}
+		p = faultPoint{step: commit, effect: savePoint("", next).effect}
+		if fault, err = s.injectBefore(ctx, p); err != nil { // errDown would say that do has ended the transaction
+			err = &store.Error{Driver: "listenertest", Op: commit, Class: store.NotApplied, Err: ErrRefused}
+		}
+		return next, err
+	})
+	return s.afterSave(ctx, p, fault, err)
+}
+
+// afterSave adds a save that has succeeded to the report, and injects the fault that comes after it.
+func (s faultyStore) afterSave(ctx context.Context, p faultPoint, fault Fault, err error) error {
+	if err != nil {
+		return err
+	}
+	s.process.run.deliveryOf(ctx).addStep(p.String())
+	return s.injectAfter(ctx, p.step, fault)
+}
+
+// savePoint names a save after the step that it changes: the one that it removes, or else its last one.
+func savePoint(saved, next store.Steps) (p faultPoint) {
+	before, _, _ := steps.Decode(saved) // the engine has written both
+	after, _, _ := steps.Decode(next)
+	for _, step := range after {
+		p = faultPoint{step: save, effect: step.Name}
+		if step.State == steps.Started {
+			p.step = start
+		}
+	}
+	for _, step := range before {
+		if after.Index(step.Name) < 0 {
+			return faultPoint{step: save, effect: step.Name}
+		}
+	}
+	return p
+}
