@@ -127,9 +127,9 @@ func (f *fixture) check(err error) {
 	}
 }
 
-// build compiles a sample that consumes the given topic. The samples have no flags, so that they stay short:
-// build replaces the addresses and names in their source code.
-func (f *fixture) build(sample, topic string) (program string) {
+// build compiles a sample that consumes the given topic. The samples have no flags for addresses and names, so that
+// they stay short: build replaces those in their source code. changes are more pairs of old and new text.
+func (f *fixture) build(sample, topic string, changes ...string) (program string) {
 	file, err := filepath.Abs(filepath.Join(sample, "main.go"))
 	f.check(err)
 	source, err := os.ReadFile(file)
@@ -138,6 +138,12 @@ func (f *fixture) build(sample, topic string) (program string) {
 		`"orders"`, `"`+f.name+"-"+topic+`"`, `"shipments"`, `"`+f.name+`-shipments"`,
 		`"billing`, `"`+f.name+"-"+sample, ")/shop", ")/"+f.name,
 	).Replace(string(source))
+	for change := range slices.Chunk(changes, 2) {
+		if !strings.Contains(text, change[0]) {
+			f.t.Fatalf("the sample no longer contains %q", change[0])
+		}
+		text = strings.Replace(text, change[0], change[1], 1)
+	}
 	for address, env := range map[string]string{
 		"127.0.0.1:9876": "DEDUP_TEST_NAMESRV", "127.0.0.1:9092": "DEDUP_TEST_KAFKA",
 		"127.0.0.1:6379": "DEDUP_TEST_REDIS", "127.0.0.1:3306": "DEDUP_TEST_MARIADB",

@@ -5,7 +5,7 @@
 #   scripts/test.sh                     all tests; needs Debian with Go, or Ubuntu with Go and chromedriver
 #   scripts/test.sh install             only install gcc, git, spin and certificates; every run begins with this
 #   scripts/test.sh -run TestResend     arguments go to "go test"
-#   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulation than 50,000
+#   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulations than 50,000
 #   DEDUP_TEST_NEWEST_REDIS=1 scripts/test.sh   redisstore on the newest Redis and Valkey, too; writes docs/versions.md
 #   DEDUP_TEST_KVROCKS=127.0.0.1:6666 scripts/test.sh -run Kvrocks   the contract suite on a Kvrocks of your own
 #   DEDUP_TEST_FULL=1 scripts/test.sh -timeout 60m   stores and listener on every combination of servers
@@ -14,7 +14,7 @@
 # These set how long the chaos tests take: DEDUP_TEST_CHAOS with Redis, DEDUP_TEST_CHAOS_MYSQL with MySQL,
 # DEDUP_TEST_CHAOS_TX with transactions, DEDUP_TEST_CHAOS_CHAIN with chains of transactions. Each is 45s;
 # a run of less than 40s never restarts the store. DEDUP_TEST_CHAOS_KAFKA (15s) applies to two runs with Kafka.
-# DEDUP_TEST_KILLS (3) is how often a consumer is killed to look for acknowledged messages without a record:
+# DEDUP_TEST_KILLS (3) is how often a consumer is killed to look for missing records and repeated steps:
 #   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill
 # DEDUP_TEST_OUTAGE (20s) is the long outage of Redis and MySQL. For a thorough run:
 #   DEDUP_TEST_CHAOS=10m DEDUP_TEST_CHAOS_MYSQL=10m DEDUP_TEST_CHAOS_TX=20m DEDUP_TEST_CHAOS_CHAIN=10m \
