@@ -24,7 +24,7 @@
 //
 // # Promises
 //
-// Every step is one statement on one row, found by its primary key, so it is atomic
+// Every change is one statement on one row, found by its primary key, so it is atomic
 // under every isolation level. A claim is one INSERT … ON DUPLICATE KEY UPDATE, which
 // also takes over expired claims. It returns its result as the last insert ID. A
 // trigger on the table or an AUTO_INCREMENT column hides that; a second statement then
@@ -78,6 +78,9 @@
 // columns. Run package sweep beside your consumers to remove expired rows. Until then
 // they count as absent and only cost disk space.
 //
+// The saved steps of an unfinished key are in the column note of its record. A save is one
+// UPDATE, which concurrent saves share. [Store.TransactStep] needs SAVEPOINT.
+//
 // # Rights
 //
 // The database user needs SELECT, INSERT, UPDATE and DELETE on the table, and CREATE,
@@ -108,6 +111,8 @@
 //     message: it takes a deadlock of its INSERT for success.
 //   - When it completes a key that a Go consumer is running, that consumer loses its
 //     claim, and its Complete still answers Completed.
+//   - It ignores saved steps. When it takes a key over, it deletes them and runs its
+//     whole handler.
 //   - Only we hash parts of keys over 765 bytes, so a message with such a key can run
 //     once on each side.
 //

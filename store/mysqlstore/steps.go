@@ -24,15 +24,16 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 	c := new(call)
 	s.initValidCall(c, opLoadSteps, k, t, k.ValidateOwned(t))
 	if c.err == nil {
-		steps, c.err = readFromPrimary(ctx, s, func(conn *sql.Conn) (store.Steps, error) { return s.readSteps(ctx, conn, c) })
+		read := func(conn *sql.Conn) (store.Steps, error) { return s.readSteps(ctx, conn, c) }
+		steps, c.err = readFromPrimary(ctx, s, read)
 		s.repairConnections(ctx, []*call{c})
 	}
 	return steps, c.storeError()
 }
 
 // TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
-// hidden errors and [Connector] apply. If the transaction has ended while do ran, through Commit, a statement such as
-// CREATE TABLE, or a hidden deadlock without a Connector, the error wraps [store.ErrInvalid].
+// hidden errors and [Connector] apply. The error wraps [store.ErrInvalid] if do returns nil after a statement that
+// commits, such as CREATE TABLE, or, without a Connector, after Commit, Rollback or a hidden deadlock.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) (err error) {
 	if err := k.ValidateOwned(t); err != nil {
@@ -55,8 +56,9 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 		return x.commit(ending)
 	}
 	x.rollback(ctx)
-	// An ended context causes ErrTxDone too, but then database/sql has rolled everything back.
-	if errorNumber(err) == erNoSavepoint || errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
+	// A Connector refuses the step's own Commit. After an ended context, database/sql has rolled everything back.
+	maybeCommitted := errors.Is(err, sql.ErrTxDone) && !x.state.watched.Load() && ctx.Err() == nil
+	if maybeCommitted || errorNumber(err) == erNoSavepoint {
 		return errStepEnded
 	}
 	return s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)

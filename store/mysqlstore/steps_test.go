@@ -52,12 +52,13 @@ func savesTx(steps store.Steps) func(context.Context, *sql.Tx) (store.Steps, err
 func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
-		var atCommit atomic.Pointer[func()]
-		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
-			if f := atCommit.Swap(nil); f != nil {
-				(*f)()
-			}
-		})))
+		var beforeCommit atomic.Pointer[func()]
+		b := newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, proxy.Addr(), ""),
+			func(_ context.Context, statement string) {
+				if statement == "COMMIT" && beforeCommit.Load() != nil {
+					(*beforeCommit.Swap(nil))()
+				}
+			}}))
 		b.through.SetMaxOpenConns(1)
 		b.stock = b.newStock()
 		made := table(t, b.db)
@@ -79,10 +80,14 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 			{"a panic", func(context.Context, *sql.Tx) error { panic("out") }, undone, 0},
 			{"Goexit", func(context.Context, *sql.Tx) error { runtime.Goexit(); return nil }, undone, 0},
 			{"an ended context", func(context.Context, *sql.Tx) error { cancel(); return nil }, undone, 0},
+			{"a context that ends at COMMIT", func(context.Context, *sql.Tx) error {
+				beforeCommit.Store(&cancel)
+				return nil
+			}, undone, 0},
 			{"a cut connection", func(context.Context, *sql.Tx) error { proxy.Cut(); return nil }, undone, 0},
 			{"a lost reply to COMMIT", func(context.Context, *sql.Tx) error {
 				cut := func() { proxy.CutReplies(1) }
-				atCommit.Store(&cut)
+				beforeCommit.Store(&cut)
 				return nil
 			}, saved, 1},
 			{"a takeover", func(ctx context.Context, _ *sql.Tx) error {
@@ -103,8 +108,8 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 				_, _ = tx.ExecContext(ctx, "COMMIT") // MySQL 5.6 does not commit it on its own.
 				return nil
 			}, unlessTold, soldUnlessTold},
-			{"Commit", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return nil }, lost, soldUnlessTold},
-			{"Rollback", func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() }, lost, 0},
+			{"Commit", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return nil }, unlessTold, soldUnlessTold},
+			{"Rollback", func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() }, unlessTold, 0},
 			{"CREATE TABLE", func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB")
 				return err
@@ -123,7 +128,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 					})
 				}()
 				<-ended
-				if (first == nil) != (c.want == saved) || atCommit.Load() != nil {
+				if (first == nil) != (c.want == saved) || beforeCommit.Load() != nil {
 					t.Errorf("first attempt: got %v, want the step %s", first, c.want)
 				}
 				b.sold(k, c.sold)
@@ -163,18 +168,30 @@ func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	})
 }
 
-// The snapshot of the transaction is older than the renewal.
+// The snapshot of the transaction is older than the renewal. MariaDB's snapshot isolation refuses the save then.
 func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
-		b, c := newShop(t, address, connectorTo(t, address, "")), request(newKey(), store.NewOwner())
-		claims(t, b.s, c, 1)
-		err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
-			return store.NewSteps(1, ""), errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)),
-				single.Of(b.s).Renew(ctx, c.Key, c.Owner))
-		})
-		if err != nil {
-			t.Error(err)
+		wants := map[string]uint16{"": 0}
+		if isOn(t, "MariaDB") {
+			const on = "innodb_snapshot_isolation=1"
+			wants = map[string]uint16{"innodb_snapshot_isolation=0": 0, on: 1020, on + "&tx_isolation=%27READ-COMMITTED%27": 0}
+		}
+		for params, want := range wants {
+			b, c := newShop(t, address, connectorTo(t, address, params)), request(newKey(), store.NewOwner())
+			claims(t, b.s, c, 1)
+			err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+				err := errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)), b.sell(c.Key)(ctx, tx, 0))
+				time.Sleep(2 * time.Millisecond) // so that the renewal changes the row
+				return store.NewSteps(1, ""), errors.Join(err, single.Of(b.s).Renew(ctx, c.Key, c.Owner))
+			})
+			if serverError(err) != want || want == 0 && err != nil {
+				t.Errorf("%s: got %v, want error %d", params, err, want)
+			}
+			if want != 0 {
+				fails(t, "step", err, store.NotApplied)
+				b.sold(c.Key, 0)
+			}
 		}
 	})
 }
