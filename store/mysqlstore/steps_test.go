@@ -272,10 +272,11 @@ func transactsSteps(t *testing.T, s *mysqlstore.Store) {
 	}
 }
 
+// In one statement they would exceed the 4 MiB that MySQL 5.6 accepts by default.
 func TestManySavesOfTheLargestSizeFitIntoPackets(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
-		s, cs := migrated(t, pool(t, address, "maxAllowedPacket=1048576"), mysqlstore.Options{}), requests(newKeys(140))
+		s, cs := migrated(t, pool(t, address, ""), mysqlstore.Options{}), requests(newKeys(140))
 		claimsAll(t, s, cs)
 		steps := slices.Repeat([]store.Steps{store.NewSteps(1, strings.Repeat("\xff", store.MaxSteps-8))}, len(cs))
 		if err := errors.Join(s.SaveTogether(within(t, ample), cs, steps)...); err != nil {
