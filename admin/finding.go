@@ -75,6 +75,10 @@ func (s *Stats) Findings() []Finding {
 				fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f",
 					2*s.Gauges["filter_keys"])))
 	}
+	if blocked, ok := s.Gauges["queue_blocked_seconds"]; ok {
+		all = append(all, diag.Found("order", "the slowest queue has been at one message for %.0f s", blocked).
+			If(blocked > maxBlockedSeconds, diag.Warning, "the messages behind it wait", "dedupctl stuck"))
+	}
 	for _, g := range zeroGauges {
 		if v, ok := s.Gauges[g.name]; ok {
 			all = append(all, diag.Found(g.check, g.what, v).If(v > 0, diag.Warning, g.why, g.fix))
@@ -82,6 +86,9 @@ func (s *Stats) Findings() []Finding {
 	}
 	return all
 }
+
+// maxBlockedSeconds is the limit of the alert DedupOrderedQueueStalled.
+const maxBlockedSeconds = 300
 
 // zeroGauges are the gauges that are zero in a healthy consumer, with the warning for any other value.
 var zeroGauges = []struct{ name, check, what, why, fix string }{

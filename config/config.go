@@ -40,6 +40,10 @@ type RocketMQ struct {
 	SecretKeyFile string   `yaml:"secret_key_file"`
 	TLS           bool     `yaml:"tls"` // encrypts; the client does not verify the server
 
+	// Orderly keeps the order of each queue; see [listener.DedupOrderlyListener]. In a file it changes the defaults of
+	// Parallel to 1 and of MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
+	Orderly bool `yaml:"orderly"`
+
 	MessageModel               string        `yaml:"message_model"` // clustering
 	ConsumeFrom                string        `yaml:"consume_from"`  // first or last, for a new group
 	ConsumeMessageBatchMaxSize int           `yaml:"consume_message_batch_max_size"`

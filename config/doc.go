@@ -49,6 +49,8 @@
 //	rocketmq.secret_key_file                 none            file that holds the secret
 //	rocketmq.tls                             false           encrypt the connection; the client does not verify the
 //	                                                         server
+//	rocketmq.orderly                         false           keep the order of each queue; parallel is then 1, and
+//	                                                         max_reconsume_times has no limit unless you set it
 //	rocketmq.message_model                   clustering      broadcasting is refused; give each instance a group
 //	rocketmq.consume_from                    last            first or last message of the topic: where a new group
 //	                                                         begins

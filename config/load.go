@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -137,6 +138,14 @@ func (c *Config) fillDerived(v *viper.Viper, topics []any) {
 		m.Table = settings.Table
 		if m.JavaCompatible {
 			m.Table = settings.JavaTable
+		}
+	}
+	if m := &c.RocketMQ; m.Orderly {
+		if !v.IsSet("rocketmq.parallel") {
+			m.Parallel = 1
+		}
+		if !v.IsSet("rocketmq.max_reconsume_times") || m.MaxReconsumeTimes == -1 {
+			m.MaxReconsumeTimes = math.MaxInt32
 		}
 	}
 	if c.RocketMQ.MaxReconsumeTimes == -1 { // as in the RocketMQ client, -1 means the default

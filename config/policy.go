@@ -22,11 +22,16 @@ func (c Config) checkPolicy(path string, t Topic, r *report) {
 	if !r.valid(lease, t.origin(path, "MaxConsumeTime")) {
 		return
 	}
-	if c.UsesKafka() {
+	switch {
+	case c.UsesKafka():
 		for _, e := range settings.CheckKafkaRetries(c.Kafka.Retries, p.Lease, p.Retention, p.AttemptRetention) {
 			r.fieldError(t.origin(path, e.Field), e)
 		}
-	} else {
+	case c.RocketMQ.Orderly:
+		for _, e := range settings.CheckOrderly(p.Retention, p.OnStoreDown.String()) {
+			r.fieldError(t.origin(path, e.Field), e)
+		}
+	default:
 		c.checkConflicts(path, t, r)
 	}
 	if wait := c.Store.Redis.ReadTimeout * redisTries; c.Store.Type == "redis" && wait >= p.Lease/3 {
@@ -93,6 +98,6 @@ var inKeys = strings.NewReplacer(
 	"MaxReconsumeTimes", "rocketmq.max_reconsume_times", "ConsumeTimeout", "rocketmq.consume_timeout",
 	"BatchSize", "rocketmq.consume_message_batch_max_size", "Retries", "kafka.retries",
 	"MaxAttempts", "max_attempts", "MaxConsumeTime", "max_consume_time", "BusyWait", "busy_wait", "Lease", "lease",
-	"Retention", "retention", "RetryLater", "on_store_down: retry",
+	"Retention", "retention", "RunUnprotected", "this", "RetryLater", "on_store_down: retry",
 	"h0m0s", "h", "m0s", "m",
 )

@@ -76,7 +76,7 @@ func (l *base) attach(given *clientSettings) []consumer.Option {
 		consumer.WithConsumerModel(consumer.Clustering),
 		consumer.WithStrategy(c.assign),
 	}
-	if l.options.orderly { // The listener runs one message in each callback, so larger batches only cause suspensions.
+	if l.options.orderly { // The client checks between batches that it still has the queue.
 		overrides = append(overrides, consumer.WithConsumeMessageBatchMaxSize(1))
 	}
 	return overrides

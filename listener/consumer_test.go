@@ -46,7 +46,7 @@ func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 		"Options.MaxReconsumeTimes":            consumer.WithMaxReconsumeTimes(3),
 		"Options.ConsumeTimeout":               consumer.WithConsumeTimeout(1),
 		"one consumer group for each instance": consumer.WithConsumerModel(consumer.BroadCasting),
-		"WithConsumerOrder":                    consumer.WithConsumerOrder(true),
+		"NewDedupOrderlyListener, or remove":   consumer.WithConsumerOrder(true),
 		"resetOffsetByTime":                    consumer.WithConsumeFromWhere(consumer.ConsumeFromTimestamp),
 	} {
 		passed, appended := r.ConsumerOptions(nil, unstarted(option)...), append(r.ConsumerOptions(nil, unstarted()...), option)

@@ -10,6 +10,8 @@
 //
 // In an existing consumer, wrap your callback with [DedupConcurrentListener.Wrap] instead of calling Subscribe.
 //
+// If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way.
+//
 // Messages with the same business key are duplicates. Order A-1 with the tag created
 // and order A-1 with the tag paid are two pieces of work, unless [Topic].KeyWithoutTag
 // is set. Without a business key only the broker's redeliveries are recognised, not an
@@ -30,6 +32,6 @@
 // Test your handler with package listener/listenertest: it sends duplicates and crashes
 // the consumer at every point.
 //
-// A handler that failed half way runs again from the start. Orderly and broadcasting
-// consumers are not supported.
+// A handler that failed half way runs again from the start. Broadcasting consumers
+// are not supported.
 package listener

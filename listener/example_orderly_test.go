@@ -34,10 +34,9 @@ func ExampleDedupOrderlyListener() {
 	}
 	records, err := memstore.New(memstore.Options{})
 	check(err)
+	options := listener.Options{Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}}
 
-	l, err := listener.NewDedupOrderlyListener("billing", records, listener.Options{
-		Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
-	})
+	l, err := listener.NewDedupOrderlyListener("billing", records, options)
 	check(err)
 	fromFirst := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{broker.NameServer()}, fromFirst)...)

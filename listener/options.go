@@ -148,8 +148,9 @@ func (o Options) validate(group string) error {
 	check(!o.orderly || o.Parallel <= 1, "Options.Parallel is %d, but the messages of a queue run one at a time: "+
 		"leave it out, and add queues to the topic for more throughput", o.Parallel)
 	for where, p := range o.shared("").Policies {
-		check(!o.orderly || p.OnStoreDown != dedup.RunUnprotected, "%s.OnStoreDown is RunUnprotected, which can "+
-			"repeat a message after its successors: leave it out", where)
+		for _, err := range settings.CheckOrderly(p.WithDefaults().Retention, p.OnStoreDown.String()) {
+			check(!o.orderly, "%s.%w", where, err)
+		}
 	}
 	o.eachConflict(true, func(where string, c Conflict) {
 		check(!c.Fatal, "%s.%v", where, c)

@@ -23,6 +23,9 @@ const (
 	// maxQueueWait is the longest time for which the listener waits or pauses before the client checks again that it
 	// still has the queue. Another consumer can lock a queue 40 seconds after this one has lost it, at the earliest.
 	maxQueueWait = 10 * time.Second
+	// batchTime is how long the listener starts further messages of a batch without that check. Only consumers that
+	// are made without ConsumerOptions have batches.
+	batchTime = time.Second
 )
 
 var (
@@ -33,8 +36,8 @@ var (
 	errDirect = errors.New("listener: a message that is resent directly could overtake its queue: use dedupctl replay")
 )
 
-// DedupOrderlyListener is a [DedupConcurrentListener] that keeps order: within a queue, a message starts only after
-// all earlier ones are recorded as done or are in the dead-letter queue. Queues run in parallel. It is safe for
+// DedupOrderlyListener runs handlers once per business key, and keeps order: within a queue, a message starts only
+// after all earlier ones are recorded as done or are in the dead-letter queue. Queues run in parallel. It is safe for
 // concurrent use. docs/order.md has the limits.
 //
 // A failed message blocks its queue and runs again after 1 s, then after twice as long each time, up to 30 s. It
@@ -56,7 +59,8 @@ type DedupOrderlyListener struct {
 // [NewDedupConcurrentListener].
 //
 // Options.MaxReconsumeTimes has no limit by default. BatchSize, ConsumeTimeout and LastWait have no effect. Parallel
-// above 1 and [dedup.RunUnprotected] cannot keep order and are refused. The store is not contacted.
+// above 1, [dedup.RunUnprotected] and a Retention below two minutes cannot keep order and are refused. The store is
+// not contacted.
 func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
 	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
 	o.orderly, o.Parallel = true, cmp.Or(o.Parallel, 1)
@@ -88,10 +92,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 		case concurrent != nil: // Such a consumer sends the messages to the retry topic.
 			l.core.Log.Error("dedup: no message runs: "+errConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
-		case !l.gate.enter():
-			return suspend(c, msgs, firstPause), nil
 		}
-		defer l.gate.leave()
 		// The client chooses the callback by the first message of a batch, so that topic belongs to h.
 		l.core.SetHandler(rmq.OriginalTopic(msgs[0], l.options.Namespace), h)
 		if c == nil { // A test calls the callback directly.
@@ -102,26 +103,45 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 	}
 }
 
-// consume works on the first unfinished message of a batch. If more follow, it suspends the queue without a pause:
-// the client then delivers the batch again, but only if this consumer still has the queue.
+// consume works through a batch until it is finished, a message must wait, or batchTime is over. In the last case it
+// suspends the queue without a pause: the client delivers the batch again, but only if it still has the queue.
 func (l *DedupOrderlyListener) consume(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
 	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
 	defer cancel()
+	for began := time.Now(); ; {
+		finished, pause := l.consumeNext(ctx, c, msgs)
+		if finished {
+			return consumer.ConsumeSuccess
+		}
+		if pause > 0 || time.Since(began) >= batchTime {
+			return suspend(c, msgs, min(pause, maxQueueWait))
+		}
+	}
+}
+
+// consumeNext works on the first unfinished message of a batch. It reports whether the whole batch is finished, and
+// otherwise how long its queue must pause.
+func (l *DedupOrderlyListener) consumeNext(
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt,
+) (finished bool, pause time.Duration) {
+	if !l.gate.enter() {
+		return false, firstPause
+	}
+	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer l.queues.leave(q)
 	if time.Now().Before(q.head.due) || !l.advance(ctx, c, q, msgs[q.finished]) {
-		return suspend(c, msgs, min(time.Until(q.head.due), maxQueueWait))
+		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
 	q.head = head{}
 	q.finished++
-	if q.finished < len(msgs) {
-		return suspend(c, msgs, 0)
+	if q.finished == len(msgs) {
+		q.first = nil
 	}
-	q.first = nil
-	return consumer.ConsumeSuccess
+	return q.first == nil, 0
 }
 
 // advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
@@ -207,7 +227,7 @@ func suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d
 		m.ReconsumeTimes = -1 // The client adds one.
 	}
 	if c != nil {
-		c.SuspendCurrentQueueTimeMillis = int((max(d, 0) + time.Millisecond - 1) / time.Millisecond)
+		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
 	}
 	return consumer.SuspendCurrentQueueAMoment
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -38,20 +37,13 @@ func (l *DedupConcurrentListener) sendBackAgain(
 func (l *DedupConcurrentListener) prepareSendBack(
 	ctx context.Context, msgs []*primitive.MessageExt, level int,
 ) consumer.ConsumeResult {
-	if slices.ContainsFunc(msgs, hasForeignRetryTopic) && l.sendAllBack(ctx, msgs, level) {
+	if slices.ContainsFunc(msgs, rmq.HasForeignRetryTopic) && l.sendAllBack(ctx, msgs, level) {
 		return consumer.ConsumeSuccess
 	}
 	for _, m := range msgs {
 		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level, " ", m.ReconsumeTimes))
 	}
 	return consumer.ConsumeRetryLater
-}
-
-// hasForeignRetryTopic reports whether m's RETRY_TOPIC property names another topic, as in a forwarded message or
-// dead letter. The client would deliver a retry of m under that topic, and find no callback for it.
-func hasForeignRetryTopic(m *primitive.MessageExt) bool {
-	topic := m.GetProperty(primitive.PropertyRetryTopic)
-	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, rmq.RetryPrefix)
 }
 
 // refusedLevel reports whether m is being redelivered because the broker refused to store its retry, and returns the

@@ -6,7 +6,7 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 func (l *base) Settings() rmq.Settings {
 	s := rmq.Settings{
 		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Options.Application,
-		Store: l.store, Log: l.core.Log, Health: l.core.Health,
+		Orderly: l.options.orderly, Store: l.store, Log: l.core.Log, Health: l.core.Health,
 	}
 	for _, t := range l.options.Topics {
 		s.Topics = append(s.Topics, t.Name)

@@ -35,6 +35,13 @@ groups:
           summary: The broker refuses a retry or a dead letter, and a queue waits
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupqueueblocked
 
+      - alert: DedupOrderedQueueStalled
+        expr: max by (consumer_group) (dedup_queue_blocked_seconds) > 300
+        labels: {severity: critical}
+        annotations:
+          summary: One message has been holding up its queue for five minutes
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#deduporderedqueuestalled
+
       - alert: DedupCannotConsume
         expr: sum by (consumer_group) (dedup_broker_problems) > 0
         for: 3m

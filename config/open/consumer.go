@@ -17,7 +17,7 @@ import (
 
 // Run consumes every topic of c with h until ctx ends, and then drains; see [listener.DedupConcurrentListener.Run].
 // Make l with [Listener] from the same configuration. If the start fails, the error begins with the setting to check.
-func Run(ctx context.Context, c config.Config, l *listener.DedupConcurrentListener, h listener.Handler) error {
+func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.Handler) error {
 	p, err := PushConsumer(c, l)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func Run(ctx context.Context, c config.Config, l *listener.DedupConcurrentListen
 // instead of [Run] if topics have different handlers or transactions: subscribe, then call the listener's Run.
 //
 // With rocketmq.tls, all RocketMQ clients of the process use TLS: the client has only one switch.
-func PushConsumer(c config.Config, l *listener.DedupConcurrentListener) (rocketmq.PushConsumer, error) {
+func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, error) {
 	if err := forRocketMQ(c); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 
 // Subscribe subscribes p to every topic of c with its tags. l calls h for each message. Call
 // it before p starts.
-func Subscribe(c config.Config, l *listener.DedupConcurrentListener, p listener.Subscriber, h listener.Handler) error {
+func Subscribe(c config.Config, l listener.Listener, p listener.Subscriber, h listener.Handler) error {
 	for _, t := range c.Topics {
 		if err := l.Subscribe(p, t.Name, consumer.MessageSelector{Expression: t.Tags}, h); err != nil {
 			return err

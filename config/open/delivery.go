@@ -46,7 +46,7 @@ func Broker(c config.Config, s store.Store, o Options) (*rmqadmin.Broker, error)
 }
 
 // keysOnly returns a listener that computes keys and never consumes. The store may be nil.
-func keysOnly(c config.Config, s store.Store, o Options) (*listener.DedupConcurrentListener, error) {
+func keysOnly(c config.Config, s store.Store, o Options) (listener.Listener, error) {
 	if s == nil {
 		s = noStore{config: c.Store}
 	}

@@ -17,8 +17,9 @@ type Options struct {
 	Decompress func(codec string, body []byte) ([]byte, error)
 }
 
-// Listener returns the listener that c describes. Pass it to [Run]. It does not contact s.
-func Listener(c config.Config, s store.Store, o Options) (*listener.DedupConcurrentListener, error) {
+// Listener returns the listener that c describes. It is a [listener.DedupOrderlyListener] with rocketmq.orderly, and
+// otherwise a [listener.DedupConcurrentListener]. Pass it to [Run]. It does not contact s.
+func Listener(c config.Config, s store.Store, o Options) (listener.Listener, error) {
 	if err := forRocketMQ(c); err != nil {
 		return nil, err
 	}
@@ -26,7 +27,16 @@ func Listener(c config.Config, s store.Store, o Options) (*listener.DedupConcurr
 	if err != nil {
 		return nil, err
 	}
-	return listener.NewDedupConcurrentListener(c.RocketMQ.Group, s, settings)
+	var l listener.Listener
+	if c.RocketMQ.Orderly {
+		l, err = listener.NewDedupOrderlyListener(c.RocketMQ.Group, s, settings)
+	} else {
+		l, err = listener.NewDedupConcurrentListener(c.RocketMQ.Group, s, settings)
+	}
+	if err != nil {
+		return nil, err // l holds a nil pointer, so it is not nil itself
+	}
+	return l, nil
 }
 
 func listenerOptions(c config.Config, o Options) (listener.Options, error) {

@@ -3,6 +3,9 @@ package open_test
 import (
 	"context"
 	"errors"
+	"math"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -55,6 +58,24 @@ func clientOptions(t *testing.T, c config.Config) reflect.Value {
 		reflect.ValueOf(o).Call([]reflect.Value{into})
 	}
 	return into.Elem()
+}
+
+func TestOneKeyMakesAConsumerOrderly(t *testing.T) {
+	t.Parallel()
+	for more, want := range map[string]int32{
+		"": math.MaxInt32, ", max_reconsume_times: -1": math.MaxInt32, ", max_reconsume_times: 16": 16,
+	} {
+		file := filepath.Join(t.TempDir(), "consumer.yaml")
+		must(t, os.WriteFile(file, []byte("rocketmq: {name_servers: [a:1], group: b, orderly: true"+more+"}\n"+
+			"store: {type: memory}\ntopics: [{name: orders, key: keys}]"), 0o600))
+		c, err := config.Load(file)
+		must(t, err)
+		client := clientOptions(t, c)
+		orderly, retries := client.FieldByName("ConsumeOrderly").Bool(), client.FieldByName("MaxReconsumeTimes").Int()
+		if !orderly || retries != int64(want) {
+			t.Errorf("%q: got orderly %t with %d retries, want true with %d", more, orderly, retries, want)
+		}
+	}
 }
 
 func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {

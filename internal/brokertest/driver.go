@@ -92,6 +92,9 @@ type Broker struct {
 	// UsersClient says that the listener works inside a client of the user's, and handles one message of a queue at
 	// a time. The scenarios about offsets and parallel handlers are left out.
 	UsersClient bool
+	// Ordered says that the listener handles one message of a queue at a time, and retries it in place. The scenarios
+	// about parallel handlers are left out.
+	Ordered bool
 	// OnlyIDHeader says that IDHeader is the only header that reaches the listener.
 	OnlyIDHeader bool
 

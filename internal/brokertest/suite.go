@@ -33,7 +33,10 @@ type scenario struct {
 func Run(t *testing.T, b Broker) {
 	all := slices.Concat(messageScenarios(b), limitScenarios(), deadLetterScenarios(), outageScenarios())
 	if !b.UsersClient {
-		all = slices.Concat(topicScenarios(b), groupTopicScenarios(b), all, parallelScenarios())
+		all = slices.Concat(topicScenarios(b), groupTopicScenarios(b), all)
+	}
+	if !b.UsersClient && !b.Ordered {
+		all = append(all, parallelScenarios()...)
 	}
 	for _, s := range all {
 		if (s.short || !b.Short) && !(s.headers && b.OnlyIDHeader) {

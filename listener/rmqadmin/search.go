@@ -138,7 +138,7 @@ func (s search) query(ctx context.Context, set rmq.QueueSet, key string) error {
 	case err != nil:
 		return err
 	}
-	return s.report(answer.Body)
+	return s.report(set, answer.Body)
 }
 
 // offsetRange is the part of a queue that a search has not read yet.
@@ -198,7 +198,7 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 	for q.from < q.to {
 		body, next, err := s.reader.Read(ctx, q.set, q.id, q.from, q.to-q.from)
 		if err == nil {
-			err = s.report(body)
+			err = s.report(q.set, body)
 		}
 		if err != nil {
 			return err
@@ -209,7 +209,7 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 }
 
 // report decodes the messages in a broker's response, and passes each with its idempotency key to Search's callback.
-func (s search) report(body []byte) error {
+func (s search) report(from rmq.QueueSet, body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
 		dead, retries := strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix), int(m.ReconsumeTimes)
@@ -217,9 +217,7 @@ func (s search) report(body []byte) error {
 			m.Topic, retries = m.GetProperty(primitive.PropertyRetryTopic), max(retries-1, 0)
 		}
 		d, err := s.listener.Delivery(m)
-		send := func(ctx context.Context) error {
-			return s.servers.Send(ctx, rmq.CopyTo(rmq.RetryPrefix+s.servers.Group, m), 0)
-		}
+		send := func(ctx context.Context) error { return s.servers.Replay(ctx, from, m) }
 		if (err == nil || s.wanted.All) && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
 			Retries: retries, Dead: dead, Body: m.Body,

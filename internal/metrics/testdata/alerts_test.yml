@@ -22,6 +22,7 @@ tests:
       - {series: 'dedup_losses_total{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_offset_reset_timestamp_seconds{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_blocked_queues{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
+      - {series: 'dedup_queue_blocked_seconds{consumer_group="billing"}', values: 0+60x4 0+0x55}
       - {series: 'dedup_broker_problems{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
       - {series: 'dedup_orphaned{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_reconcile_oldest_seconds{consumer_group="billing"}', values: 0+0x60}
@@ -146,3 +147,9 @@ tests:
       - {series: 'dedup_broker_problems{consumer_group="billing"}', values: 1+0x60}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupCannotConsume"}', value: 1}]}
+
+  - interval: 1m
+    input_series:
+      - {series: 'dedup_queue_blocked_seconds{consumer_group="billing"}', values: 0+60x60}
+    promql_expr_test:
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupOrderedQueueStalled"}', value: 1}]}

@@ -5,6 +5,7 @@ import (
 	"compress/zlib"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -49,6 +50,12 @@ const compressFrom = 4096
 // A dead letter goes to the retry topic, too, as a message without retries left. The broker then creates the
 // dead-letter queue if it is missing, and the rights of a consumer are enough.
 func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error {
+	_, _, err := g.send(ctx, m, reconsumeTimes)
+	return err
+}
+
+// send is Send, and also returns the broker that has stored m and the offset ID that it has given, if any.
+func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) (QueueSet, string, error) {
 	maxReconsumeTimes := int32(math.MaxInt32)
 	if strings.HasPrefix(m.Topic, DeadLetterPrefix) {
 		reconsumeTimes, maxReconsumeTimes = max(reconsumeTimes, 1), 0
@@ -66,16 +73,58 @@ func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTi
 		sets, err = g.QueueSets(ctx, m.GetProperty(primitive.PropertyRetryTopic))
 	}
 	for _, s := range sets {
-		_, failure := g.Request(ctx, remoting.SendMessage, s, 0, fields, body)
+		answer, failure := g.Request(ctx, remoting.SendMessage, s, 0, fields, body)
+		if failure == nil {
+			return s, answer.ExtFields["msgId"], nil
+		}
 		if stored(failure) {
-			return nil
+			return s, "", nil
 		}
 		err = errors.Join(err, failure)
 	}
 	if err == nil {
 		err = errNoMaster
 	}
+	return QueueSet{}, "", err
+}
+
+// Replay gives a message that is stored on the broker of s to the group again, through its retry topic.
+//
+// While a group has locked queues, RocketMQ 5 moves everything that is sent to its retry topic to the dead-letter
+// queue. So for an orderly group it asks the broker for a retry of the stored message instead.
+func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.MessageExt) error {
+	if !g.Orderly {
+		return g.Send(ctx, CopyTo(RetryPrefix+g.Group, m), 0)
+	}
+	if !HasForeignRetryTopic(m) && len(m.MarshallProperties()) <= MaxPropertyBytes {
+		return g.sendBack(ctx, s, m.Topic, m.CommitLogOffset)
+	}
+	// The broker's retry of m would have the wrong topic or too many properties, so it gets a better copy to retry.
+	s, id, err := g.send(ctx, CopyTo(DeadLetterPrefix+g.Group, m), 1)
+	if err != nil {
+		return err
+	}
+	offset, err := strconv.ParseInt(id[max(len(id)-16, 0):], 16, 64) // An offset ID ends with the offset in hex.
+	if err != nil {
+		return fmt.Errorf("the broker has not said where it stored the message: %w", err)
+	}
+	return g.sendBack(ctx, s, m.Topic, offset)
+}
+
+// sendBack asks the broker of s for a retry of the message at an offset of its commit log.
+func (g GroupClient) sendBack(ctx context.Context, s QueueSet, topic string, offset int64) error {
+	_, err := g.Request(ctx, remoting.SendBack, s, 0, map[string]string{
+		"group": g.Group, "offset": strconv.FormatInt(offset, 10), "originTopic": topic,
+		"delayLevel": "1", "maxReconsumeTimes": strconv.Itoa(math.MaxInt32), "unitMode": "false",
+	}, nil)
 	return err
+}
+
+// HasForeignRetryTopic reports whether m's RETRY_TOPIC property names another topic, as in a forwarded message or
+// dead letter. The client would deliver a retry of m under that topic, and find no callback for it.
+func HasForeignRetryTopic(m *primitive.MessageExt) bool {
+	topic := m.GetProperty(primitive.PropertyRetryTopic)
+	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, RetryPrefix)
 }
 
 // stored reports whether the response to a send means that the broker has the message. Like the client, it accepts

@@ -23,6 +23,7 @@ import (
 type GroupClient struct {
 	Client
 	Group       string // with its namespace
+	Orderly     bool
 	Health      *health.Reporter
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
 }
@@ -33,7 +34,7 @@ const requestTimeout = 10 * time.Second
 // NewGroupClient returns a client for the consumer group of a listener.
 func NewGroupClient(c Client, s Settings) GroupClient {
 	c.Timeout = requestTimeout
-	return GroupClient{c, s.QualifiedGroup(), s.Health, new(atomic.Bool)}
+	return GroupClient{c, s.QualifiedGroup(), s.Orderly, s.Health, new(atomic.Bool)}
 }
 
 // QueueSet describes the queues of one topic on one broker. Their IDs count from 0.

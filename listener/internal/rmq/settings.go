@@ -13,6 +13,7 @@ type Settings struct {
 	Namespace   string
 	Application string
 	Topics      []string // the names in listener.Options.Topics
+	Orderly     bool
 	Store       store.Store
 	Log         *slog.Logger
 	Health      *health.Reporter

@@ -33,7 +33,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var everywhere = flag.Bool("everywhere", false, "run the whole suite on 4.9 and through the proxy, too")
+var everywhere = flag.Bool("everywhere", false, "run the whole suite on 4.9, through the proxy and with orderly consumers, too")
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
@@ -69,6 +69,20 @@ func TestScenarios(t *testing.T) {
 				MaxHeaders: 32767 - 130, // the producer and the broker add the rest
 			})
 		})
+		if on == proxy && !*everywhere {
+			continue
+		}
+		t.Run(on.name+" orderly", func(t *testing.T) {
+			t.Parallel()
+			brokertest.Run(t, brokertest.Broker{
+				New: func(t *testing.T, trims bool) brokertest.Driver {
+					d := newDriver(t, on, trims)
+					d.orderly = true
+					return d
+				},
+				Ordered: true, Short: !*everywhere, Shrinks: true, MaxBody: 4 << 20, MaxHeaders: 32767 - 130,
+			})
+		})
 	}
 }
 
@@ -100,6 +114,7 @@ type driver struct {
 	credentials primitive.Credentials    // of the consumers that start from now on
 	selector    consumer.MessageSelector // likewise
 	change      func(*listener.Options)
+	orderly     bool
 }
 
 func newDriver(t *testing.T, on deployment, trims bool) *driver {
@@ -324,7 +339,7 @@ func (d *driver) commit(queue int, offset int64) {
 	}, "")
 }
 
-func (d *driver) listener(s store.Store, o brokertest.Options) (*listener.DedupConcurrentListener, error) {
+func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listener, error) {
 	options := listener.Options{
 		Topics:            []listener.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey}},
 		MaxReconsumeTimes: int32(o.Retries), Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
@@ -338,6 +353,9 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*listener.DedupC
 	}
 	if d.change != nil {
 		d.change(&options)
+	}
+	if d.orderly {
+		return listener.NewDedupOrderlyListener(d.name, s, options)
 	}
 	return listener.NewDedupConcurrentListener(d.name, s, options)
 }
@@ -377,7 +395,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 }
 
 type member struct {
-	*listener.DedupConcurrentListener
+	listener.Listener
 	stop func() error
 }
 

@@ -1,0 +1,20 @@
+package settings
+
+import "time"
+
+// minOrderlyRetention is longer than it takes until another consumer reads the queue of a crashed one: 60 seconds
+// until its lock expires, and 20 until the next rebalance.
+const minOrderlyRetention = 2 * time.Minute
+
+// CheckOrderly returns an error for each field of a policy with which an orderly consumer cannot keep order.
+func CheckOrderly(retention time.Duration, onStoreDown string) (errs []*FieldError) {
+	if retention < minOrderlyRetention {
+		errs = append(errs, Invalid("Retention", retention, "want %v or more: after a crash, finished messages come "+
+			"again for that long, and would run after their successors", minOrderlyRetention))
+	}
+	if onStoreDown == "run" {
+		errs = append(errs, Invalid("OnStoreDown", onStoreDown,
+			"RunUnprotected can repeat a message after its successors: leave it out for an orderly consumer"))
+	}
+	return errs
+}
