@@ -118,7 +118,7 @@ func (g *Guard) newOwner(message uint64) store.Owner {
 func (g *Guard) verify(ctx context.Context, r *run) {
 	r.started = g.now()
 	var finding Finding
-	err := call(&r.ctx, func(ctx context.Context) (err error) {
+	err := call(context.WithValue(&r.ctx, insideStep{r}, ""), func(ctx context.Context) (err error) {
 		finding, err = r.verifier(ctx, r.key)
 		return err
 	})

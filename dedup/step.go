@@ -43,7 +43,8 @@ func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 
 // StepOnce is a [Step] that calls fn at most once, for calls that must never repeat. It costs a second write, before
 // fn. If fn fails or its process dies, the result is [ErrStepUnknown], now and in later runs. Only an error marked by
-// [NotStarted] allows another call. StepOnce is as durable as the store, and fails in a run without a claim.
+// [NotStarted], and not joined with others, allows another call. StepOnce is as durable as the store, and fails in a
+// run without a claim.
 func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, onceStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
 }
@@ -115,7 +116,7 @@ func runStep[T any](
 // errStepPanicked is the error that an observer gets for a step that did not return.
 var errStepPanicked error = &PanicError{Value: "in a step"}
 
-// insideStep is the context key for the name of the step that a run is in.
+// insideStep is the context key for the name of the step that a run is in. In its Verifier the name is "".
 type insideStep struct{ run *run }
 
 // check returns an error if the step has a bad name or cannot be called from this context.
@@ -128,6 +129,8 @@ func (c stepCall) check(ctx context.Context, r *run) error {
 		return errors.New("want the context of a handler for one message: a handler for a batch has no steps")
 	case enclosing(ctx).contains(func(r *run) bool { return r.tx != nil }):
 		return errors.New("a handler in a transaction has no steps: use a plain handler, and StepTx for its SQL")
+	case ctx.Value(insideStep{r}) == "":
+		return errors.New("a Verifier has no steps, because it must ask anew each time: call the function directly")
 	case ctx.Value(insideStep{r}) != nil:
 		return fmt.Errorf("it is called inside step %q: call it before or after that step", ctx.Value(insideStep{r}))
 	}
@@ -146,13 +149,15 @@ func encodeResult(value any) (result string, err error) {
 }
 
 // decodeResult refuses unknown fields, because a renamed field would otherwise come back as zero without a warning.
-// It keeps numbers in interface values as json.Number, because a float64 would round a long ID.
+// It keeps numbers in interface values as json.Number, because a float64 would round a long ID. It drops the decoder's
+// error, which can quote the result.
 func decodeResult(result string, value any) error {
 	decoder := json.NewDecoder(strings.NewReader(result))
 	decoder.DisallowUnknownFields()
 	decoder.UseNumber()
-	if err := decoder.Decode(value); err != nil {
-		return fmt.Errorf("it has run, but its saved result does not decode: use a type that can read it: %w", err)
+	if decoder.Decode(value) != nil {
+		return fmt.Errorf("it has run, but its saved result does not decode into %T: use a type that can read all of "+
+			"it; dedupctl get --body shows it", value)
 	}
 	return nil
 }

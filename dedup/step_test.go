@@ -431,6 +431,98 @@ func TestNotStartedAfterAStepKeepsTheStepAndCostsNoAttempt(t *testing.T) {
 	})
 }
 
+// slowRelease gives a handler's goroutines a second to save their steps before the claim ends.
+type slowRelease struct{ store.Store }
+
+func (s slowRelease) Settle(ctx context.Context, settlements []store.Settlement) {
+	time.Sleep(time.Second)
+	s.Store.Settle(ctx, settlements)
+}
+
+func TestNotStartedKeepsAStepThatOutlivesItsHandler(t *testing.T) {
+	withOrder(t, func(o *order) {
+		o.fixture = newFixture(o.t, func(s store.Store) store.Store { return slowRelease{s} })
+		want(o.t, o.run(func(ctx context.Context) error {
+			go func() {
+				_, _ = dedup.Step(ctx, "lock", func(context.Context) (int, error) { time.Sleep(2 * time.Millisecond); return 0, nil })
+			}()
+			time.Sleep(time.Millisecond)
+			return dedup.NotStarted(errBoom)
+		}), dedup.Failed, errBoom)
+		want(o.t, o.run(func(ctx context.Context) error { return o.ok(ctx, dedup.Step[any], "lock") }), dedup.Ran, nil)
+		o.wantCalls()
+	})
+}
+
+// An errgroup cancels its context with the first error, and net/http returns that cause from a call that it has sent.
+// A function that retries may join the errors of all its tries.
+func TestStepOnceTrustsOnlyItsOwnNotStarted(t *testing.T) {
+	refused := dedup.NotStarted(errBoom)
+	for name, c := range map[string]struct {
+		end   func(cause error) error
+		calls int
+	}{
+		"the cause of its context": {func(cause error) error { return fmt.Errorf("post: %w", cause) }, 1},
+		"one of two tries": {func(error) error {
+			return errors.Join(context.DeadlineExceeded, dedup.NotStarted(errBoom))
+		}, 1},
+		"its own mark": {func(cause error) error { return fmt.Errorf("post: %w", dedup.NotStarted(cause)) }, 2},
+	} {
+		withOrder(t, func(o *order) {
+			calls := 0
+			for range 2 {
+				o.run(func(ctx context.Context) error {
+					ctx, cancel := context.WithCancelCause(ctx)
+					defer cancel(nil)
+					_, err := dedup.StepOnce(ctx, "pay", func(ctx context.Context) (any, error) {
+						calls++
+						cancel(fmt.Errorf("another goroutine: %w", refused))
+						return nil, c.end(context.Cause(ctx))
+					})
+					return err
+				})
+			}
+			if calls != c.calls {
+				o.t.Errorf("%s: got %d calls, want %d", name, calls, c.calls)
+			}
+		})
+	}
+}
+
+// A saved answer would never change, and a claim that ends after the Verifier gives its attempt back.
+func TestAVerifierHasNoSteps(t *testing.T) {
+	eachKind(t, func(o *order, _ string, step stepCaller) {
+		o.policy.Verifier = func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+			if dedup.StepKey(ctx, "pay") == "" {
+				o.t.Error("got no StepKey, want the one with which to ask the callee")
+			}
+			return dedup.NotHappened, o.ok(ctx, step, "ask")
+		}
+		o.run(func(context.Context) error { return errBoom })
+		wantStepError(o.t, o.run(func(context.Context) error { return nil }).Err, "ask", "Verifier has no steps")
+		o.wantCalls()
+	})
+}
+
+func TestTheErrorAboutAResultThatDoesNotDecodeHasNoPartOfIt(t *testing.T) {
+	const secret = "4111111111111111"
+	for _, saved := range []any{secret, json.Number(secret), map[string]int{secret: 1}} {
+		withOrder(t, func(o *order) {
+			o.run(func(ctx context.Context) error {
+				_, err := o.call(ctx, dedup.Step[any], "lock", saved, nil)
+				return errors.Join(err, errBoom)
+			})
+			for _, retry := range []func(context.Context) error{
+				replayAs[int32](o.t), replayAs[time.Time](o.t), replayAs[struct{ ID int }](o.t),
+			} {
+				if err := o.run(retry).Err; err == nil || strings.Contains(err.Error(), secret) {
+					o.t.Errorf("got %v, want an error without the result", err)
+				}
+			}
+		})
+	}
+}
+
 func TestStepOnceNeverRunsAgainAndStepCanAskTheCallee(t *testing.T) {
 	for name, end := range map[string]func() error{
 		"an error": func() error { return errBoom },

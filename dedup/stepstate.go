@@ -19,9 +19,9 @@ import (
 // stepState holds the steps of one run. Every save writes all of them with a new version.
 type stepState struct {
 	run     *run
-	claimed bool        // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
-	written atomic.Bool // a save was sent
-	broken  atomic.Bool // the store has failed, so failure is set
+	claimed bool         // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
+	writes  atomic.Int64 // the saves that were sent, plus the steps in progress, which may still send one
+	broken  atomic.Bool  // the store has failed, so failure is set
 
 	// lock is a mutex that a starting step can stop waiting for. It guards the fields below, and is held during
 	// store calls and for the whole transaction of a StepTx.
@@ -49,6 +49,8 @@ func (r *run) stepState() *stepState {
 
 // do returns the saved result of a step, or runs the step and saves its result. ran says that it was not found.
 func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool, err error) {
+	s.writes.Add(1)
+	defer s.writes.Add(-1)
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
@@ -137,10 +139,21 @@ func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err
 	switch {
 	case err == nil, s.failure != nil, s.saved[s.saved.Index(c.name)].State != steps.Started:
 		return result, err
-	case IsNotStarted(err):
+	case surelyNotStarted(ctx, err):
 		return "", cmp.Or(s.save(ctx, steps.Step{Name: c.name}), err)
 	}
 	return "", Permanent(fmt.Errorf("%w: %w", ErrStepUnknown, err))
+}
+
+// surelyNotStarted reports whether a step's function has itself marked its whole error as [NotStarted]. A mark on one
+// of several joined errors does not count. Nor does one on the cause of ctx, which an interrupted call may return.
+func surelyNotStarted(ctx context.Context, err error) bool {
+	for ; err != nil; err = errors.Unwrap(err) {
+		if _, ok := err.(*marked[notStarted]); ok {
+			return !errors.Is(context.Cause(ctx), err)
+		}
+	}
+	return false
 }
 
 // runTx runs the step in a transaction that also saves its result.
@@ -212,7 +225,7 @@ func (s *stepState) saveLost(ctx context.Context, name string, cause error) erro
 
 // nextVersion returns the saved steps with one step changed, as the text for the next save.
 func (s *stepState) nextVersion(step steps.Step) store.Steps {
-	s.written.Store(true)
+	s.writes.Add(1)
 	s.version++
 	return s.saved.With(step).Encode(s.version)
 }
@@ -280,6 +293,9 @@ func (s *stepState) fail(err error) error {
 // stepsReturned is called when the handler has returned with an error of the given kind. It returns the kind that the
 // state machine should get, and warns if a successful run has left saved steps unused.
 func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.ErrorKind {
+	if kind == protocol.NotStarted {
+		r.ctx.cancel(nil) // a goroutine of the handler must not start a step after the check below
+	}
 	r.mu.Lock()
 	s := r.steps
 	r.mu.Unlock()
@@ -289,7 +305,7 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 		s.warnOfUnused()
 	case kind == 0 && s.broken.Load():
 		return protocol.NotAtFault
-	case kind == protocol.NotStarted && s.written.Load():
+	case kind == protocol.NotStarted && s.writes.Load() > 0:
 		// NotStarted would make the next claim attempt 1 again, which does not load the steps.
 		return protocol.NotAtFault
 	}
