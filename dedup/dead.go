@@ -22,7 +22,9 @@ const markPause = 200 * time.Millisecond
 // The mark keeps no message from running. MarkDead does nothing if the delivery never claimed the key or lost
 // its lease, or if the key is done or has another owner by now. It takes up to [Options].ClaimTimeout, and
 // only logs a failure.
-func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) { g.markDead(ctx, d, r, store.Release) }
+func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
+	g.markDead(ctx, d, r, store.Release)
+}
 
 // RecordDead is [Guard.MarkDead] for a consumer that keeps order and counts retries by itself. As after a [Permanent]
 // error, the same message then gets [ErrDeadLettered], so it cannot run behind its successors when its offset is
