@@ -283,6 +283,34 @@ func TestAnOrderedQueueWaitsWithoutUsingAnAttempt(t *testing.T) {
 	}
 }
 
+func TestAClaimWhoseAnswerAnOutageCutsOffDoesNotCountForMaxAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		q.options.Policy.MaxAttempts = 2
+		q.store.Store = &cutsFirstAnswer{Store: q.store.Store, down: &q.store.down}
+		q.handle = func(id string, _ int) error { return map[string]error{"b": errBoom}[id] }
+		_, cb := q.member()
+		q.consume(cb, "a b c")
+		q.want("a b b dead:b c")
+	})
+}
+
+// cutsFirstAnswer applies the first claim of the key b, loses the answer, and starts an outage of 45 seconds.
+type cutsFirstAnswer struct {
+	store.Store
+	down *atomic.Bool
+	cut  atomic.Bool
+}
+
+func (s *cutsFirstAnswer) Claim(ctx context.Context, claims []store.Claim) {
+	s.Store.Claim(ctx, claims)
+	if claims[0].Key.ID == "b" && s.cut.CompareAndSwap(false, true) {
+		claims[0].Err = &store.Error{Driver: "test", Op: "claim", Class: store.MaybeApplied, Err: errBoom}
+		s.down.Store(true)
+		time.AfterFunc(45*time.Second, func() { s.down.Store(false) })
+	}
+}
+
 // outageIn takes the store down while the handler of a key runs. That handler then returns err.
 func outageIn(id string, err error) func(*orderedQueue) {
 	return func(q *orderedQueue) {

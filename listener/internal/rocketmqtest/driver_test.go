@@ -37,6 +37,13 @@ var everywhere = flag.Bool("everywhere", false, "run the whole suite on 4.9, thr
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
+	if settings := os.Getenv(processEnv); settings != "" {
+		if err := runProcess(settings); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	flag.Parse()
 	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
 		_ = p.Value.Set("48") // the tests wait most of the time

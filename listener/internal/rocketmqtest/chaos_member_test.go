@@ -1,0 +1,122 @@
+//go:build go1.26
+
+package rocketmqtest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+)
+
+// processEnv is the environment variable that makes the test binary a consumer. It holds a process as JSON.
+const processEnv = "ROCKETMQTEST_PROCESS"
+
+// process is an ordered consumer that runs until its standard input closes. It prints an event for each start and
+// end of its handler.
+type process struct {
+	Name, Instance  string // Name is the topic and the group
+	Endpoint, Redis string
+	Hold            string // handlers do not end while this file exists
+	Credentials     primitive.Credentials
+	Lease, Work     time.Duration // Work is how long the handler takes
+}
+
+func runProcess(settings string) error {
+	var p process
+	if err := json.Unmarshal([]byte(settings), &p); err != nil {
+		return err
+	}
+	client := redis.NewClient(&redis.Options{Addr: p.Redis})
+	defer client.Close()
+	records, err := redisstore.New(client, redisstore.Options{})
+	if err != nil {
+		return err
+	}
+	l, err := listener.NewDedupOrderlyListener(p.Name, records, listener.Options{
+		Key: key.Keys(), BatchSize: 4, Policy: dedup.Policy{Lease: p.Lease, MaxAttempts: 3},
+		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)).With("instance", p.Instance)},
+	})
+	if err != nil {
+		return err
+	}
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{p.Endpoint},
+		consumer.WithCredentials(p.Credentials), consumer.WithInstance(p.Instance),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+	if err != nil {
+		return err
+	}
+	if err := l.Subscribe(c, p.Name, listener.Tags(), p.handle); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		defer stop()
+		_, _ = io.Copy(io.Discard, os.Stdin) // An error ends the process, too.
+	}()
+	go func() {
+		<-l.Ready()
+		event{what: ready, instance: p.Instance}.print(os.Stdout)
+	}()
+	return l.Run(ctx, c)
+}
+
+// handle fails the first attempt of a message whose body asks for it.
+func (p *process) handle(ctx context.Context, m *primitive.MessageExt) error {
+	running, _ := dedup.FromContext(ctx)
+	e := event{what: started, id: m.GetKeys(), attempt: running.Attempt, instance: p.Instance}
+	e.print(os.Stdout)
+	for held := true; held; {
+		time.Sleep(p.Work)
+		_, err := os.Stat(p.Hold)
+		held = err == nil
+	}
+	if string(m.Body) == failsOnce && running.Attempt == 1 {
+		e.what = failed
+		e.print(os.Stdout)
+		return errors.New("the first attempt fails on purpose")
+	}
+	e.what = succeeded
+	e.print(os.Stdout)
+	return nil
+}
+
+const failsOnce = "fails once"
+
+// event is a line of the file to which the test and all its consumers append, so the file has their true order.
+type event struct {
+	what     string
+	id       string // the business key
+	attempt  int
+	instance string
+	at       int64 // Unix time in milliseconds
+}
+
+const (
+	started, succeeded, failed = "started", "succeeded", "failed" // a handler
+	ready, killed              = "ready", "killed"                // a process
+	down                       = "down"                           // the store
+)
+
+func (e event) print(w io.Writer) {
+	fmt.Fprintf(w, "%s %q %d %s %d\n", e.what, e.id, e.attempt, e.instance, time.Now().UnixMilli())
+}
+
+func parseEvent(line string) (e event, err error) {
+	_, err = fmt.Sscanf(line, "%s %q %d %s %d\n", &e.what, &e.id, &e.attempt, &e.instance, &e.at)
+	return e, err
+}
