@@ -22,6 +22,7 @@ func outageScenarios() []scenario {
 		{name: "no message is acknowledged before its record", run: recordComesFirst},
 		{name: "a finished key does not run again after an outage", run: ownerRecordsAfterOutage},
 		{name: "shadow mode does not wait for a silent store", run: shadowSkipsSilentStore},
+		{name: "a finished step survives outage, retry and replay", short: true, run: stepRunsOnce},
 	}
 }
 
@@ -106,7 +107,8 @@ func shadowSkipsSilentStore(f *Fixture) {
 	records.beforeClaim = func(context.Context, store.Claim) { claims.Add(1) }
 	records.down.Store(true)
 	defer records.down.Store(false)
-	f.Store, f.Options.Policy.Mode = records, dedup.Shadow
+	f.Store = struct{ store.Store }{records} // hides Unwrap: a successful heartbeat would say that the store is back
+	f.Options.Policy.Mode = dedup.Shadow
 	f.Create(Orders, 1)
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("first", 1)...)
@@ -116,15 +118,44 @@ func shadowSkipsSilentStore(f *Fixture) {
 	}
 }
 
+// stepRunsOnce begins an outage in a step and keeps it up beyond the lease. The next step always fails, so its runs
+// show the retries that are left. There is only one, because on RocketMQ a lost lease uses any retry but the last.
+func stepRunsOnce(f *Fixture) {
+	records := &faultyStore{Store: f.Store}
+	f.Store, f.Options.Retries, f.Options.Policy.Lease = records, 1, 3*time.Second
+	f.Handle = func(ctx context.Context, _ Message, _ int) error {
+		_, err := dedup.Step(ctx, "lock", func(ctx context.Context) (int, error) {
+			records.down.Store(true)
+			<-ctx.Done()
+			time.AfterFunc(2*time.Second, func() { records.down.Store(false) })
+			return f.count("lock"), nil
+		})
+		if err == nil {
+			_, err = dedup.Step(ctx, "insert", func(context.Context) (int, error) { return f.count("insert"), ErrHandler })
+		}
+		return err
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("steps"))
+	f.AwaitDeadLetter("steps")
+	f.AwaitRuns(1+f.Options.Retries, "insert")
+	f.Replay("steps")
+	f.Await("the replay", func() bool { return f.Runs()["insert"] > 1+f.Options.Retries })
+	f.AwaitRuns(1, "lock")
+}
+
 // faultyStore wraps a store so that a test can simulate outages and run hooks before and after each claim of a
-// business key.
+// business key. Heartbeats, metadata and inspection go through Unwrap, so an outage does not affect them.
 type faultyStore struct {
 	store.Store
-	down         atomic.Bool // claims and settlements get no answer
+	down         atomic.Bool // claims, settlements and steps get no answer, and renewals fail
 	failRenewals atomic.Bool
 
 	beforeClaim, afterClaim func(context.Context, store.Claim) // optional; afterClaim is skipped during an outage
 }
+
+func (s *faultyStore) Unwrap() store.Store { return s.Store }
 
 func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
@@ -156,13 +187,27 @@ func (s *faultyStore) Settle(ctx context.Context, settlements []store.Settlement
 }
 
 func (s *faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
-	if !s.failRenewals.Load() {
+	if !s.failRenewals.Load() && !s.down.Load() {
 		s.Store.Renew(ctx, renewals)
 		return
 	}
 	for i := range renewals {
 		renewals[i].Err = errors.New("the store is unreachable")
 	}
+}
+
+func (s *faultyStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, steps store.Steps) error {
+	if err := s.wait(ctx); err != nil {
+		return err
+	}
+	return s.Store.SaveSteps(ctx, k, o, steps)
+}
+
+func (s *faultyStore) LoadSteps(ctx context.Context, k store.Key, o store.Owner) (store.Steps, error) {
+	if err := s.wait(ctx); err != nil {
+		return "", err
+	}
+	return s.Store.LoadSteps(ctx, k, o)
 }
 
 // wait simulates a store that does not answer: during an outage it blocks until the context ends and returns an

@@ -135,14 +135,19 @@ type stopOnce struct {
 func (c stopOnce) Stop() error { return c.stop() }
 
 func (f *Fixture) handle(ctx context.Context, m Message) error {
-	f.mu.Lock()
-	f.runs[m.Headers[IDHeader]]++
-	run := f.runs[m.Headers[IDHeader]]
-	f.mu.Unlock()
+	run := f.count(m.Headers[IDHeader])
 	if f.Handle == nil {
 		return nil
 	}
 	return f.Handle(ctx, m, run)
+}
+
+// count adds a run of a key or a step, and returns its number.
+func (f *Fixture) count(name string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.runs[name]++
+	return f.runs[name]
 }
 
 // Runs returns how often the handler was called for each key.
