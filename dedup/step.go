@@ -126,7 +126,8 @@ func (c stepCall) check(ctx context.Context, r *run) error {
 	}
 	switch {
 	case r == nil:
-		return errors.New("want the context of a handler for one message: a handler for a batch has no steps")
+		return errors.New("want the context of a handler for one message: pass it on, or in a test call the handler " +
+			"through Guard.Do; a handler for a batch has no steps")
 	case enclosing(ctx).contains(func(r *run) bool { return r.tx != nil }):
 		return errors.New("a handler in a transaction has no steps: use a plain handler, and StepTx for its SQL")
 	case ctx.Value(insideStep{r}) == "":

@@ -345,7 +345,7 @@ func replayAs[T any](t *testing.T) func(context.Context) error {
 func TestAMisusedStepIsRefusedBeforeItRuns(t *testing.T) {
 	eachKind(t, func(o *order, _ string, step stepCaller) {
 		t := o.t
-		wantStepError(t, o.ok(t.Context(), step, "a"), "a", "handler for one message")
+		wantStepError(t, o.ok(t.Context(), step, "a"), "a", "in a test call the handler through Guard.Do")
 		for range 2 {
 			o.run(func(ctx context.Context) error {
 				for _, name := range []string{"", "a\tb", "a\nb", "\xff", strings.Repeat("名", 67)} {
