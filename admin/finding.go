@@ -87,7 +87,8 @@ func (s *Stats) Findings() []Finding {
 	return all
 }
 
-// maxBlockedSeconds is the limit of the alert DedupOrderedQueueStalled.
+// maxBlockedSeconds is how long an ordered queue may be blocked before that is reported. The alert
+// DedupOrderedQueueStalled has the same threshold.
 const maxBlockedSeconds = 300
 
 // zeroGauges are the gauges that are zero in a healthy consumer, with the warning for any other value.

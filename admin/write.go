@@ -67,8 +67,8 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 	return nil
 }
 
-// reread reads a key's record again for its steps, which a list leaves out. It returns an error if the record has
-// changed since it was selected, or if a replay would lose its steps.
+// reread reads a key's record again to get its steps, because the entries of a list have none. It returns an error if
+// the record has changed since it was selected, or if a replay would lose its steps.
 func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
 	now, err := a.record(ctx, s.Entry.Key)
 	switch {

@@ -40,8 +40,8 @@ type RocketMQ struct {
 	SecretKeyFile string   `yaml:"secret_key_file"`
 	TLS           bool     `yaml:"tls"` // encrypts; the client does not verify the server
 
-	// Orderly keeps the order of each queue; see [listener.DedupOrderlyListener]. In a file it changes the defaults of
-	// Parallel to 1 and of MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
+	// Orderly keeps the order of each queue; see [listener.DedupOrderlyListener]. If it is set in a configuration file,
+	// Parallel defaults to 1 and MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
 	Orderly bool `yaml:"orderly"`
 
 	MessageModel               string        `yaml:"message_model"` // clustering

@@ -33,9 +33,9 @@ func WithClass(class string, err error) error {
 	return &classedError{err, strings.Map(printable, fmt.Sprintf("%.80s", class))}
 }
 
-// ClassOf returns the class of err: the one given to [WithClass], else "panic", "outcome unknown" or
-// "result lost" for a step, "timeout" or "cancelled", else the Go type of its cause, or "error". It never has the
-// text of err. ClassOf(nil) is "".
+// ClassOf returns the class that was given to [WithClass]. Without one, it returns the first of these that applies:
+// "panic", "outcome unknown" for [ErrStepUnknown], "result lost" for [ErrStepResultLost], "timeout", "cancelled", the
+// Go type of the cause of err, or "error". The class never contains the text of err. ClassOf(nil) is "".
 func ClassOf(err error) string {
 	if classed, ok := backport.AsType[*classedError](err); ok {
 		return classed.class

@@ -55,12 +55,13 @@ type RunObserver interface {
 	ObserveRun(ctx context.Context, e Event) context.Context
 }
 
-// StepObserver is an [Observer] that also learns of each [Step], [StepOnce] and [StepTx], as a tracer must.
+// StepObserver is an [Observer] that is also called for each [Step], [StepOnce] and [StepTx]. A tracer uses it to make
+// a span for each step.
 type StepObserver interface {
 	Observer
-	// ObserveStep is called when a step begins. It returns ctx or a context derived from it, which the step's
-	// function gets, and a function that is called when the step has ended. ran is false if the step was
-	// refused or its saved result was used.
+	// ObserveStep is called when a step begins. It returns the context for the step's function, which must be ctx or
+	// derived from it. The function end is called when the step has ended. ran is false if the step was refused or its
+	// saved result was used.
 	ObserveStep(ctx context.Context, name string) (_ context.Context, end func(ran bool, err error))
 }
 

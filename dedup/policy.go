@@ -91,8 +91,8 @@ type Policy struct {
 	// Retention is how long a done key is remembered. The default is 24 hours.
 	Retention time.Duration
 	// AttemptRetention is how long the attempts and saved steps of a key that is not done are remembered. It should
-	// exceed the longest retry delay plus Lease. The default is Retention, so that a dead letter keeps its steps for
-	// as long as it is shown, but at least 3 hours.
+	// exceed the longest retry delay plus Lease. The default is Retention or 3 hours, whichever is longer. A dead
+	// letter then keeps its steps for as long as dedupctl lists it.
 	AttemptRetention time.Duration
 
 	MaxAttempts int             // runs before a message goes to the dead-letter queue; 0: no limit

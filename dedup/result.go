@@ -151,8 +151,9 @@ func IsAlreadyDone(err error) bool { return hasMark[alreadyDone](err) }
 //
 // The run counts as a failure, even with [NotStarted]. [Permanent] and [AlreadyDone] take precedence.
 //
-// d is capped at the broker's longest delay, which is 2 hours by default and for brokers without delays. The cap is
-// lower if records could expire during the retries; see docs/retries.md. [Result].RetryAfter has the capped delay.
+// d is capped at the broker's longest delay, which is 2 hours by default. Brokers without delayed delivery have the
+// same default. The cap is lower if records could expire during the retries; see docs/retries.md. [Result].RetryAfter
+// has the capped delay.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil || d <= 0 {
 		return err

@@ -17,7 +17,7 @@ import (
 // Errors of steps that must not run again and have no result. Both are marked as [Permanent].
 var (
 	// ErrStepUnknown says that a [StepOnce] has started but has not succeeded, so it may or may not have had its
-	// effect. To find out and go on, call [Step] with the same name and a function that asks the callee.
+	// effect. To continue, call [Step] with the same name and a function that asks the called service for the outcome.
 	ErrStepUnknown = errors.New("it has started and must not repeat, but its outcome is unknown: ask the callee")
 	// ErrStepResultLost says that a step has had its effect, but its result could not be saved.
 	ErrStepResultLost = errors.New("it has run, but its result is lost")
@@ -31,35 +31,38 @@ var (
 // [AlreadyDone] counts as a success of this step, not of the whole handler. If the store is down, Step waits for up
 // to [Policy].StoreWait; if it still cannot save, this step and all later ones of the run fail.
 //
-// The name has 1 to 200 printable bytes and can succeed once in a run, so in a loop add the item's ID. The result is
-// saved as JSON, and even the first run gets the decoded value. A saved field that T does not have is an error. All
-// steps of a key together may take 16,000 bytes; a result that does not fit gives [ErrStepResultLost].
+// The name has 1 to 200 printable bytes. Each step of a run needs its own name, so in a loop add the item's ID to it.
+// The result is saved as JSON, and even the first run gets the decoded value. A saved field that T does not have is an
+// error. All steps of a key together may take 16,000 bytes; a result that does not fit gives [ErrStepResultLost].
 //
-// Steps may run concurrently, but not inside one another. ctx must come from a handler for one message that runs in
-// no transaction. In shadow mode and with RunUnprotected during an outage, Step calls fn and saves nothing.
+// Steps may run concurrently, but not inside one another. ctx must come from a handler for a single message, and not
+// from a batch handler or a transaction handler. In shadow mode and with RunUnprotected during an outage, Step calls fn
+// and saves nothing.
 func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, plainStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
 }
 
-// StepOnce is a [Step] that calls fn at most once, for calls that must never repeat. It costs a second write, before
-// fn. If fn fails or its process dies, the result is [ErrStepUnknown], now and in later runs. Only an error marked by
-// [NotStarted], and not joined with others, allows another call. StepOnce is as durable as the store, and fails in a
-// run without a claim.
+// StepOnce is a [Step] that calls fn at most once, for calls that must never repeat. It writes to the store once more
+// than Step, before it calls fn. If fn fails or its process dies, StepOnce returns [ErrStepUnknown], also in all later
+// runs. Only an error that is marked by [NotStarted], and not joined with others, allows another call.
+//
+// If the store loses the record, fn can be called again. In shadow mode and with RunUnprotected during an outage,
+// StepOnce returns an error and does not call fn.
 func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, onceStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
 }
 
-// StepTx is a [Step] whose changes through tx are committed together with its result, so they happen exactly once.
-// fn must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes
-// are rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. StepTx fails in a
-// run without a claim.
+// StepTx is a [Step] whose changes through tx are committed together with its result, so they happen exactly once. fn
+// must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes are
+// rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. In shadow mode and with
+// RunUnprotected during an outage, StepTx returns an error and does not call fn.
 func StepTx[T any](ctx context.Context, name string, fn func(context.Context, *sql.Tx) (T, error)) (T, error) {
 	return runStep(ctx, name, txStep, fn)
 }
 
 // StepKey returns an idempotency key for the service that a step calls: 32 hexadecimal digits, the beginning of a
 // SHA-256 hash of the handler's key and the name. It is the same in every run, process and version of this library.
-// StepKey returns "" outside a handler for one message, where steps fail.
+// StepKey returns "" if ctx does not come from a handler for a single message.
 func StepKey(ctx context.Context, name string) string {
 	r := currentRun(ctx)
 	if r == nil {
@@ -116,7 +119,8 @@ func runStep[T any](
 // errStepPanicked is the error that an observer gets for a step that did not return.
 var errStepPanicked error = &PanicError{Value: "in a step"}
 
-// insideStep is the context key for the name of the step that a run is in. In its Verifier the name is "".
+// insideStep is the context key for the name of the step whose function is running. A Verifier's context has the name
+// "", so that check can refuse steps there, too.
 type insideStep struct{ run *run }
 
 // check returns an error if the step has a bad name or cannot be called from this context.

@@ -20,11 +20,11 @@ import (
 type stepState struct {
 	run     *run
 	claimed bool         // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
-	writes  atomic.Int64 // the saves that were sent, plus the steps in progress, which may still send one
-	broken  atomic.Bool  // the store has failed, so failure is set
+	writes  atomic.Int64 // counts the saves sent and the steps in progress; 0 means that this run saves nothing
+	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
 
-	// lock is a mutex that a starting step can stop waiting for. It guards the fields below, and is held during
-	// store calls and for the whole transaction of a StepTx.
+	// lock is used as a mutex. It is a channel, so that a step can stop waiting for it when its context ends. It guards
+	// the fields below, and is held during store calls and for the whole transaction of a StepTx.
 	lock    chan struct{}
 	loaded  bool
 	saved   steps.List
@@ -47,7 +47,8 @@ func (r *run) stepState() *stepState {
 	return r.steps
 }
 
-// do returns the saved result of a step, or runs the step and saves its result. ran says that it was not found.
+// do returns the saved result of a step, or runs the step and saves its result. ran is false if the saved state gave
+// the answer, or if the step was not admitted.
 func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool, err error) {
 	s.writes.Add(1)
 	defer s.writes.Add(-1)
@@ -105,7 +106,8 @@ func (s *stepState) admit(ctx context.Context, c stepCall) error {
 	return s.ended(ctx)
 }
 
-// ended returns the cause if ctx or the run has ended. The handler may have detached ctx from the run.
+// ended returns the cause if ctx or the run has ended. It checks both, because the handler may pass a context that is
+// not cancelled with the run.
 func (s *stepState) ended(ctx context.Context) error {
 	return cmp.Or(context.Cause(&s.run.ctx), context.Cause(ctx))
 }
@@ -127,7 +129,8 @@ func (s *stepState) runPlain(ctx context.Context, c stepCall) (string, error) {
 	return step.Result, s.save(ctx, step)
 }
 
-// runOnce saves that the step has started, and then runs it. It takes that mark back if the step did not start.
+// runOnce saves the step as Started, and then calls its function. It removes the saved step again if the function was
+// not called, or has returned [NotStarted].
 func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err error) {
 	if err := s.save(ctx, steps.Step{State: steps.Started, Name: c.name}); err != nil {
 		return "", err
@@ -145,8 +148,9 @@ func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err
 	return "", Permanent(fmt.Errorf("%w: %w", ErrStepUnknown, err))
 }
 
-// surelyNotStarted reports whether a step's function has itself marked its whole error as [NotStarted]. A mark on one
-// of several joined errors does not count. Nor does one on the cause of ctx, which an interrupted call may return.
+// surelyNotStarted reports whether a step's function has itself marked its whole error as [NotStarted]. It returns
+// false if only one of several joined errors is marked. It also returns false if the marked error is the cause of ctx,
+// because a call that was interrupted half way may return that cause.
 func surelyNotStarted(ctx context.Context, err error) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
 		if _, ok := err.(*marked[notStarted]); ok {
@@ -205,8 +209,8 @@ func (s *stepState) finished(name string, value any) (steps.Step, error) {
 	return step, err
 }
 
-// fits reports whether the record has room for the step. It keeps enough room for every other running step to be
-// saved without its result, so that no step that has had its effect goes unsaved.
+// fits reports whether the record has room for the step. It reserves room for the name and state of every other running
+// step, so that each of them can at least be saved as Lost.
 func (s *stepState) fits(step steps.Step) bool {
 	list := s.saved.With(step)
 	for name, used := range s.used {
@@ -230,8 +234,8 @@ func (s *stepState) nextVersion(step steps.Step) store.Steps {
 	return s.saved.With(step).Encode(s.version)
 }
 
-// save writes a step to the store. After a failure it writes nothing, because the store may have a step that this
-// run does not know of.
+// save writes a step to the store. After a failed load or save it writes nothing, because it could overwrite a saved
+// step that is missing from s.saved.
 func (s *stepState) save(ctx context.Context, step steps.Step) error {
 	if s.claimed && s.failure == nil {
 		r, next := s.run, s.nextVersion(step)
@@ -256,8 +260,8 @@ func (s *stepState) load(ctx context.Context) {
 }
 
 // retry repeats a store call for up to StoreWait, even past the lease: the store accepts the call until another
-// consumer has taken the key over. Once the caller of the handler has given up, the limit is ClaimTimeout. If the
-// call does not succeed, retry sets s.failure.
+// consumer has taken the key over. Once the context of the delivery has ended, it tries for at most ClaimTimeout. If
+// the call does not succeed, retry sets s.failure.
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
 	g, config := s.run.guard, &s.run.machine.Config
 	ctx, began := context.WithoutCancel(ctx), g.now()
@@ -306,13 +310,15 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 	case kind == 0 && s.broken.Load():
 		return protocol.NotAtFault
 	case kind == protocol.NotStarted && s.writes.Load() > 0:
-		// NotStarted would make the next claim attempt 1 again, which does not load the steps.
+		// NotStarted does not count the attempt. The next run could then be attempt 1 again, and a first attempt does
+		// not load the saved steps.
 		return protocol.NotAtFault
 	}
 	return kind
 }
 
-// warnOfUnused logs finished steps that the run did not ask for. A step that was renamed has just run again.
+// warnOfUnused logs a warning if the record has a finished step that this run did not call. The step may have been
+// renamed, in which case it has run a second time under its new name.
 func (s *stepState) warnOfUnused() {
 	select {
 	case s.lock <- struct{}{}:

@@ -41,9 +41,10 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	return consumer.ConsumeRetryLater
 }
 
-// level returns the delay level for retrying a batch; open lists the messages that are not recorded as done. The
-// delay outlasts other consumers' leases on their keys. It is at least as long as [dedup.RetryAfter] has asked for.
-// It returns deadLetter if all messages are dead, and the handler's level if all open ones have simply failed.
+// level returns the delay level for retrying a batch; open lists the messages that are not recorded as done. The delay
+// outlasts other consumers' leases on their keys. It is at least as long as [dedup.RetryAfter] has asked for. level
+// returns deadLetter if all messages are dead. It returns the level that the handler has set if all open messages have
+// failed and none has asked for a delay.
 func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item) int {
 	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
 		return deadLetter

@@ -76,7 +76,7 @@ func (l *base) attach(given *clientSettings) []consumer.Option {
 		consumer.WithConsumerModel(consumer.Clustering),
 		consumer.WithStrategy(c.assign),
 	}
-	if l.options.orderly { // The client checks between batches that it still has the queue.
+	if l.options.orderly { // The client checks its queue lock before each batch, so make every message a batch.
 		overrides = append(overrides, consumer.WithConsumeMessageBatchMaxSize(1))
 	}
 	return overrides

@@ -27,7 +27,7 @@ func (o Options) Conflicts(p dedup.Policy) []Conflict { return o.conflicts(p, tr
 // conflicts lists the fields of a policy that do not fit the consumer's retry and timeout settings. canSend is false
 // for a consumer made without ConsumerOptions: the listener then cannot publish retries itself, so more rules apply.
 func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
-	if o.orderly { // The broker's retries and the client's timeout play no part.
+	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
 		return nil
 	}
 	o, p = o.withDefaults(), p.WithDefaults()

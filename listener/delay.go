@@ -51,8 +51,9 @@ func (l levels) forBusy(left time.Duration, reconsumed int32) int {
 	return l.longer(l.brokerDefault(reconsumed), l.covering(left))
 }
 
-// forRetry returns the delay level for a message that is not done, and was already retried so many times. It waits at
-// least as long as dedup.RetryAfter has asked for, which needs no margin, and otherwise follows forBusy.
+// forRetry returns the delay level for a message that is not done; reconsumed is its number of retries so far. If the
+// handler has used dedup.RetryAfter, this is the shortest level that covers the requested delay, or the broker's
+// default level if that is longer. Otherwise forBusy chooses the level.
 func (l levels) forRetry(r *dedup.Result, reconsumed int32) int {
 	requested := core.RequestedDelay(r)
 	if requested == 0 {

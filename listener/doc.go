@@ -32,6 +32,6 @@
 // Test your handler with package listener/listenertest: it sends duplicates and crashes
 // the consumer at every point.
 //
-// A handler that failed half way runs again from the start. Broadcasting consumers
-// are not supported.
+// A handler that failed half way runs again, but skips each [dedup.Step] that has returned.
+// Broadcasting consumers are not supported.
 package listener

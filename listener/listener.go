@@ -71,7 +71,7 @@ type Listener interface {
 // all topics of one push consumer. It is safe for concurrent use.
 type DedupConcurrentListener struct {
 	base
-	warned sync.Once // calls warnOfPlainConsumer
+	warned sync.Once // makes sure that warnOfPlainConsumer is called only once
 }
 
 // base is the part that the concurrent and the orderly listener share.

@@ -45,9 +45,11 @@ type StepTransactor interface {
 	// steps. It saves them as [Store].SaveSteps does, and commits both. The claim can be renewed while do runs,
 	// unless the database has only one writer.
 	//
-	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after
-	// an *Error that is not MaybeApplied, nothing is committed. After MaybeApplied both may be committed; the next
-	// owner's LoadSteps tells. do must not end the transaction. If it has, so that its data may be committed
-	// without the steps, the error wraps ErrInvalid.
+	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after an
+	// *Error that is not MaybeApplied, nothing is committed. After MaybeApplied, the data and the steps may both be
+	// committed; the next owner finds out with LoadSteps.
+	//
+	// do must not end the transaction. If it does, and its data may have been committed without the steps, the error
+	// wraps ErrInvalid.
 	TransactStep(ctx context.Context, k Key, t Owner, do func(ctx context.Context, tx *sql.Tx) (Steps, error)) error
 }

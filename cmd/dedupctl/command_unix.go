@@ -30,7 +30,7 @@ var errAllStopped = errors.New("the command was told to stop together with dedup
 // command runs the command lines of --exec or --step for each message. It is safe for concurrent use.
 type command struct {
 	line           string
-	steps          []step // instead of line
+	steps          []step // the values of --step; if there are any, line is not used
 	grace          time.Duration
 	stdout, stderr io.Writer
 	env            []string

@@ -90,9 +90,9 @@
 //
 // # Steps
 //
-// With --step NAME=COMMAND, repeated, the commands run in order, and a retry or a replay skips
-// those that have finished. Each is run as described above, but 0 and 199 finish only its own
-// step. The message is done after the last step. Each command also gets:
+// Give --step NAME=COMMAND once for each step. The commands run in order, and a retry or a replay
+// skips those that have finished. Each is run as described above, but the exit codes 0 and 199
+// finish only that step. The message is done after the last step. Each command also gets:
 //
 //	DEDUP_STEP_KEY  an idempotency key for the service that it calls, the same in every attempt
 //	DEDUP_RESULT    an empty file, to which it may write its result

@@ -45,7 +45,8 @@ func parseSteps(values []string) (parsed []step, _ error) {
 	return parsed, checkStepDir()
 }
 
-// checkStepDir fails at the start, and not for every message, if steps cannot have temporary files.
+// checkStepDir returns an error if the temporary files for steps cannot be created. It is called at startup, so that
+// the problem is reported once and does not fail every message.
 func checkStepDir() error {
 	dir, err := newStepDir(nil)
 	if err != nil {
@@ -137,8 +138,8 @@ type stepResult struct {
 	err    error  // why the result could not be read
 }
 
-// MarshalJSON fails for a result that could not be read. dedup.Step then saves that the step has run and its result is
-// lost, whereas an error of the step's function would let the command run again.
+// MarshalJSON fails for a result that could not be read. dedup.Step then records that the step has run and that its
+// result is lost. If the step's function returned the error instead, the command would run again.
 func (r stepResult) MarshalJSON() ([]byte, error) {
 	if r.err != nil {
 		return nil, r.err

@@ -34,7 +34,7 @@ func Listener(c config.Config, s store.Store, o Options) (listener.Listener, err
 		l, err = listener.NewDedupConcurrentListener(c.RocketMQ.Group, s, settings)
 	}
 	if err != nil {
-		return nil, err // l holds a nil pointer, so it is not nil itself
+		return nil, err // Returning l would give the caller a non-nil interface that holds a nil pointer.
 	}
 	return l, nil
 }

@@ -60,7 +60,8 @@ func deadLettersAreShown(f *Fixture) {
 	f.AwaitRuns(2+f.Options.Retries, ids...)
 }
 
-// retryAfter asks for a longer delay than a retry has in any driver. A slow machine can only lengthen the pauses.
+// retryAfter checks that a message does not come again before the delay of dedup.RetryAfter is over. The delay is
+// longer than the usual retry delay of every driver. Only a minimum is checked, so a slow machine cannot fail it.
 func retryAfter(f *Fixture) {
 	const delay = 6 * time.Second
 	var failedAt atomic.Pointer[time.Time]

@@ -173,7 +173,8 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 }
 
 // callBatch calls a batch handler with the messages at the given indices. For several messages it disables error
-// wrappers such as [dedup.Permanent], which cannot say which message they mean. A delay holds for all of them.
+// wrappers such as [dedup.Permanent], which cannot say which message they mean. The delay of [dedup.RetryAfter] is
+// kept, and applies to all the messages.
 func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indices []int) error {
 	messages := make([]M, len(indices))
 	for n, i := range indices {

@@ -58,9 +58,11 @@ func RequestedDelay(r *dedup.Result) time.Duration {
 	return min(r.RetryAfter, protocol.RequestedDelay(r.Err))
 }
 
-// MaxRetryAfter returns the cap for [dedup.RetryAfter]: the longest of the candidates with which no record expires too
-// soon, even if every retry waits that long. retains reports whether a policy's Retention is enough for the given
-// pauses. All topics have one cap, because their retries share batches and partitions.
+// MaxRetryAfter returns the cap for [dedup.RetryAfter]. It tries each candidate delay, assumes that every retry waits
+// at least that long, and returns the longest one with which no record expires before the retries are over.
+//
+// retains reports whether a policy's Retention is enough for the given pauses. All topics have one cap, because their
+// retries share batches and partitions.
 func (o Options) MaxRetryAfter(
 	candidates, pauses []time.Duration, retains func(dedup.Policy, []time.Duration) bool,
 ) time.Duration {
@@ -81,8 +83,8 @@ func (o Options) MaxRetryAfter(
 	return longest
 }
 
-// MaxPause is MaxRetryAfter for a listener that counts retries by itself. Its broker has no delays, so the candidates
-// are its own pauses and the default delays of RocketMQ.
+// MaxPause is MaxRetryAfter for a listener that counts retries by itself. Such a listener has no delay levels from a
+// broker, so the candidates are its own pauses and RocketMQ's default delay levels.
 func (o Options) MaxPause(pauses []time.Duration) time.Duration {
 	candidates := append(settings.RocketMQDelayLevels(), pauses...)
 	return o.MaxRetryAfter(candidates, pauses, func(p dedup.Policy, raised []time.Duration) bool {

@@ -36,7 +36,7 @@ const (
 	Lease            = 30 * time.Second
 	MaxConsumeTime   = 10 * time.Minute
 	Retention        = 24 * time.Hour
-	AttemptRetention = 3 * time.Hour // unless Retention is longer
+	AttemptRetention = 3 * time.Hour // the default is the longer of this and the policy's Retention
 	MaxRetryAfter    = 2 * time.Hour // the longest of RocketMQDelayLevels
 	StoreWait        = 100 * time.Second
 	CallTimeout      = time.Second

@@ -2,8 +2,8 @@ package settings
 
 import "time"
 
-// minOrderlyRetention is longer than it takes until another consumer reads the queue of a crashed one: 60 seconds
-// until its lock expires, and 20 until the next rebalance.
+// minOrderlyRetention makes records last until another consumer has taken over the queue of a crashed one. That takes
+// up to 60 seconds for the queue's lock to expire, and up to 20 more for the next rebalance.
 const minOrderlyRetention = 2 * time.Minute
 
 // CheckOrderly returns an error for each field of a policy with which an orderly consumer cannot keep order.

@@ -15,7 +15,7 @@ import (
 // State tells what is known about a step.
 type State string
 
-// The states of a step. All have the same length, so a step that was saved as Started always has room to be Lost.
+// The states of a step. Each takes one byte, so changing a step from Started to Lost never exceeds the size limit.
 const (
 	Done    State = "d" // the step has succeeded, and its result is saved
 	Started State = "s" // a step that must not repeat has started, and may or may not have had its effect

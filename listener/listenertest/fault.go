@@ -15,10 +15,10 @@ type Fault uint8
 // with [Run.Effect], at a claim that is granted, at a complete, which records the
 // success of a handler, or at the acknowledgement.
 //
-// The faults of a complete also happen at each write of a step: the save of its result, the start of
-// a [dedup.StepOnce], and the commit of a [dedup.StepTx]. Refused then stands for a store that is
-// down for longer than the step waits. A lease is lost before the transaction of a StepTx, never
-// inside it, where the other process could wait for its locks.
+// Every fault that can happen when a handler's success is recorded can also happen when a step writes to the store:
+// when it saves its result, when a [dedup.StepOnce] starts, and when a [dedup.StepTx] commits. For a step, Refused
+// simulates a store that is down for longer than the step waits. For a StepTx, the loss of the lease is simulated only
+// before its transaction begins. Inside the transaction, the process that takes over could block on its locks.
 const (
 	// CrashBefore ends the process before the effect or complete.
 	CrashBefore Fault = iota + 1

@@ -42,7 +42,7 @@ func (s faultyStore) TransactStep(ctx context.Context, k store.Key, o store.Owne
 			return "", err
 		}
 		p = faultPoint{step: commit, effect: savePoint("", next).effect}
-		if fault, err = s.injectBefore(ctx, p); err != nil { // errDown would say that do has ended the transaction
+		if fault, err = s.injectBefore(ctx, p); err != nil { // errDown wraps ErrInvalid, which means "maybe committed"
 			err = &store.Error{Driver: "listenertest", Op: commit, Class: store.NotApplied, Err: ErrRefused}
 		}
 		return next, err
@@ -59,9 +59,10 @@ func (s faultyStore) afterSave(ctx context.Context, p faultPoint, fault Fault, e
 	return s.injectAfter(ctx, p.step, fault)
 }
 
-// savePoint names a save after the step that it changes: the one that it removes, or else its last one.
+// savePoint returns the fault point for a save, which has the name of the step that the save changes. If the save
+// removes a step, it is that step. Otherwise it is the last step in next.
 func savePoint(saved, next store.Steps) (p faultPoint) {
-	before, _, _ := steps.Decode(saved) // the engine has written both
+	before, _, _ := steps.Decode(saved) // The engine has encoded both values, so decoding cannot fail.
 	after, _, _ := steps.Decode(next)
 	for _, step := range after {
 		p = faultPoint{step: save, effect: step.Name}

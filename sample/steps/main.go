@@ -88,7 +88,8 @@ func (s shop) placeOrderWithoutSteps(ctx context.Context, _ *primitive.MessageEx
 	return err
 }
 
-// call stands for an RPC. Every call gives a new ID: of a warehouse, a lock or a parcel.
+// call simulates an RPC. It returns a new random ID each time, which the sample uses as the ID of a warehouse, a stock
+// lock or a parcel.
 func call(ctx context.Context, method, no, argument string) (id string, err error) {
 	id = rand.Text()[:8]
 	log.Printf("order %s: %s(%s) = %s", no, method, argument, id)

@@ -32,8 +32,11 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 }
 
 // TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
-// hidden errors and [Connector] apply. The error wraps [store.ErrInvalid] if do returns nil after a statement that
-// commits, such as CREATE TABLE, or, without a Connector, after Commit, Rollback or a hidden deadlock.
+// hidden errors and [Connector] apply.
+//
+// The error wraps [store.ErrInvalid] if do returns nil although the transaction has already ended. A statement that
+// commits implicitly, such as CREATE TABLE, ends it. Without a Connector, so do Commit, Rollback and a deadlock whose
+// error do has ignored.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) (err error) {
 	if err := k.ValidateOwned(t); err != nil {
@@ -56,7 +59,8 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 		return x.commit(ending)
 	}
 	x.rollback(ctx)
-	// A Connector refuses the step's own Commit. After an ended context, database/sql has rolled everything back.
+	// ErrTxDone can mean that the step has called Commit itself. There are two exceptions: a Connector refuses such a
+	// Commit, and when ctx ends, database/sql rolls the transaction back.
 	maybeCommitted := errors.Is(err, sql.ErrTxDone) && !x.state.watched.Load() && ctx.Err() == nil
 	if maybeCommitted || errorNumber(err) == erNoSavepoint {
 		return errStepEnded

@@ -38,7 +38,8 @@ func (c *claim) acquire(ctx context.Context) (bool, error) {
 	if v.Attempt == c.seen.Attempt+1 {
 		unchanged, err = c.takeFencingToken(ctx)
 	} else if v.Attempt > 1 && c.seen.AttemptRetention < c.options.Retention {
-		// That run may have made the key a dead letter, whose steps must stay for the longer time.
+		// A consumer has run the key since the scan, and may have made it a dead letter. Claim it again with the longer
+		// retention, so that the release below does not make its steps expire early.
 		_, err = c.sendClaim(ctx, c.options.Retention)
 	}
 	if err != nil || !unchanged {

@@ -193,8 +193,9 @@
 // A claim of the original is Busy until it expires; of our calls only Complete
 // changes it.
 //
-// Steps are in the companion. The original does not see them, and runs its whole callback. If it
-// fails or crashes, the next Go consumer continues with the saved steps and the next attempt number.
+// Steps are saved in the companion key. The original does not see them, and runs its whole
+// callback. If it fails or crashes, the next Go consumer continues with the saved steps and the
+// next attempt number.
 //
 // The original itself breaks some rules:
 //

@@ -29,7 +29,7 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (stor
 	if err != nil {
 		return "", err
 	}
-	if r.Owner != t || r.Lease == 0 { // Only a claim has a lease, even after it has expired.
+	if r.Owner != t || r.Lease == 0 { // Lease is 0 unless the key is claimed. An expired claim keeps its Lease.
 		return "", store.ErrNotOwner
 	}
 	return r.Steps, nil

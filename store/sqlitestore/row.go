@@ -44,7 +44,7 @@ func (v *values) row() rule.Record {
 		}
 		*number.to = n
 	}
-	steps, _ := v[stepsColumn].([]byte) // the query casts every value but NULL
+	steps, _ := v[stepsColumn].([]byte) // The query casts the column to BLOB, so this fails only for NULL.
 	r.Status, r.Steps = status, store.Steps(steps)
 	if !ok || !r.Valid() {
 		r.Status = ""

@@ -50,7 +50,7 @@ func (s *Store) beginLocked(ctx context.Context) (*sql.Tx, error) {
 		return err
 	})
 	if err != nil {
-		_ = tx.Rollback() // it has written nothing
+		_ = tx.Rollback() // The transaction has written nothing, so a failed rollback does no harm.
 		return nil, err
 	}
 	return tx, nil

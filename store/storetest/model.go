@@ -34,7 +34,7 @@ type modelState struct {
 	state   string // "", "in flight", "released" or "done"
 	owner   int
 	attempt int
-	steps   store.Steps // the clients save only a version, so a higher one is a greater text
+	steps   store.Steps // The clients save no data, so comparing these strings compares the versions.
 	done    uint64      // bit set of the owners that have completed the key
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Steps of versions 1 and 2. Their data begin with digits, and sort the other way than their versions.
+// These steps have the versions 1 and 2. Their data begin with the digits 99 and 1, so a store that reads more than
+// eight digits as the version puts them in the wrong order.
 const firstSteps, secondSteps store.Steps = "0000000199 first", "000000021 second"
 
 var stepCases = []Case{{
@@ -209,6 +210,6 @@ func everyStepCall(ctx context.Context, s store.Store, k store.Key, t store.Owne
 
 // transactStep calls TransactStep with a function that only returns steps and err.
 func transactStep(ctx context.Context, s store.Store, k store.Key, t store.Owner, steps store.Steps, err error) error {
-	transactor, _ := store.As[store.StepTransactor](s) // the caller has checked
+	transactor, _ := store.As[store.StepTransactor](s) // The caller has checked that s is a StepTransactor.
 	return transactor.TransactStep(ctx, k, t, func(context.Context, *sql.Tx) (store.Steps, error) { return steps, err })
 }

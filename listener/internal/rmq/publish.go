@@ -54,7 +54,8 @@ func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTi
 	return err
 }
 
-// send is Send, and also returns the broker that has stored m and the offset ID that it has given, if any.
+// send works like Send. It also returns the broker that has stored m, and the offset ID from that broker's response, or
+// "" if the response has none.
 func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) (QueueSet, string, error) {
 	maxReconsumeTimes := int32(math.MaxInt32)
 	if strings.HasPrefix(m.Topic, DeadLetterPrefix) {
@@ -88,10 +89,10 @@ func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTi
 	return QueueSet{}, "", err
 }
 
-// Replay gives a message that is stored on the broker of s to the group again, through its retry topic.
+// Replay delivers m to the group again through the group's retry topic. s names the broker that stores m.
 //
 // While a group has locked queues, RocketMQ 5 moves everything that is sent to its retry topic to the dead-letter
-// queue. So for an orderly group it asks the broker for a retry of the stored message instead.
+// queue. So for an orderly group, Replay asks the broker for a retry of the stored message instead.
 func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.MessageExt) error {
 	if !g.Orderly {
 		return g.Send(ctx, CopyTo(RetryPrefix+g.Group, m), 0)
@@ -99,7 +100,8 @@ func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.Messag
 	if !HasForeignRetryTopic(m) && len(m.MarshallProperties()) <= MaxPropertyBytes {
 		return g.sendBack(ctx, s, m.Topic, m.CommitLogOffset)
 	}
-	// The broker's retry of m would have the wrong topic or too many properties, so it gets a better copy to retry.
+	// The broker's retry of m would have the wrong topic or too many properties. So store a corrected copy in the
+	// dead-letter queue, and ask the broker for a retry of that copy.
 	s, id, err := g.send(ctx, CopyTo(DeadLetterPrefix+g.Group, m), 1)
 	if err != nil {
 		return err
