@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Broker finds the messages of a consumer group. Both listeners have a method Broker that returns one.
+// Broker finds the messages of a consumer group. For RocketMQ, get one from rmqadmin.NewBroker. For Kafka, call the
+// listener's method Broker.
 type Broker interface {
 	// Search passes messages that may have the wanted keys to found, the likeliest first, until found
 	// returns false. It changes no offset of the group.

@@ -22,9 +22,9 @@
 // service, so that the handler stays as it is. Of a transaction, mark the commit. Give the
 // listener a logger that discards: a run with a fault logs a lot.
 //
-// Choose the faults that your handler must survive. A handler that fails half way runs
-// again, so without a transaction its effects must be repeatable, such as a payment with
-// an idempotency key.
+// Choose the faults that your handler must survive. A handler that fails half way runs again, so
+// without steps or a transaction its effects must be repeatable, such as a payment with an
+// idempotency key.
 //
 // If the handler has steps, the faults also happen at each of their writes. The report then shows
 // that the effect of a [dedup.Step] can repeat until it is saved, and that a [dedup.StepOnce] can

@@ -18,8 +18,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The crash points of listenertest are those of the engine, which both listeners share. So a Kafka
-// handler is tested with messages of RocketMQ.
+// The crash points of listenertest are those of the engine, which all listeners share. So a Kafka handler is tested
+// with messages of RocketMQ.
 func TestAKafkaHandlerThatRepeatsItsEffectIsFound(t *testing.T) {
 	for repeats, want := range map[bool]bool{false: true, true: false} {
 		err := listenertest.TestCrashes(func(r *listenertest.Run) error {
