@@ -428,6 +428,23 @@ func TestADoneKeyStaysDoneIfItsMessageCannotBeSent(t *testing.T) {
 	})
 }
 
+func TestAnOrderedDeadLetterRunsAfterAReplay(t *testing.T) {
+	inShop(t, func(s *shop) {
+		d := dedup.Delivery{Key: key("1"), Message: 1, Ordered: true}
+		s.deliver("1", 1, dedup.Permanent(errBug))
+		s.guard.MarkDead(s.Context(), d, dedup.Result{Outcome: dedup.Failed, Attempt: 1})
+		if dead, err := s.guard.IsDeadLetter(s.Context(), d); !dead || err != nil {
+			s.Errorf("got %t, %v, want a dead letter", dead, err)
+		}
+		if err := s.apply(replay, s.selected(everything)); err != nil {
+			s.Fatal(err)
+		}
+		if r := s.guard.Deliver(s.Context(), d, func(context.Context) error { return nil }); !r.Outcome.Finished() {
+			s.Errorf("got %v, %v, want the replay to run", r.Outcome, r.Err)
+		}
+	})
+}
+
 func TestADeadLetterIsStillShownAfterAReconcilerHasLooked(t *testing.T) {
 	inShop(t, func(s *shop) {
 		d := dedup.Delivery{Key: key("1"), Message: 1}

@@ -211,12 +211,14 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 	return f.Forget(ctx, k)
 }
 
-// resetRuns deletes the run counter of a message. Otherwise MaxAttempts would dead-letter the replayed message
-// without running it.
+// resetRuns deletes the run counter and the dead-letter record of a message. Otherwise the replayed message would
+// become a dead letter without running.
 func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
-	// Bypass the cache, which never holds run counters.
-	if err := forget(ctx, a.database(), k.OfMessage(message)); !errors.Is(err, store.ErrNoRecord) {
-		return err
+	for _, own := range []store.Key{k.OfMessage(message), k.OfDeadLetter(message)} {
+		// Bypass the cache, which never holds these records.
+		if err := forget(ctx, a.database(), own); err != nil && !errors.Is(err, store.ErrNoRecord) {
+			return err
+		}
 	}
 	return nil
 }

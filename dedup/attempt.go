@@ -20,6 +20,7 @@ type attempt struct {
 	message     uint64
 	redelivered bool
 	fallback    bool
+	ordered     bool // the message may have a dead-letter record of its own
 	properties  properties
 	verifier    Verifier
 	maxDelay    time.Duration // the cap for RetryAfter
@@ -64,7 +65,7 @@ func (r *run) step(in protocol.Input) (action protocol.Action, wakeAt time.Durat
 // describe copies the fields that identify the message from a delivery into the attempt.
 func (a *attempt) describe(d *Delivery) {
 	a.key, a.redelivered, a.fallback, a.properties = d.Key, d.Redelivered, d.Fallback, d.Properties
-	a.message, a.waitTime = d.Message, d.wait.total
+	a.message, a.ordered, a.waitTime = d.Message, d.Ordered, d.wait.total
 }
 
 // prepare starts the state machine of a new attempt, or ends the attempt as "retry later" if the delivery is invalid

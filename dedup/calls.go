@@ -90,6 +90,11 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	defer done()
 	sent := g.now()
 	g.store.Claim(call, *claims)
+	for i, a := range attempts {
+		if c := &(*claims)[i]; a.ordered && c.Err == nil && c.Result.State == store.Claimed && c.Result.Attempt > 1 {
+			g.refuseDeadLetter(call, a, c)
+		}
+	}
 	now, takeOvers := g.now(), 0
 	for i, a := range attempts {
 		c := &(*claims)[i]

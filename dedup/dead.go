@@ -16,58 +16,102 @@ import (
 // markPause is how long MarkDead waits before it retries after a store error.
 const markPause = 200 * time.Millisecond
 
+// deadLetterOwner makes all claims on the records of ordered dead letters, so that none of them is ever busy.
+var deadLetterOwner = store.Owner{1}
+
 // MarkDead makes dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until
 // the key is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
 //
-// The mark keeps no message from running. MarkDead does nothing if the delivery never claimed the key or lost
-// its lease, or if the key is done or has another owner by now. It takes up to [Options].ClaimTimeout, and
-// only logs a failure.
+// The mark keeps no message from running, unless [Delivery].Ordered is set. The key is not marked if the delivery never
+// claimed it or lost its lease, or if it is done or has another owner by now. MarkDead takes up to
+// [Options].ClaimTimeout, and only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
-	g.markDead(ctx, d, r, store.Release)
-}
-
-// RecordDead is [Guard.MarkDead] for a consumer that keeps order and counts retries by itself. As after a [Permanent]
-// error, the same message then gets [ErrDeadLettered], so it cannot run behind its successors when its offset is
-// rewound. Another message with the key still runs, and replaces the record.
-func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) {
-	g.markDead(ctx, d, r, store.DeadLetter)
-}
-
-func (g *Guard) markDead(ctx context.Context, d Delivery, r Result, end store.End) {
-	if r.Outcome.Finished() || r.Attempt == 0 || errors.Is(r.Err, ErrLeaseLost) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
-	defer cancel()
-	p := d.Policy.WithDefaults()
-	claim := store.Claim{
-		Key: d.Key, Owner: g.newOwner(d.Message).AsDead(),
-		Lease: limits.MinDuration, AttemptRetention: max(p.Retention, p.AttemptRetention), NoTakeOver: true,
-	}
-	err := writeDeadMark(ctx, g.store, claim, end)
-	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
-		sleep.For(ctx, markPause)
-		err = writeDeadMark(ctx, g.store, claim, end)
-	}
-	if err != nil {
+	if err := g.RecordDead(ctx, d, r); err != nil {
 		g.logger.log(ctx, slog.LevelWarn, "dedup: a dead letter could not be marked, so dedupctl may not show it",
 			slog.String("key", d.Key.String()), slog.Any("error", err), replayRemedy(d.Key))
 	}
 }
 
-// writeDeadMark makes dedupctl show a key as a dead letter: it claims and settles the key, which leaves an owner ID
-// with the dead-letter flag in the record. If the settlement fails, the very short lease frees the key.
-func writeDeadMark(ctx context.Context, s store.Store, c store.Claim, end store.End) error {
-	v, err := single.Of(s).Claim(ctx, c)
-	if err == nil && v.State == store.Claimed {
-		settlements := []store.Settlement{{
-			Key: c.Key, Owner: c.Owner, End: end, Retention: c.AttemptRetention, Err: protocol.ErrNoResult,
-		}}
-		s.Settle(ctx, settlements)
-		err = settlements[0].Err
-	}
-	if errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has the key
+// RecordDead is [Guard.MarkDead], but returns the error of the store. It can be repeated.
+func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
+	if r.Outcome.Finished() {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	defer cancel()
+	owner := g.newOwner(d.Message).AsDead()
+	err := g.writeDead(ctx, &d, &r, owner)
+	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
+		sleep.For(ctx, markPause)
+		err = g.writeDead(ctx, &d, &r, owner)
+	}
 	return err
+}
+
+// IsDeadLetter reports whether an ordered message was recorded as a dead letter, and has not been replayed since. It
+// takes up to [Options].CallTimeout. Without [Delivery].Ordered it returns false at once.
+func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
+	if !d.Ordered {
+		return false, nil
+	}
+	ctx, done := g.deadlines.Limit(ctx)
+	defer done()
+	return g.claimDeadLetter(ctx, d.Key, d.Message)
+}
+
+// writeDead marks the business key, and then gives an ordered message a dead-letter record of its own.
+func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner store.Owner) error {
+	p := d.Policy.WithDefaults()
+	retention := max(p.Retention, p.AttemptRetention)
+	if r.Attempt > 0 && !errors.Is(r.Err, ErrLeaseLost) {
+		err := g.markKey(ctx, d, owner, retention)
+		if err != nil && !errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has it
+			return err
+		}
+	}
+	if !d.Ordered {
+		return nil
+	}
+	if dead, err := g.claimDeadLetter(ctx, d.Key, d.Message); dead || err != nil {
+		return err
+	}
+	return single.Of(g.store).DeadLetter(ctx, d.Key.OfDeadLetter(d.Message), deadLetterOwner, retention)
+}
+
+// markKey claims and settles the business key, which leaves an owner ID with the dead-letter flag in the record. If
+// the settlement fails, the very short lease frees the key.
+func (g *Guard) markKey(ctx context.Context, d *Delivery, owner store.Owner, retention time.Duration) error {
+	one := single.Of(g.store)
+	v, err := one.Claim(ctx, store.Claim{
+		Key: d.Key, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
+	})
+	switch {
+	case err != nil || v.State != store.Claimed:
+		return err
+	case d.Ordered: // This keeps the attempt, so every later claim has a number above 1, even after a rollback.
+		return one.DeadLetter(ctx, d.Key, owner, retention)
+	}
+	return one.Release(ctx, d.Key, owner, false)
+}
+
+// claimDeadLetter reports whether a message has a dead-letter record. It asks with a claim, which every store answers.
+func (g *Guard) claimDeadLetter(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
+	v, err := single.Of(g.store).Claim(ctx, store.Claim{
+		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: limits.MinDuration, AttemptRetention: time.Minute,
+		Err: protocol.ErrNoResult,
+	})
+	return err == nil && v.State == store.DeadLettered, err
+}
+
+// refuseDeadLetter takes back the granted claim of an ordered message that is a dead letter. The store grants such a
+// claim if a duplicate has overwritten the record of the key.
+func (g *Guard) refuseDeadLetter(ctx context.Context, a *attempt, c *store.Claim) {
+	dead, err := g.claimDeadLetter(ctx, a.key, a.message)
+	if dead {
+		c.Result = store.ClaimResult{State: store.DeadLettered}
+		err = single.Of(g.store).DeadLetter(ctx, a.key, a.owner, a.machine.Config.Retention)
+	}
+	if err != nil { // The key is claimed, whatever the class of err says.
+		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}
+	}
 }

@@ -24,6 +24,10 @@ var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a hand
 // errRolledBack makes the store roll back a transaction whose handler was not called.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
+// errMayBeDead rolls back the claim of an ordered message whose key was tried before. Its dead-letter record is read
+// outside the transaction, because the store may have only one connection.
+var errMayBeDead = errors.New("dedup: the message may be a dead letter")
+
 type transaction struct {
 	handler func(context.Context, *sql.Tx) error
 
@@ -90,10 +94,23 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		if !claimTimer.Stop() {
 			return context.DeadlineExceeded
 		}
+		if r.ordered && number > 1 {
+			return errMayBeDead
+		}
 		granted = true
 		failure = g.runTx(ctx, r, tx, number)
 		return failure
 	})
+	if errors.Is(err, errMayBeDead) {
+		var dead bool
+		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
+		if !dead && err == nil {
+			r.ordered, r.owner = false, g.newOwner(r.message)
+			g.transact(ctx, r)
+			return
+		}
+		result = store.ClaimResult{State: store.DeadLettered}
+	}
 	if granted {
 		g.runTxHooks(ctx, r, failure, err)
 	}

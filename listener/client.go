@@ -30,7 +30,7 @@ import (
 //     moved, and a topic that was created again is read from its oldest message.
 //   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
 //     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
-//     retry gets all its retries again, up to 3 times.
+//     retry gets all its retries again, up to 3 times. An orderly listener sends only dead letters.
 //
 // [DedupConcurrentListener.Run] and the listener's Subscribe refuse options that differ from those of l,
 // broadcasting, a contrary WithConsumerOrder and ConsumeFromTimestamp. One listener serves one consumer.

@@ -114,7 +114,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
-		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains),
+		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
 	}, s, shared)
 	if err != nil {
 		return err
@@ -210,6 +210,8 @@ func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageS
 // that one that always fails holds up no others. [dedup.AlreadyDone], [dedup.Permanent] and
 // [dedup.NotStarted] count only in a call with one message. In a call with several they are
 // plain failures, because they cannot tell which message they mean.
+//
+// A [DedupOrderlyListener] always calls cb with one message at a time.
 func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse("Wrap was given a nil callback")

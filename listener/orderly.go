@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -132,7 +133,7 @@ func (l *DedupOrderlyListener) consumeNext(
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer l.queues.leave(q)
-	if time.Now().Before(q.head.due) || !l.advance(ctx, c, q, msgs[q.finished]) {
+	if time.Now().Before(q.head.due) || !l.advance(ctx, c, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
@@ -145,11 +146,10 @@ func (l *DedupOrderlyListener) consumeNext(
 }
 
 // advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
-// queue may go on. If not, q.head.due says when to call it again.
+// queue may go on. If not, h.due says when to call it again.
 func (l *DedupOrderlyListener) advance(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, q *orderedQueue, m *primitive.MessageExt,
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head, m *primitive.MessageExt,
 ) bool {
-	h := &q.head
 	if managed := l.client.Load(); managed != nil && h.batch == nil {
 		managed.monitor.observe(ctx, m)
 	}
@@ -157,25 +157,14 @@ func (l *DedupOrderlyListener) advance(
 	if h.batch == nil || h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
 		h.batch = l.core.NewBatch([]*primitive.MessageExt{m})
 	}
-	it, began := h.batch.Items[0], time.Now()
 	if err := l.checkGroup(ctx); err != nil {
 		return l.waitAfter(err, h)
-	}
-	if !h.published && (h.action == core.DeadLetter || !q.isNew(m)) {
-		found, err := l.hasDeadLetter(ctx, it)
-		if found || err != nil {
-			return l.waitAfter(err, h)
-		}
 	}
 	if h.action != core.DeadLetter {
 		l.deliver(ctx, c, h)
 	}
 	if h.action == core.DeadLetter {
-		q.ranAt = time.Time{}
 		return l.waitAfter(l.deadLetter(ctx, h), h)
-	}
-	if it.Result.Outcome == dedup.Ran {
-		q.ranAt, q.ranOffset = began, m.QueueOffset
 	}
 	return h.action == core.Acknowledge
 }
@@ -193,17 +182,41 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
 		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
 	}
-	// The store cannot count the attempts of a transaction, because a rollback leaves nothing behind.
-	lastOfTx := it.Delivery.Tx != nil && h.failures+1 == it.Delivery.Policy.MaxAttempts
-	if lastOfTx || h.failures >= int(l.options.MaxReconsumeTimes) {
+	if it.Delivery.Err != nil { // For example, the body cannot be decompressed. Waiting does not change that.
+		it.Result.Outcome = dedup.Failed
+	}
+	// The store counts no attempts of a message that cannot run, or of a transaction, whose rollback leaves nothing.
+	countsHere := it.Delivery.Err != nil || it.Delivery.Tx != nil
+	if countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts || h.failures >= int(l.options.MaxReconsumeTimes) {
 		pauses = nil
 	}
 	var failed int
 	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
 	h.action, h.due, h.failures = action, time.Now().Add(pause), h.failures+failed
-	if action == core.DeadLetter {
-		l.core.Guard.MarkDead(ctx, it.Delivery, it.Result)
+}
+
+// deadLetter publishes a message to the dead-letter queue, and then records that, so that a rewind does not publish it
+// again. After an error, call it again.
+func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
+	it := h.batch.Items[0]
+	if !h.published {
+		if recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery); recorded || err != nil {
+			return err
+		}
+		if l.send.Load() == nil {
+			return errors.New("to publish a dead letter, make the consumer with the listener's ConsumerOptions")
+		}
+		h.published = l.publish(ctx, it.Source, l.copyOf(it.Source, rmq.DeadLetterPrefix), int32(h.failures)+1)
 	}
+	if !h.published {
+		time.AfterFunc(blockedTime, l.core.Health.Block(fmt.Sprint(it.Source.Queue)))
+		return errors.New("the broker has not taken the dead letter")
+	}
+	if !it.Delivery.Ordered { // Shadow mode does not block a queue for the store.
+		l.core.Guard.MarkDead(ctx, it.Delivery, it.Result)
+		return nil
+	}
+	return l.core.Guard.RecordDead(ctx, it.Delivery, it.Result)
 }
 
 // waitAfter reports whether err is nil. Otherwise it pauses the queue, and logs the first such error of a message.

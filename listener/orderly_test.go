@@ -32,12 +32,14 @@ import (
 type orderedStore struct {
 	store.Store
 	down atomic.Bool
+
+	lookupsOnly bool // an outage hits only the records of dead letters
 }
 
 var errStoreDown = &store.Error{Driver: "test", Op: "call", Class: store.NotApplied, Err: errBoom}
 
 func (s *orderedStore) Claim(ctx context.Context, claims []store.Claim) {
-	if !s.down.Load() {
+	if !s.down.Load() || s.lookupsOnly && !strings.HasSuffix(claims[0].Key.ID, "#dead") {
 		s.Store.Claim(ctx, claims)
 		return
 	}
@@ -47,7 +49,7 @@ func (s *orderedStore) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 func (s *orderedStore) Settle(ctx context.Context, settlements []store.Settlement) {
-	if !s.down.Load() {
+	if !s.down.Load() || s.lookupsOnly {
 		s.Store.Settle(ctx, settlements)
 		return
 	}
@@ -75,11 +77,12 @@ func (s *orderedStore) Transact(
 // orderedQueue plays one queue and the client's orderly loop, and notes runs and dead letters.
 type orderedQueue struct {
 	*testing.T
-	store   *orderedStore
-	options listener.Options
-	tx      bool
-	handle  func(id string, run int) error
-	refuses atomic.Bool // the broker takes no dead letter
+	store     *orderedStore
+	options   listener.Options
+	tx        bool
+	handle    func(id string, run int) error
+	published func()      // if set, it is called after each dead letter
+	refuses   atomic.Bool // the broker takes no dead letter
 
 	mu     sync.Mutex // guards what follows
 	events []string
@@ -136,6 +139,9 @@ func (q *orderedQueue) member() (*listener.DedupOrderlyListener, listener.Callba
 			return errBoom
 		}
 		q.note("dead:" + m.GetKeys())
+		if q.published != nil {
+			q.published()
+		}
 		return nil
 	})
 	if q.tx {
@@ -144,11 +150,15 @@ func (q *orderedQueue) member() (*listener.DedupOrderlyListener, listener.Callba
 	return l, l.Each(q.run)
 }
 
-// pulled returns the messages of a queue from its beginning. The ID "-" stands for a message without a key.
+// pulled returns the messages of a queue from its beginning. The ID "-" stands for a message without a key, and "lz4"
+// for one whose body cannot be decompressed.
 func pulled(ids string) (msgs []*primitive.MessageExt) {
 	for i, id := range strings.Fields(ids) {
 		m := delivered("orders", strings.Trim(id, "-"), 0)
 		m.QueueOffset, m.OffsetMsgId = int64(i), fmt.Sprint("offset-", i)
+		if id == "lz4" {
+			m.SysFlag = primitive.FlagCompressed | 1<<8
+		}
 		msgs = append(msgs, m)
 	}
 	return msgs
@@ -223,6 +233,13 @@ func TestAnOrderedQueueGoesOnOnlyAfterASuccessOrADeadLetter(t *testing.T) {
 			options: listener.Options{MaxReconsumeTimes: 2},
 			handle:  fails(always, errBoom), ids: "a b c", want: "a b b b dead:b c", takes: 3 * time.Second,
 		},
+		"MaxAttempts for a message that needs a key": {
+			options: listener.Options{MissingKey: key.MissingRetry, Policy: dedup.Policy{MaxAttempts: 2}},
+			ids:     "a - c", want: "a dead: c", takes: time.Second,
+		},
+		"MaxAttempts for a body that cannot be decompressed": {
+			options: listener.Options{Policy: dedup.Policy{MaxAttempts: 2}}, ids: "a lz4 c", want: "a dead:lz4 c",
+		},
 		"a missing key": {options: listener.Options{MissingKey: key.MissingDeadLetter}, ids: "a - c", want: "a dead: c"},
 	} {
 		for _, tx := range []bool{false, true} {
@@ -253,10 +270,19 @@ func TestAnOrderedQueueWaitsWithoutUsingAnAttempt(t *testing.T) {
 		arrange      func(*orderedQueue)
 		during, want string
 	}{
-		"for a busy key":                  {func(q *orderedQueue) { claimFor(q.T, q.store, "b", 2*time.Hour) }, "a", "a b c"},
-		"for the store":                   {func(q *orderedQueue) { q.store.down.Store(true) }, "", "a b c"},
-		"for the record of success":       {outageIn("b", nil), "a b", "a b c"},
-		"for the record of a dead letter": {outageIn("b", dedup.Permanent(errBoom)), "a b dead:b", "a b dead:b c"},
+		"for a busy key":            {func(q *orderedQueue) { claimFor(q.T, q.store, "b", 2*time.Hour) }, "a", "a b c"},
+		"for the store":             {func(q *orderedQueue) { q.store.down.Store(true) }, "", "a b c"},
+		"for the record of success": {outageIn("b", nil), "a b", "a b c"},
+		"to look for a dead letter": {outageIn("b", dedup.Permanent(errBoom)), "a b", "a b dead:b c"},
+		"to learn whether a retry is a dead letter": {func(q *orderedQueue) {
+			q.options.Policy.MaxAttempts, q.store.lookupsOnly = 2, true
+			q.store.down.Store(true)
+			q.handle = func(id string, run int) error { return map[string]error{"b1": errBoom}[fmt.Sprint(id, run)] }
+		}, "a b", "a b b c"},
+		"for the record of a dead letter": {func(q *orderedQueue) {
+			q.handle = func(id string, _ int) error { return map[string]error{"b": errBoom}[id] }
+			q.published = func() { q.store.down.Store(true) }
+		}, "a b dead:b", "a b dead:b c"},
 		"for the dead-letter queue": {func(q *orderedQueue) {
 			q.refuses.Store(true)
 			q.handle = func(id string, _ int) error { return map[string]error{"b": errBoom}[id] }

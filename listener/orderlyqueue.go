@@ -22,9 +22,6 @@ type orderedQueue struct {
 	finished int                   // how many messages of that batch are finished
 	head     head
 
-	ranAt     time.Time // when the latest message that ran successfully began
-	ranOffset int64     // the offset of that message
-
 	blockedSince time.Time // when the head was first delivered; zero if there is none
 	leftAt       time.Time // when the latest callback returned; zero while one runs
 }
@@ -83,10 +80,4 @@ func (s *orderedQueues) Gauges() []store.Gauge {
 		Name: "queue_blocked_seconds", Help: "The longest time for which one message has been holding up its queue.",
 		Value: longest.Seconds(),
 	}}
-}
-
-// isNew reports whether no consumer can have finished m before. That is so if an earlier message of its queue has
-// just run here: order kept others from passing that message, and the queue cannot have changed hands since.
-func (q *orderedQueue) isNew(m *primitive.MessageExt) bool {
-	return m.QueueOffset > q.ranOffset && time.Since(q.ranAt) < maxQueueWait
 }

@@ -51,7 +51,13 @@ func (k Key) OfMessage(message uint64) Key {
 	return k
 }
 
-// CountsRuns reports whether k was made by OfMessage. No work belongs to such a key.
+// OfDeadLetter returns the key under which a guard records that one ordered message is a dead letter. k may lack an ID.
+func (k Key) OfDeadLetter(message uint64) Key {
+	k.ID += "#dead"
+	return k.OfMessage(message)
+}
+
+// CountsRuns reports whether k was made by OfMessage or OfDeadLetter. No work belongs to such a key.
 func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runsSuffix) }
 
 // Bounded returns the key as stores keep it: each part has at most 256

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,8 +19,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestStepsGoThroughEveryStoreAndWhatAListenerPutsAroundIt(t *testing.T) {
-	t.Parallel()
+type storeCase struct {
+	config.Config
+	wantTxErr error
+}
+
+func everyStore(t *testing.T) map[string]storeCase {
 	redis := testserver.Shared(t, "DEDUP_TEST_REDIS")
 	inMemory, behindMemory := configured(), inLayers(t, "")
 	inMemory.Store.Type, behindMemory.Store.Layered.Recent = "memory", "memory"
@@ -26,10 +32,7 @@ func TestStepsGoThroughEveryStoreAndWhatAListenerPutsAroundIt(t *testing.T) {
 	tables(t, database)
 	behindRedis := database
 	behindRedis.Store.Type, behindRedis.Store.Redis.Addrs = "layered", []string{redis}
-	for name, row := range map[string]struct {
-		config.Config
-		wantTxErr error
-	}{
+	return map[string]storeCase{
 		"memory":               {inMemory, dedup.ErrTxUnsupported},
 		"Redis":                {at(redis), dedup.ErrTxUnsupported},
 		"SQLite":               {atFile(t), nil},
@@ -37,7 +40,43 @@ func TestStepsGoThroughEveryStoreAndWhatAListenerPutsAroundIt(t *testing.T) {
 		"SQLite behind Redis":  {inLayers(t, redis), nil},
 		"MariaDB":              {database, nil},
 		"MariaDB behind Redis": {behindRedis, nil},
-	} {
+	}
+}
+
+func TestAnOrderedDeadLetterOutlastsItsDuplicateInEveryStore(t *testing.T) {
+	t.Parallel()
+	for name, row := range everyStore(t) {
+		t.Run(name, func(t *testing.T) {
+			s, closeStore, err := open.Store(t.Context(), row.Config)
+			must(t, err)
+			defer func() { must(t, closeStore()) }()
+			g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+			must(t, err)
+			for _, tx := range slices.Compact([]bool{false, row.wantTxErr == nil}) {
+				runs, k := 0, store.Key{Application: "billing", Topic: "orders", ID: store.NewOwner().String()}
+				fail := func(context.Context) error { runs++; return errors.New("no stock") }
+				for _, message := range []uint64{1, 2, 1, 2} {
+					d := dedup.Delivery{Key: k, Message: message, Ordered: true}
+					if tx {
+						d.Tx = func(ctx context.Context, _ *sql.Tx) error { return fail(ctx) }
+					}
+					r := g.Deliver(t.Context(), d, fail)
+					if r.Outcome != dedup.Failed && !r.Dead() {
+						t.Errorf("transaction %t: got %v, %v, want a failure or a dead letter", tx, r.Outcome, r.Err)
+					}
+					must(t, g.RecordDead(t.Context(), d, r))
+				}
+				if runs != 2 {
+					t.Errorf("transaction %t: got %d runs, want one for each message", tx, runs)
+				}
+			}
+		})
+	}
+}
+
+func TestStepsGoThroughEveryStoreAndWhatAListenerPutsAroundIt(t *testing.T) {
+	t.Parallel()
+	for name, row := range everyStore(t) {
 		t.Run(name, func(t *testing.T) {
 			var runs, steps, transactions int
 			deliver := listen(t, row.Config, func(ctx context.Context, _ *primitive.MessageExt) error {

@@ -45,7 +45,7 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) erro
 		d.Key.Tag = m.Fields.Tag
 	}
 	d.Policy, d.Redelivered, d.Message, d.Properties = r.Policy, m.Redelivered, m.Number, m.Properties
-	d.MaxRetryAfter = c.broker.MaxRetryAfter
+	d.MaxRetryAfter, d.Ordered = c.broker.MaxRetryAfter, c.broker.Ordered && r.Policy.Mode != dedup.Shadow
 	if m.Err != nil && m.Last {
 		return dedup.Permanent(m.Err)
 	}

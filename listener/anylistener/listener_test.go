@@ -209,6 +209,15 @@ func TestHandle(t *testing.T) {
 			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
 			f.wantCounts(4, 2)
 		},
+		"a dead letter does not run again after its duplicate has failed, too": func(f *fixture) {
+			f.start()
+			for _, handler := range []func(context.Context) error{returns(errTry), returns(nil)} {
+				for _, id := range []string{"0@7", "0@9"} {
+					f.want(<-f.handle(f.Context(), anylistener.Message{Topic: "orders", Key: "A", ID: id}, handler), nil)
+				}
+			}
+			f.wantCounts(6, 4)
+		},
 		"MaxAttempts counts the runs of a message across restarts": func(f *fixture) {
 			f.options.Policy.MaxAttempts = 3
 			m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
@@ -429,11 +438,13 @@ func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
 	l, err := anylistener.New("billing", records, f.options)
 	f.want(err, nil)
 	m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+	duplicate := anylistener.Message{Topic: "orders", Key: "A", ID: "0@9"}
 	reject := func(context.Context, *sql.Tx) error { f.runs.Add(1); return dedup.Permanent(errTry) }
 	f.want(l.Run(t.Context(), func(ctx context.Context) error {
-		return errors.Join(l.HandleTx(ctx, m, reject), l.HandleTx(ctx, m, reject))
+		return errors.Join(l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject),
+			l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject))
 	}), nil)
-	f.wantCounts(1, 2)
+	f.wantCounts(2, 4)
 }
 
 func BenchmarkHandle(b *testing.B) {

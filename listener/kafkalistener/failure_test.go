@@ -546,25 +546,25 @@ func TestAnOrderedDeadLetterDoesNotRunAgainAfterARewind(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition} {
 		t.Run(order.String(), func(t *testing.T) {
 			onEach(t, 1, func(r *fixture) {
-				ran, failOnce := &handlerLog{}, fails(1, errTry)
+				ran := &handlerLog{}
 				o := kafkalistener.Options{Order: order, Retries: []time.Duration{}}
-				r.send("a-created", "a-paid")
+				r.send("a-created", "a-paid", "a-created") // The duplicate overwrites the record of the key.
 				for range 2 {
 					stop := r.start(o, func(_ context.Context, m *kgo.Record) error {
 						ran.add(string(m.Value))
-						if m.Offset == 0 {
-							return failOnce("")
+						if m.Offset != 1 {
+							return errTry
 						}
 						return nil
 					})
-					r.eventually("all is committed", func() bool { return len(ran.all()) >= 2 && r.lag() == 0 })
+					r.eventually("all is committed", func() bool { return len(ran.all()) >= 3 && r.lag() == 0 })
 					var start kadm.Offsets
 					start.AddOffset(r.orders, 0, 0, -1)
 					if err := errors.Join(stop(), kadm.NewClient(r.client).CommitAllOffsets(r.Context(), r.group, start)); err != nil {
 						r.Fatal(err)
 					}
 				}
-				if got := ran.all(); !slices.Equal(got, []string{"a-created", "a-paid"}) {
+				if got := ran.all(); !slices.Equal(got, []string{"a-created", "a-paid", "a-created"}) {
 					r.Errorf("got the runs %v, want one of each record", got)
 				}
 			})

@@ -54,7 +54,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	l := &Listener{group: group, options: o}
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
 		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries),
+		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone,
 	}, s, shared)
 	if err != nil {
 		return nil, err

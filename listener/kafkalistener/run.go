@@ -150,12 +150,8 @@ func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 
 // forwardDead notes in the store that a record is a dead letter, and sends it to the dead-letter topic.
 func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
-	mark := r.consumer.Guard.MarkDead
-	if it.ordered {
-		mark = r.consumer.Guard.RecordDead
-	}
 	if d.Err == nil {
-		mark(context.Background(), d, result)
+		r.consumer.Guard.MarkDead(context.Background(), d, result)
 	}
 	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
