@@ -16,14 +16,15 @@ import (
 // markPause is how long MarkDead waits before it retries after a store error.
 const markPause = 200 * time.Millisecond
 
-// deadLetterOwner makes all claims on the records of ordered dead letters, so that none of them is ever busy.
+// deadLetterOwner is the owner ID of every claim on the record of an ordered dead letter. Because all consumers use the
+// same ID, such a claim is never refused as busy.
 var deadLetterOwner = store.Owner{1}
 
 // MarkDead makes dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until
 // the key is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
 //
-// The mark keeps no message from running, unless [Delivery].Ordered is set. The key is not marked if the delivery never
-// claimed it or lost its lease, or if it is done or has another owner by now. MarkDead takes up to
+// The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if the
+// delivery never claimed it or lost its lease, or if it is done or has another owner by now. MarkDead takes up to
 // [Options].ClaimTimeout, and only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	if err := g.RecordDead(ctx, d, r); err != nil {
@@ -88,13 +89,14 @@ func (g *Guard) markKey(ctx context.Context, d *Delivery, owner store.Owner, ret
 	switch {
 	case err != nil || v.State != store.Claimed:
 		return err
-	case d.Ordered: // This keeps the attempt, so every later claim has a number above 1, even after a rollback.
+	case d.Ordered: // The attempt stays counted, so later claims are not attempt 1 and look for a dead letter.
 		return one.DeadLetter(ctx, d.Key, owner, retention)
 	}
 	return one.Release(ctx, d.Key, owner, false)
 }
 
-// claimDeadLetter reports whether a message has a dead-letter record. It asks with a claim, which every store answers.
+// claimDeadLetter reports whether a message has a dead-letter record. It finds out by claiming that record, because not
+// every store can read a record without a claim.
 func (g *Guard) claimDeadLetter(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
 	v, err := single.Of(g.store).Claim(ctx, store.Claim{
 		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: limits.MinDuration, AttemptRetention: time.Minute,

@@ -21,11 +21,11 @@ import (
 const (
 	// The pause after a failure starts at firstPause and doubles up to maxPause.
 	firstPause, maxPause = time.Second, 30 * time.Second
-	// maxQueueWait is the longest time for which the listener waits or pauses before the client checks again that it
-	// still has the queue. Another consumer can lock a queue 40 seconds after this one has lost it, at the earliest.
+	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still holds the queue's
+	// lock. After this consumer has lost a queue, at least 40 seconds pass before another one can lock it.
 	maxQueueWait = 10 * time.Second
-	// batchTime is how long the listener starts further messages of a batch without that check. Only consumers that
-	// are made without ConsumerOptions have batches.
+	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
+	// checks the queue's lock. Only consumers that are made without ConsumerOptions have batches.
 	batchTime = time.Second
 )
 
@@ -49,8 +49,9 @@ var (
 // Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
 // this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure.
 //
-// Make the consumer with ConsumerOptions. Otherwise the listener cannot publish a dead letter, which then blocks its
-// queue, and cannot refuse WithAutoCommit(false), with which the client skips failed messages.
+// Make the consumer with ConsumerOptions. Otherwise the listener cannot publish dead letters, so a message that should
+// become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip failed
+// messages.
 type DedupOrderlyListener struct {
 	base
 	queues orderedQueues
@@ -78,7 +79,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (result consumer.ConsumeResult, _ error) {
 		c, _ := primitive.GetOrderlyCtx(ctx)
 		defer func() {
-			if v := recover(); v != nil { // The client would stop the queue in silence, or end the process.
+			if v := recover(); v != nil { // A panic would silently stop the queue, or crash the process.
 				l.core.Log.Error("dedup: a panic outside the handler blocks the queue", "consumerGroup", l.group,
 					"error", &dedup.PanicError{Value: v}, "stack", string(debug.Stack()))
 				result = suspend(c, msgs, firstPause)
@@ -90,13 +91,13 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			return consumer.ConsumeSuccess, nil
 		case isDirect(msgs[0]):
 			return consumer.SuspendCurrentQueueAMoment, errDirect
-		case concurrent != nil: // Such a consumer sends the messages to the retry topic.
+		case concurrent != nil: // For this result, a concurrent consumer sends the messages to the retry topic.
 			l.core.Log.Error("dedup: no message runs: "+errConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
 		}
 		// The client chooses the callback by the first message of a batch, so that topic belongs to h.
 		l.core.SetHandler(rmq.OriginalTopic(msgs[0], l.options.Namespace), h)
-		if c == nil { // A test calls the callback directly.
+		if c == nil { // The context has none if a test calls the callback directly.
 			c = primitive.NewConsumeOrderlyContext()
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
@@ -169,7 +170,7 @@ func (l *DedupOrderlyListener) advance(
 	return h.action == core.Acknowledge
 }
 
-// deliver passes a message to the engine once, and notes in h what follows and when.
+// deliver passes a message to the engine once, and stores in h the next action and the time when it is due.
 func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head) {
 	it := h.batch.Items[0]
 	reconsumed := it.Source.ReconsumeTimes
@@ -185,7 +186,8 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if it.Delivery.Err != nil { // For example, the body cannot be decompressed. Waiting does not change that.
 		it.Result.Outcome = dedup.Failed
 	}
-	// The store counts no attempts of a message that cannot run, or of a transaction, whose rollback leaves nothing.
+	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run,
+	// and for a transaction handler, whose rollback also undoes the count.
 	countsHere := it.Delivery.Err != nil || it.Delivery.Tx != nil
 	if countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts || h.failures >= int(l.options.MaxReconsumeTimes) {
 		pauses = nil
@@ -212,7 +214,7 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 		time.AfterFunc(blockedTime, l.core.Health.Block(fmt.Sprint(it.Source.Queue)))
 		return errors.New("the broker has not taken the dead letter")
 	}
-	if !it.Delivery.Ordered { // Shadow mode does not block a queue for the store.
+	if !it.Delivery.Ordered { // In shadow mode, a store outage must not block the queue.
 		l.core.Guard.MarkDead(ctx, it.Delivery, it.Result)
 		return nil
 	}
@@ -233,11 +235,12 @@ func (l *DedupOrderlyListener) waitAfter(err error, h *head) bool {
 	return false
 }
 
-// suspend has an orderly consumer deliver msgs again after a pause; ConsumeRetryLater would lose them. It resets
-// their retry counts, because the client dead-letters a whole batch that exceeds its limit. c may be nil.
+// suspend returns the result that makes an orderly consumer deliver msgs again after the pause d. With
+// ConsumeRetryLater, the consumer would skip them. It resets their retry counts, because the client dead-letters a
+// whole batch that exceeds its limit. c may be nil.
 func suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d time.Duration) consumer.ConsumeResult {
 	for _, m := range msgs {
-		m.ReconsumeTimes = -1 // The client adds one.
+		m.ReconsumeTimes = -1 // The client adds one before it delivers the message again.
 	}
 	if c != nil {
 		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)

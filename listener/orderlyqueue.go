@@ -18,7 +18,7 @@ type orderedQueues struct {
 
 // orderedQueue is the state of one queue. The client runs one callback of a queue at a time.
 type orderedQueue struct {
-	first    *primitive.MessageExt // of the unfinished batch, or nil; after a suspension it is the same pointer
+	first    *primitive.MessageExt // identifies the unfinished batch by its first message; nil if there is none
 	finished int                   // how many messages of that batch are finished
 	head     head
 
@@ -28,8 +28,8 @@ type orderedQueue struct {
 
 // head is the first unfinished message of a queue.
 type head struct {
-	batch     *core.Batch[*primitive.MessageExt] // has this message only; nil before its first delivery
-	action    core.Action                        // what its latest delivery asked for
+	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message; nil before its first delivery
+	action    core.Action                        // what to do next, as decided after its latest delivery
 	due       time.Time                          // when its pause ends
 	failures  int
 	published bool // it is in the dead-letter queue, but the store may not know that yet
@@ -64,8 +64,8 @@ func (s *orderedQueues) leave(q *orderedQueue) {
 	}
 }
 
-// Gauges returns how long the slowest queue has been at one message. The client does not tell when it loses a queue,
-// so a queue is left out when its next callback is overdue.
+// Gauges returns the longest time for which any queue has been blocked by its current message. The client does not
+// report that it has lost a queue, so a queue that has had no callback for twice maxQueueWait is left out.
 func (s *orderedQueues) Gauges() []store.Gauge {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,7 +57,8 @@ func (k Key) OfDeadLetter(message uint64) Key {
 	return k.OfMessage(message)
 }
 
-// CountsRuns reports whether k was made by OfMessage or OfDeadLetter. No work belongs to such a key.
+// CountsRuns reports whether k was made by OfMessage or OfDeadLetter. Such a key is only for bookkeeping: no handler
+// runs for it.
 func (k Key) CountsRuns() bool { return strings.HasSuffix(k.Application, runsSuffix) }
 
 // Bounded returns the key as stores keep it: each part has at most 256
