@@ -1,3 +1,6 @@
+// The RocketMQ client races with itself in its orderly loop.
+//go:build !race
+
 package listener_test
 
 import (
