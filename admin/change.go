@@ -36,7 +36,7 @@ func (a Action) Effect() string {
 		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened. " +
 			"Saved steps are removed, and the remaining steps do not run.",
 		Replay: "The messages are sent to this consumer group again and run, even if the work was done. " +
-			"A retrying or dead key resumes behind its finished steps; any other key runs all its steps again.",
+			"A retrying or dead key resumes after its finished steps; any other key runs all its steps again.",
 	}[a]
 }
 

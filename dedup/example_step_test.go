@@ -2,19 +2,13 @@ package dedup_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-
-	_ "modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 func must[T any](v T, err error) T {
@@ -122,34 +116,4 @@ func ExampleStepKey() {
 		return err
 	})
 	// Output: Idempotency-Key: 285c3692a53869e7abd85e55a13eb92a
-}
-
-func ExampleStepTx() {
-	folder := must(os.MkdirTemp("", "shop"))
-	defer os.RemoveAll(folder)
-	db := must(sql.Open("sqlite", filepath.Join(folder, "shop.db")))
-	defer db.Close()
-	must(db.Exec("CREATE TABLE orders (no TEXT)"))
-	records := must(sqlitestore.New(context.Background(), db, sqlitestore.Options{}))
-
-	no, mailErrors := "A42", []error{errors.New("the mail server is down"), nil}
-	deliverUntilDone(records, func(ctx context.Context) error {
-		id, err := dedup.StepTx(ctx, "insert-order", func(ctx context.Context, tx *sql.Tx) (int64, error) {
-			result, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", no)
-			if err != nil {
-				return 0, err
-			}
-			return result.LastInsertId()
-		})
-		if err != nil {
-			return err
-		}
-		fmt.Println("confirm row", id)
-		err, mailErrors = mailErrors[0], mailErrors[1:]
-		return err
-	})
-	// Output:
-	// confirm row 1
-	// failed: the mail server is down
-	// confirm row 1
 }

@@ -18,7 +18,7 @@ import (
 var (
 	// ErrStepUnknown says that a [StepOnce] has started but has not succeeded, so it may or may not have had its
 	// effect. To continue, call [Step] with the same name and a function that asks the called service for the outcome.
-	ErrStepUnknown = errors.New("it has started and must not repeat, but its outcome is unknown: ask the callee")
+	ErrStepUnknown = errors.New("its outcome is unknown and it must not repeat: ask the service that it called")
 	// ErrStepResultLost says that a step has had its effect, but its result could not be saved.
 	ErrStepResultLost = errors.New("it has run, but its result is lost")
 )
@@ -56,6 +56,8 @@ func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) 
 // must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes are
 // rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. In shadow mode and with
 // RunUnprotected during an outage, StepTx returns an error and does not call fn.
+//
+// The example is in package sqlitestore.
 func StepTx[T any](ctx context.Context, name string, fn func(context.Context, *sql.Tx) (T, error)) (T, error) {
 	return runStep(ctx, name, txStep, fn)
 }

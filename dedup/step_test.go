@@ -661,7 +661,7 @@ func TestWithoutAClaimOnlyStepRunsAndNothingIsSaved(t *testing.T) {
 		for range 2 {
 			r := o.run(func(ctx context.Context) error { return errors.Join(o.ok(ctx, step, "a"), errBoom) })
 			if kind != "Step" {
-				wantStepError(o.t, r.Err, "a", "need a claim")
+				wantStepError(o.t, r.Err, "a", "cannot run unprotected")
 			}
 		}
 		if calls := map[string]int{"Step": 2}[kind]; len(o.calls) != calls || o.db.loads+o.db.saves > 0 {

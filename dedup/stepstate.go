@@ -99,9 +99,9 @@ func (s *stepState) admit(ctx context.Context, c stepCall) error {
 	case s.failure != nil:
 		return s.failure
 	case s.used[c.name]:
-		return errors.New("the name is used twice in this run: give each step its own, in a loop with the item's ID")
+		return errors.New("the name is used twice in this run: choose another, and in a loop add the item's ID")
 	case c.kind != plainStep && !s.claimed:
-		return errors.New("StepOnce and StepTx need a claim, and this run has none: use Enforce and WaitForStore")
+		return errors.New("StepOnce and StepTx cannot run unprotected: use Enforce and WaitForStore")
 	}
 	return s.ended(ctx)
 }

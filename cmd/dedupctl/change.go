@@ -201,7 +201,7 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 		}
 	}
 	add(n.withSteps, "with steps, "+map[admin.Action]string{
-		admin.Replay: "resumed behind the finished ones", admin.Release: "which are kept",
+		admin.Replay: "resumed after the finished ones", admin.Release: "which are kept",
 		admin.MarkDone: "which are removed", admin.Forget: "which will run again",
 	}[o.Action])
 	add(n.failed, "failed")

@@ -2,12 +2,16 @@ package sqlitestore_test
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -47,4 +51,50 @@ func Example() {
 	// claimed
 	// completed <nil>
 	// done
+}
+
+// The order is inserted once, although its handler fails afterwards and runs again.
+func Example_stepTx() {
+	check := func(err error) {
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "sqlitestore-example-")
+	check(err)
+	defer os.RemoveAll(dir)
+	db, err := sql.Open("sqlite", filepath.Join(dir, "shop.db"))
+	check(err)
+	defer db.Close()
+	_, err = db.Exec("CREATE TABLE orders (no TEXT)")
+	check(err)
+	records, err := sqlitestore.New(ctx, db, sqlitestore.Options{})
+	check(err)
+	guard, err := dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	check(err)
+
+	const no = "A42"
+	order := store.Key{Application: "shop", Topic: "orders", ID: no}
+	for _, mailErr := range []error{errors.New("the mail server is down"), nil} {
+		fmt.Println(guard.Do(ctx, order, dedup.Policy{}, func(ctx context.Context) error {
+			id, err := dedup.StepTx(ctx, "insert-order", func(ctx context.Context, tx *sql.Tx) (int64, error) {
+				result, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", no)
+				if err != nil {
+					return 0, err
+				}
+				return result.LastInsertId()
+			})
+			if err != nil {
+				return err
+			}
+			fmt.Println("confirm row", id)
+			return mailErr
+		}))
+	}
+	// Output:
+	// confirm row 1
+	// failed the mail server is down
+	// confirm row 1
+	// ran <nil>
 }
