@@ -179,9 +179,8 @@ var errNoFencingToken = errors.New("dedup: no fencing token: want the context of
 
 // fencing caches the fencing token of a run.
 type fencing struct {
-	possible bool       // false if the run is unprotected or in a transaction
-	mu       sync.Mutex // held while the token is fetched from the store
-	token    int64      // 0 until it is fetched
+	mu    sync.Mutex // held while the token is fetched from the store
+	token int64      // 0 until it is fetched
 }
 
 // FencingToken returns a number that rises with every run of the handler's key. Send it with your
@@ -191,7 +190,7 @@ type fencing struct {
 // one key, in a transaction, and in a run without a claim.
 func FencingToken(ctx context.Context) (int64, error) {
 	r := currentRun(ctx)
-	if r == nil || !r.fencing.possible {
+	if r == nil || !r.canFence {
 		return 0, errNoFencingToken
 	}
 	f := &r.fencing

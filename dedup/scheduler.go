@@ -55,7 +55,7 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 		}
 		r.self[0] = r
 		r.guard, r.ctx.parent, r.ctx.runs = s.guard, ctx, r.self[:]
-		r.fencing.possible = r.tx == nil && !r.machine.Result.Unprotected
+		r.canFence = r.tx == nil && !r.machine.Result.Unprotected
 		r.started, r.since, r.wakeAt = r.machine.Granted, r.machine.Granted, r.machine.Wake()
 		heap.Push(&s.runs, r)
 	}
