@@ -15,6 +15,9 @@ import (
 
 // This is what replaces broadcasting. The instances share one store, and each fails once at another key.
 func TestBrokerEachInstanceWithItsOwnGroupRunsEveryKeyOnce(t *testing.T) {
+	if raceDetector {
+		t.Skip("under the race detector a member's client is never shut down, so it would keep its queues")
+	}
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 2)
 		var mu sync.Mutex // guards completed and failed

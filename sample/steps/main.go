@@ -15,7 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	_ "github.com/go-sql-driver/mysql" // registers the driver
+	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -117,10 +117,13 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	db, err := sql.Open("mysql", dsn)
+	cfg, err := mysql.ParseDSN(dsn)
 	if err != nil {
 		log.Fatal("the DSN is malformed") // err can contain the password
 	}
+	connector, err := mysql.NewConnector(cfg)
+	check(err)
+	db := sql.OpenDB(mysqlstore.Connector(connector))
 	db.SetMaxOpenConns(48) // one for each running handler, and a few more
 	db.SetMaxIdleConns(48)
 	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS placed_orders (no VARCHAR(64), stock_lock VARCHAR(64))")

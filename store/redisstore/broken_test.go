@@ -142,6 +142,19 @@ func (s classifyingStore) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
+func (s classifyingStore) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+	ctx, cancel := briefly(ctx)
+	defer cancel()
+	return inWords(s.Store.SaveSteps(ctx, k, t, steps))
+}
+
+func (s classifyingStore) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
+	ctx, cancel := briefly(ctx)
+	defer cancel()
+	steps, err := s.Store.LoadSteps(ctx, k, t)
+	return steps, inWords(err)
+}
+
 func briefly(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, time.Millisecond+rand.N(5*time.Millisecond))
 }
