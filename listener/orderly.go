@@ -170,7 +170,7 @@ func (l *DedupOrderlyListener) advance(
 	return h.action == core.Acknowledge
 }
 
-// deliver passes a message to the engine once, and stores in h the next action and the time when it is due.
+// deliver makes one attempt at the first unfinished message of a queue, and notes what to do next and when.
 func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head) {
 	it := h.batch.Items[0]
 	reconsumed := it.Source.ReconsumeTimes

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-// maxChanges is the most record changes that calls may share in one transaction. A larger call runs alone.
+// maxChanges limits how many records the calls that share one transaction may change. A call with more runs alone.
 const maxChanges = 1024
 
 var errClosed = errors.New("the store is closed")

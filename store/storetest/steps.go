@@ -193,7 +193,7 @@ func (x *tester) wantShownSteps(k store.Key, want store.Steps) {
 	}
 }
 
-// refusesSteps expects ErrNotOwner from every call about steps.
+// refusesSteps checks that the store answers ErrNotOwner when t tries to save or load the steps of k.
 func (x *tester) refusesSteps(k store.Key, t store.Owner) {
 	everyStepCall(x.ctx, x.store, k, t, func(op string, err error) { x.wantError(op, err, store.ErrNotOwner) })
 }
