@@ -47,6 +47,7 @@
 //  10. Two applications never see each other's records.
 //  11. Saved [Steps] stay through renewals, releases, takeovers and dead letters. They go when the key is
 //     completed or forgotten, and when its record expires.
+//  12. A done record keeps its [Fingerprint]. Every answer that a key is done contains it.
 //
 // A store does not promise that records survive when the server loses its data,
 // or that handlers never overlap: one that outlives its lease can.

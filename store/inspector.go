@@ -36,8 +36,11 @@ type Inspector interface {
 type DoneQuery struct {
 	Key Key
 
-	ExpiresIn time.Duration // the answer, if Err is nil: how long a claim gets Done from now on; 0 if the key is not done
-	Err       error
+	// The answer, if Err is nil. Both fields are 0 if the key is not done.
+	ExpiresIn   time.Duration // how long a claim gets Done from now on
+	Fingerprint Fingerprint   // the fingerprint that the key was completed with
+
+	Err error
 }
 
 // Validate reports a field that is missing. Its errors wrap [ErrInvalid].

@@ -43,6 +43,7 @@ type Record struct {
 	AttemptRetention time.Duration // of a claim: how long it is remembered after its lease
 	Retention        time.Duration // of a done or dead key: how long it is remembered in all
 	FencingToken     int64         // the latest number from FencingToken, 0 if none
+	Fingerprint      Fingerprint   // of a done key
 	Steps            Steps         // of a key that is not done; Get sets it, Scan does not
 
 	LeaseLeft time.Duration // of a claim: until its lease ends; negative after its end or release

@@ -26,11 +26,17 @@ func (s State) String() string { return enumName(stateNames[:], uint8(s), "State
 // ClaimResult is the answer to a claim, with its details.
 type ClaimResult struct {
 	State          State
+	ExpiryRestored bool          // the record had lost its expiry and was given a new one
 	LeaseLeft      time.Duration // Busy: the other owner's remaining lease; see also Claim.NoTakeOver
 	Attempt        int           // Claimed: the number of this attempt; above 1, an earlier one may have run
 	Runs           int           // Claimed: how many earlier attempts were released after a run
-	ExpiryRestored bool          // the record had lost its expiry and was given a new one
+	Fingerprint    Fingerprint   // Done: the fingerprint that the key was completed with
 }
+
+// Fingerprint is a hash of the parts of a message that all its duplicates share, such as an amount. A done record
+// keeps it, so that a consumer notices a different message with the same key. Stores do not compare fingerprints.
+// Zero means none.
+type Fingerprint uint64
 
 // CompleteResult tells which record Complete found. The zero CompleteResult is invalid.
 type CompleteResult uint8

@@ -30,11 +30,13 @@ type Transactor interface {
 		do func(ctx context.Context, tx *sql.Tx, attempt int) error) (ClaimResult, error)
 }
 
-// TxRequest is the request of [Transactor].Transact. All fields are required.
+// TxRequest is the request of [Transactor].Transact. All fields except Fingerprint are required.
 type TxRequest struct {
 	Key       Key
 	Owner     Owner         // new for every call
 	Retention time.Duration // how long done is remembered
+
+	Fingerprint Fingerprint // stored in the done record
 }
 
 // Validate reports every field that is missing or out of bounds. Its errors

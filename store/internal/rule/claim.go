@@ -24,9 +24,9 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 		r.Runs = 0
 		return r.grant(q, r.Attempts+1, now)
 	case r.Status == Consumed, r.Status == Parked:
-		v.State = store.Done
+		v = store.ClaimResult{State: store.Done, Fingerprint: r.Fingerprint}
 		if r.Status == Parked {
-			v.State = store.DeadLettered
+			v = store.ClaimResult{State: store.DeadLettered}
 		}
 		v.ExpiryRestored = r.restoreExpiry(now)
 		return v.ExpiryRestored, v, nil

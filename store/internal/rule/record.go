@@ -9,15 +9,16 @@ import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 // time, and must make reading, deciding and writing one atomic step.
 type Record struct {
 	Status           string
-	Owner            store.Owner // who last claimed, released, completed or dead-lettered the key
-	Attempts         int64       // claims, not counting those that were released without a run
-	Runs             int64       // claims that were released after a run
-	Lease            int64       // of the claim
-	AttemptRetention int64       // of the claim
-	Retention        int64       // of a done or dead key
-	FencingToken     int64       // the latest fencing token, 0 if none; kept as long as the row exists
-	Steps            store.Steps // saved by the handlers of a key that is not done
-	Expires          int64       // from this time on the record counts as absent, whatever its status
+	Owner            store.Owner       // who last claimed, released, completed or dead-lettered the key
+	Attempts         int64             // claims, not counting those that were released without a run
+	Runs             int64             // claims that were released after a run
+	Lease            int64             // of the claim
+	AttemptRetention int64             // of the claim
+	Retention        int64             // of a done or dead key
+	FencingToken     int64             // the latest fencing token, 0 if none; kept as long as the row exists
+	Steps            store.Steps       // saved by the handlers of a key that is not done
+	Fingerprint      store.Fingerprint // of a done key
+	Expires          int64             // from this time on the record counts as absent, whatever its status
 }
 
 // Absent reports whether the record does not exist or has expired.

@@ -11,7 +11,7 @@ func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
 	s.Result, s.Err = 0, nil
 	switch s.End {
 	case store.Complete:
-		s.Result = r.complete(s.Owner, s.Retention, now)
+		s.Result = r.complete(s, now)
 		return true
 	case store.Release:
 		changed, s.Err = r.release(s.Owner, s.Ran, now)
@@ -22,9 +22,9 @@ func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
 }
 
 // complete marks the key as done, whoever owns it. If the key is done already, the record keeps its first owner and
-// the longer of the two retentions.
-func (r *Record) complete(t store.Owner, retention time.Duration, now int64) (found store.CompleteResult) {
-	ms := retention.Milliseconds()
+// fingerprint, and the longer of the two retentions.
+func (r *Record) complete(s *store.Settlement, now int64) (found store.CompleteResult) {
+	t, ms := s.Owner, s.Retention.Milliseconds()
 	switch {
 	case r.Absent(now):
 		r.reset()
@@ -44,7 +44,7 @@ func (r *Record) complete(t store.Owner, retention time.Duration, now int64) (fo
 	default:
 		found = store.Late
 	}
-	r.Retention, r.Steps = ms, ""
+	r.Retention, r.Steps, r.Fingerprint = ms, "", s.Fingerprint
 	r.transition(Consumed, t, now)
 	return found
 }

@@ -36,7 +36,7 @@ func (r *Record) View(now int64) store.Record {
 		v.AttemptRetention = time.Duration(seen.AttemptRetention) * time.Millisecond
 		v.LeaseLeft = time.Duration(seen.leaseEnds()-now) * time.Millisecond
 	} else {
-		v.Retention = time.Duration(seen.Retention) * time.Millisecond
+		v.Retention, v.Fingerprint = time.Duration(seen.Retention)*time.Millisecond, seen.Fingerprint
 	}
 	return v
 }
