@@ -69,7 +69,7 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	values := append([]string{"", "list"}, malformed...)
 	for _, token := range []string{someToken, other} {
 		values = append(values, "P|"+token+"|2|0|20000|30000|7", "P|"+token+"|2|0|1|80000|0", "R|"+token+"|1|0|70000|9",
-			"D|"+token+"|60000", "D|"+token+"|9000000", "X|"+token+"|3|60000",
+			"D|"+token+"|60000", "D|"+token+"|9000000", "D|"+token+"|9000000:fedcba9876543211", "X|"+token+"|3|60000",
 			"P|"+token+"|2|0|20000|30000|7:00000001a", "R|"+token+"|1|0|70000|9:00000001a", "X|"+token+"|3|60000:00000001a")
 	}
 	outcome := func(answer any, err error) string {
@@ -88,11 +88,23 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 			c, err := s.Complete(within(t, ample), k, own, time.Hour)
 			return outcome(c, err)
 		},
+		"complete with a fingerprint": func(s opened, k store.Key) string {
+			const f = 1<<64 - 3 // No floating-point number has this value.
+			c := []store.Settlement{{Key: k, Owner: own, End: store.Complete, Retention: time.Hour, Fingerprint: f}}
+			s.Store.Settle(within(t, ample), c)
+			q := []store.DoneQuery{{Key: k}}
+			s.Store.LookUp(within(t, ample), q)
+			r, _ := s.Get(within(t, ample), k)
+			if c[0].Err == nil && (q[0].Fingerprint != f || r.Fingerprint != f || answers(t, s, k, store.Done).Fingerprint != f) {
+				t.Errorf("got %+v and %+v, want the fingerprint %x in both and in a claim", q[0], r, uint64(f))
+			}
+			return outcome(c[0].Result, c[0].Err)
+		},
 	}
 	for name, call := range calls {
 		for _, value := range values {
 			for _, lives := range []time.Duration{0, 40 * time.Second} {
-				if name != "complete" && strings.HasPrefix(value, "D|") && lives == 0 {
+				if name == "claim" && strings.HasPrefix(value, "D|") && lives == 0 {
 					continue // the fast path answers done without looking at the expiry
 				}
 				got, want := p.try(t, p.fast, value, lives, call), p.try(t, p.scripts, value, lives, call)

@@ -22,6 +22,8 @@ type call struct {
 
 	args [3]int64 // the numeric arguments of the script, which follow the owner ID
 
+	fingerprint store.Fingerprint // of a complete; unless it is 0, it follows the numeric arguments
+
 	steps      store.Steps // the steps to save, or those that the get script has returned
 	wantsSteps bool        // the get script must also return the steps
 
@@ -160,7 +162,7 @@ func (c *call) result() ([]int64, error) {
 	if c.invalid {
 		return nil, c.err
 	}
-	if c.err == nil && len(c.reply) != c.script.replyLen {
+	if more := len(c.reply) - c.script.replyLen; c.err == nil && more != 0 && more != 2 { // 2 are a fingerprint.
 		c.err = fmt.Errorf("the script answered %d numbers, want %d", len(c.reply), c.script.replyLen)
 	}
 	if c.err == nil {

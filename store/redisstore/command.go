@@ -69,6 +69,9 @@ func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
 	for _, n := range c.args[:script.numArgs] {
 		args = append(args, n)
 	}
+	if c.fingerprint != 0 {
+		args = append(args, appendFingerprint(nil, c.fingerprint))
+	}
 	if c.script == saveStepsScript {
 		args = append(args, string(c.steps))
 	}

@@ -44,6 +44,7 @@ var wellformed = []string{
 	"R|" + someToken + "|0|0|30000|1700000000000",
 	"D|" + someToken + "|1",
 	"D|" + someToken + "|9999999999999",
+	"D|" + someToken + "|1:ffffffff00000001",
 	"X|" + someToken + "|0|1",
 	"P|" + someToken + "|1|0|20000|30000|0:00000001",
 	"R|" + someToken + "|1|1|30000|0:99999999|1:\x00\xff",

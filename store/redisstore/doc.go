@@ -99,6 +99,7 @@
 //
 // If a key that is not done has [store.Steps], a colon and the steps follow the last field. The
 // plain SET of a claim or complete returns the old value, so each of them receives the steps, too.
+// If a done key has a [store.Fingerprint], a colon and its 16 hex digits follow the retention.
 //
 // [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and, after
 // a suspected loss, Options.Prefix{…}application:doubt for 31 days. Between the braces is the
@@ -188,7 +189,7 @@
 //
 // Between Go consumers the contract of package store holds, except for names, where
 // the original escapes nothing: the tag a with the ID b:c, and no tag with the ID
-// a:b:c, share one record (rules 8 and 10).
+// a:b:c, share one record (rules 8 and 10). Shared records keep no fingerprint (rule 12).
 //
 // A claim of the original is Busy until it expires; of our calls only Complete
 // changes it.

@@ -26,7 +26,7 @@ func FastClaim(name string, t store.Owner, lease, attemptRetention int64) []any 
 
 // FastComplete is the command of the fast path of a complete.
 func FastComplete(name string, t store.Owner, retention int64) []any {
-	return fastComplete(context.Background(), name, string(appendDone(nil, t, retention)), retention).Args()
+	return fastComplete(context.Background(), name, string(appendDone(nil, t, retention, 0)), retention).Args()
 }
 
 // JudgeClaim is what the fast path makes of the value that a claim met: the

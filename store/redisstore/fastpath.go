@@ -23,9 +23,13 @@ func appendClaim(value []byte, t store.Owner, lease, attemptRetention int64) []b
 }
 
 // appendDone appends the Redis value of a done record.
-func appendDone(value []byte, t store.Owner, retention int64) []byte {
+func appendDone(value []byte, t store.Owner, retention int64, f store.Fingerprint) []byte {
 	value = hex.AppendEncode(append(value, "D|"...), t[:])
-	return strconv.AppendInt(append(value, '|'), retention, 10)
+	value = strconv.AppendInt(append(value, '|'), retention, 10)
+	if f == 0 {
+		return value
+	}
+	return appendFingerprint(append(value, ':'), f)
 }
 
 // fastCmd is a plain command tried before a Lua script. Result returns the key's previous value or [redis.Nil].
@@ -52,7 +56,7 @@ func interpretClaim(_ *call, previous string, found bool) []int64 {
 		return replyClaimed
 	}
 	if r, ok := decode(previous); ok && r.kind == 'D' {
-		return replyDone
+		return withFingerprint(replyDone, r.fingerprint)
 	}
 	return nil
 }
@@ -98,7 +102,8 @@ func (s *Store) restoreRetention(ctx context.Context, calls []*call) {
 	for _, c := range calls {
 		if c.overwrittenRetention > 0 {
 			restores = append(restores, &call{
-				op: c.op, script: restoreRetentionScript, name: c.name, owner: c.owner, args: [3]int64{c.overwrittenRetention},
+				op: c.op, script: restoreRetentionScript, name: c.name, owner: c.owner,
+				args: [3]int64{c.overwrittenRetention}, fingerprint: c.fingerprint,
 			})
 		}
 	}
@@ -138,7 +143,7 @@ func (s *Store) probeFastPath(ctx context.Context) error {
 	name, t := s.testKeyName(), store.NewOwner()
 	first := string(appendClaim(nil, t, lease, attemptRetention))
 	second := string(appendClaim(nil, store.NewOwner(), lease, attemptRetention))
-	done := string(appendDone(nil, t, retention))
+	done := string(appendDone(nil, t, retention, 0))
 	cmds := []*redis.StringCmd{
 		redis.NewStringCmd(ctx, fastClaim(ctx, name, first, lease, attemptRetention).Args()...),
 		redis.NewStringCmd(ctx, fastClaim(ctx, name, second, lease, attemptRetention).Args()...),

@@ -80,6 +80,7 @@ func parseRecord(answer []int64, err error) (store.Record, error) {
 	r := store.Record{
 		Status: store.Status(answer[0]), Attempt: int(answer[5]), Runs: int(answer[6]), FencingToken: answer[9],
 		Lease: ms(answer[7]), AttemptRetention: ms(answer[8]), LeaseLeft: ms(answer[10]), ExpiresIn: ms(answer[11]),
+		Fingerprint: fingerprintOf(answer[getReplyLen:]),
 	}
 	for i, n := range answer[1:5] {
 		binary.BigEndian.PutUint32(r.Owner[4*i:], uint32(n))

@@ -14,7 +14,7 @@ import (
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	doEach(ctx, s, queries, s.prepareLookUp, func(q *store.DoneQuery, c *call) {
 		r, err := parseRecord(c.result())
-		q.ExpiresIn, q.Err = 0, err
+		q.ExpiresIn, q.Fingerprint, q.Err = 0, r.Fingerprint, err
 		if r.Status == store.StatusDone {
 			q.ExpiresIn = r.ExpiresIn
 		}
@@ -75,7 +75,7 @@ func insertTTLCommands(cmds []redis.Cmder) []redis.Cmder {
 // reads. A record that is not done is reported as absent.
 func interpretLookUp(c *call, previous string, found bool) []int64 {
 	if r, ok := decode(previous); found && ok && r.kind == 'D' {
-		return replyDoneFor(c.ttl, r.retention)
+		return withFingerprint(replyDoneFor(c.ttl, r.retention), r.fingerprint)
 	}
 	return replyNoRecord
 }

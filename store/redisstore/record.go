@@ -1,8 +1,14 @@
 package redisstore
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // record holds the fields of a stored Redis value that the Go code reads. lua/record.lua describes the format.
@@ -10,6 +16,8 @@ type record struct {
 	kind      byte
 	owner     string
 	retention int64 // in milliseconds; 0 unless the record is done
+
+	fingerprint store.Fingerprint
 }
 
 // decode parses the Redis value of a record. It must accept exactly the same values as decode in
@@ -24,8 +32,13 @@ func decode(value string) (r record, ok bool) {
 	if fields == "" || !isHex(r.owner) {
 		return record{}, false
 	}
-	rest, steps, hasSteps := strings.Cut(value[ownerEnd+1:], ":")
-	if hasSteps && (r.kind == 'D' || !hasVersion.MatchString(steps)) {
+	rest, tail, hasTail := strings.Cut(value[ownerEnd+1:], ":")
+	switch {
+	case !hasTail, r.kind != 'D' && hasVersion.MatchString(tail):
+	case r.kind == 'D' && len(tail) == 16 && isHex(tail):
+		n, _ := strconv.ParseUint(tail, 16, 64) // The digits are valid.
+		r.fingerprint = store.Fingerprint(n)
+	default:
 		return record{}, false
 	}
 	more := true
@@ -44,6 +57,24 @@ func decode(value string) (r record, ok bool) {
 		}
 	}
 	return r, !more
+}
+
+// appendFingerprint appends f as 16 hex digits.
+func appendFingerprint(text []byte, f store.Fingerprint) []byte {
+	return hex.AppendEncode(text, binary.BigEndian.AppendUint64(make([]byte, 0, 8), uint64(f)))
+}
+
+// withFingerprint does to a reply what with_fingerprint in lua/record.lua does. It does not change its argument.
+func withFingerprint(answer []int64, f store.Fingerprint) []int64 {
+	if f == 0 {
+		return answer
+	}
+	return append(slices.Clip(answer), int64(f>>32), int64(uint32(f)))
+}
+
+// fingerprintOf returns the fingerprint in the numbers that follow the fixed part of a reply, or 0 if there are none.
+func fingerprintOf(tail []int64) store.Fingerprint {
+	return store.Fingerprint(elementOrZero(tail, 0))<<32 | store.Fingerprint(elementOrZero(tail, 1))
 }
 
 var hasVersion = regexp.MustCompile(`^\d{8}`)

@@ -175,6 +175,8 @@ var malformed = []string{
 	"R|" + someToken + "|1|0|30000|0;00000001",     // steps without the colon
 	"R|" + someToken + "|1|0|30000:00000001|0",     // steps before the last field
 	"D|" + someToken + "|1:00000001",               // steps of a done key
+	"D|" + someToken + "|1:0123456789abcdeF",       // upper-case fingerprint
+	"D|" + someToken + "|1:0123456789abcdef0",      // long fingerprint
 }
 
 func TestMalformedRecordsAreCorruptAndLeftAlone(t *testing.T) {
@@ -233,7 +235,7 @@ func FuzzClaimOnAnyValue(f *testing.F) {
 var wellFormed = regexp.MustCompile(`\A(?:` +
 	`(P)\|[0-9a-f]{32}\|(0|[1-9]\d{0,12})\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12}\|[1-9]\d{0,12}\|(?:0|[1-9]\d{0,12})|` +
 	`(R)\|[0-9a-f]{32}\|(0|[1-9]\d{0,12})\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12}\|(?:0|[1-9]\d{0,12})|` +
-	`(D)\|[0-9a-f]{32}\|[1-9]\d{0,12}|` +
+	`(D)\|[0-9a-f]{32}\|[1-9]\d{0,12}(?::[0-9a-f]{16})?|` +
 	`(X)\|[0-9a-f]{32}\|(?:0|[1-9]\d{0,12})\|[1-9]\d{0,12})(:\d{8}(?s:.*))?\z`)
 
 func expected(value string) (store.State, int) {

@@ -113,6 +113,8 @@ func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
 		v.Attempt, v.Runs, v.ExpiryRestored = int(answer[1]), int(answer[2]), false
 	case store.Busy:
 		v.LeaseLeft = time.Duration(answer[1]) * time.Millisecond
+	case store.Done:
+		v.Fingerprint = fingerprintOf(answer[claimScript.replyLen:])
 	}
 	return v, nil
 }
@@ -144,10 +146,13 @@ func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement)
 	}
 	switch t.End {
 	case store.Complete:
+		if !s.compat {
+			c.fingerprint = t.Fingerprint
+		}
 		ms := t.Retention.Milliseconds()
 		var text [bufferSize]byte
 		name := s.appendName(text[:0], t.Key)
-		value := c.setTarget(name, appendDone(name, t.Owner, ms))
+		value := c.setTarget(name, appendDone(name, t.Owner, ms, c.fingerprint))
 		c.script, c.args[0] = completeScript, ms
 		c.fast, c.interpret = fastComplete(ctx, c.name, value, ms), interpretComplete
 		return nil

@@ -4,7 +4,7 @@
 -- Result {0, 0, 0}           not owner: this owner has already released its claim, so the call is a late retry
 --        {1, attempt, runs}  claimed
 --        {2, left, restored} busy; left is the remaining lease, or 0 if the claim has expired
---        {3, 0, restored}    done
+--        {3, 0, restored}    done; the fingerprint may follow, see with_fingerprint
 --        {4, 0, restored}    dead, either for the message in the owner ID or for all messages
 --        {5, 0, 0}           corrupt: the value is not a valid record
 --        restored is 1 if the record had lost its expiry and got it back
@@ -17,7 +17,7 @@ end
 
 if not raw then return grant(1, 0, 0) end
 if not record then return {5, 0, 0} end
-if record.kind == 'D' then return {3, 0, restore_expiry(record)} end
+if record.kind == 'D' then return with_fingerprint({3, 0, restore_expiry(record)}) end
 if record.kind == 'X' then
   local message = string.sub(record.owner, 17)
   if message == '0000000000000000' or message == string.sub(owner, 17) then return {4, 0, restore_expiry(record)} end

@@ -1,6 +1,6 @@
 -- Marks the key as done, whatever its record says. If the key is already done, the longer retention wins.
 -- KEYS   1 record
--- ARGV   1 owner ID, 2 retention
+-- ARGV   1 owner ID, 2 retention, 3 optional: fingerprint
 -- Result the state that the script found; in every case the key is done afterwards
 --        {1} completed: the caller held the claim, or had already completed it
 --        {2} another owner had already completed the key
@@ -20,5 +20,6 @@ elseif record.kind == 'D' then
 elseif record.kind == 'P' and record.owner == owner then
   found = 1
 end
+fingerprint = ARGV[3] or ''
 write(retention, 'D', owner, retention)
 return {found}

@@ -7,7 +7,7 @@
 --        owner       the owner ID as four 32-bit numbers
 --        lease       for a done or dead record, the retention instead
 --        lease left  negative after the lease has ended; 0 for a done or dead record
---        All durations are milliseconds.
+--        All durations are milliseconds. The fingerprint may follow, see with_fingerprint.
 if not raw then return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0} end
 if not record then return {5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, math.max(ttl, 0)} end
 
@@ -26,5 +26,6 @@ for _, n in ipairs({record.attempt or 0, record.runs or 0, lease, record.attempt
     record.fencing_token or 0, left, expires}) do
   answer[#answer + 1] = n
 end
+with_fingerprint(answer)
 if ARGV[2] then answer[#answer + 1] = steps end
 return answer

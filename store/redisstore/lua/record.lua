@@ -8,7 +8,7 @@
 -- those released before the handler ran. runs counts the claims released after the handler ran. Durations are
 -- milliseconds. fencing_token is 0 if none was issued.
 -- If steps were saved, a colon and the steps follow: eight digits, their version, and then any bytes. A done record
--- has no steps.
+-- has no steps. If it has a fingerprint, a colon and 16 lower-case hex digits follow instead.
 -- If the key holds another Redis type, GET raises WRONGTYPE and the script ends without a change.
 local raw = redis.call('GET', KEYS[#KEYS])
 local ttl = redis.call('PTTL', KEYS[#KEYS])
@@ -26,8 +26,10 @@ local MAY_BE_ZERO = {attempt = true, runs = true, fencing_token = true}
 local function decode(value)
   local kind, owner, rest, tail = string.match(value, '^([PRDX])|([0-9a-f]+)|([%d|]+)()')
   if not kind or #owner ~= 32 then return nil end
-  if tail <= #value and (kind == 'D' or not string.find(value, '^:%d%d%d%d%d%d%d%d', tail)) then return nil end
-  local record, names, i = {kind = kind, owner = owner, steps = string.sub(value, tail + 1)}, FIELDS[kind], 0
+  local pattern = kind == 'D' and '^:' .. string.rep('[0-9a-f]', 16) .. '$' or '^:%d%d%d%d%d%d%d%d'
+  if tail <= #value and not string.find(value, pattern, tail) then return nil end
+  local record, names, i = {kind = kind, owner = owner}, FIELDS[kind], 0
+  if tail <= #value then record[kind == 'D' and 'fingerprint' or 'steps'] = string.sub(value, tail + 1) end
   for digits in string.gmatch(rest .. '|', '(%d*)|') do
     i = i + 1
     local name, n = names[i], tonumber(digits)
@@ -61,11 +63,19 @@ end
 
 local record = raw and decode(raw)
 local steps = record and record.steps or ''
+local fingerprint = record and record.fingerprint or ''
 
--- encode returns the value of a record with the given fields. It keeps the steps, unless the record is done.
+-- with_fingerprint appends the record's fingerprint, if it has one, to a result. It becomes two 32-bit numbers,
+-- because a Lua number holds only 53 bits.
+local function with_fingerprint(answer)
+  for i = 1, #fingerprint, 8 do answer[#answer + 1] = tonumber(string.sub(fingerprint, i, i + 7), 16) end
+  return answer
+end
+
+-- encode returns the value of a record with the given fields, and with the steps or, if it is done, the fingerprint.
 local function encode(kind, ...)
-  local fields = table.concat({kind, ...}, '|')
-  return (kind == 'D' or steps == '') and fields or fields .. ':' .. steps
+  local fields, tail = table.concat({kind, ...}, '|'), kind == 'D' and fingerprint or steps
+  return tail == '' and fields or fields .. ':' .. tail
 end
 
 -- write replaces the record. Its arguments are the time to live and then the fields in order.
