@@ -1,6 +1,6 @@
 package store
 
-// As finds an optional interface of s: [Inspector], [Monitor], [StepTransactor], [Sweeper], [Digester], or one that
+// As finds an optional interface of s: [Inspector], [Monitor], [StepTransactor], [Sweeper], or one that
 // you declare for a driver's method such as Check. If s itself lacks the interface, As looks into the store that s
 // wraps, which its method Unwrap() Store returns. The outermost store that has the interface wins.
 //

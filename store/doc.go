@@ -15,8 +15,7 @@
 // After the AttemptRetention, or the Retention of a done or dead record, the record counts as
 // absent, whether or not the store has removed it.
 //
-// Six more interfaces are optional: [Inspector], [Monitor], [Transactor], [StepTransactor], [Sweeper] and
-// [Digester]. See [As].
+// Five more interfaces are optional: [Inspector], [Monitor], [Transactor], [StepTransactor] and [Sweeper]. See [As].
 //
 // # Contract
 //

@@ -32,7 +32,7 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	}
 	o, stopFilter := layeredstore.Options{Retention: layers.Retention}, func() {}
 	if layers.FilterKeys > 0 {
-		manager, err := filter.NewManager(index.(store.Digester), uint64(layers.FilterKeys), filter.ManagerOptions{})
+		manager, err := filter.NewManager(index.(store.Inspector), uint64(layers.FilterKeys), filter.ManagerOptions{})
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeCache(), closeIndex())
 		}

@@ -1,7 +1,8 @@
+//go:build go1.26
+
 package filter_test
 
 import (
-	"context"
 	"sync/atomic"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 // One key in ten is new. The SHA-256 is most of it.
 func BenchmarkSeen(b *testing.B) {
-	m, err := filter.NewManager(nothing{}, 10_000_000, filter.ManagerOptions{})
+	m, err := filter.NewManager(&table{}, 10_000_000, filter.ManagerOptions{})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -26,11 +27,4 @@ func BenchmarkSeen(b *testing.B) {
 			m.Seen(all[i/10%len(all)])
 		}
 	})
-}
-
-// nothing is an index without records.
-type nothing struct{}
-
-func (nothing) Digests(context.Context, store.DigestQuery) ([]store.Digest, string, error) {
-	return nil, "", nil
 }

@@ -39,12 +39,9 @@ func TestEachKeyRunsOnceWhileFiltersAreReplaced(t *testing.T) {
 
 // place is a database with the records and a table runs.
 type place struct {
-	index interface {
-		layeredstore.Index
-		store.Digester
-	}
-	db   *sql.DB
-	runs string // has one column, id
+	index layeredstore.Index
+	db    *sql.DB
+	runs  string // has one column, id
 }
 
 func onMariaDB(t *testing.T, address string) place {

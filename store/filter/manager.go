@@ -17,19 +17,20 @@ import (
 // filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to layeredstore as
 // Options.Filter. Its methods are safe for concurrent use.
 //
-// It learns which keys other processes have done within ManagerOptions.Every, if all records are kept for
-// the same time. Otherwise it may learn some only with the next filter, and until then a duplicate of these
-// costs a transaction instead of a read.
+// It learns which keys other processes have done by scanning the store again. That takes at most a hundredth of the
+// time, so with millions of records it may be hours. Until then a duplicate of such a key costs a transaction instead
+// of a read. Package redisfilter has no such delay.
 type Manager struct {
-	index   store.Digester
+	index   store.Inspector
 	minKeys uint64 // the smallest capacity of a filter, in keys
 	options ManagerOptions
 	running atomic.Bool
 	filters atomic.Pointer[filters]
 
 	// Only the goroutine in Run uses these fields.
-	cursor     string    // the digest cursor up to which the newest filter is filled
-	filled     uint64    // how many records were read into the newest filter
+	cursor     string    // where the scan that fills the newest filter continues; "" between scans
+	nextScan   time.Time // the earliest time of the next scan for the keys of other processes
+	filled     uint64    // how many records the latest scan has read
 	records    uint64    // how many records the index had when the rebuild began; 0 if there is no rebuild
 	rebuildAt  uint64    // the number of keys at which the filter is rebuilt
 	lastLogged time.Time // when the progress of the rebuild was last logged
@@ -54,12 +55,12 @@ func Plan(keys uint64, rate float64) (bytes uint64, err error) { return bloom.Pl
 
 // NewManager returns an empty filter for a number of keys: as many as the index has at a time. See [Plan] for its
 // memory. If there are more keys, the filter grows. The error lists all mistakes in the arguments.
-func NewManager(index store.Digester, keys uint64, o ManagerOptions) (*Manager, error) {
+func NewManager(index store.Inspector, keys uint64, o ManagerOptions) (*Manager, error) {
 	o = o.withDefaults()
 	m := &Manager{index: index, minKeys: keys, options: o}
 	first, err := m.newFilter(keys)
 	if index == nil {
-		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Digester", store.ErrInvalid), err)
+		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Inspector", store.ErrInvalid), err)
 	}
 	if err = errors.Join(err, o.validate()); err != nil {
 		return nil, err

@@ -17,23 +17,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 var _ interface{ Seen(store.Key) bool } = (*filter.Manager)(nil)
 
 // table is an index whose records are all kept for a day.
 type table struct {
+	store.Inspector // only Scan is called
+
 	mu      sync.Mutex // guards what follows
 	rows    []row
-	queries []store.DigestQuery
+	queries []store.Query
 	err     error
-	broken  string // err is for the page after this one only
-	silent  bool   // it never answers
+	broken  string        // err is for the page after this one only
+	silent  bool          // it never answers
+	delay   time.Duration // how long a page takes
 }
 
 type row struct {
-	digest  store.Digest
+	key     store.Key
 	expires time.Time
 }
 
@@ -43,7 +45,7 @@ func (x *table) complete(first, n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := range n {
-		x.rows = append(x.rows, row{rule.Hash(key(first + i).Bounded()), time.Now().Add(day)})
+		x.rows = append(x.rows, row{key(first + i), time.Now().Add(day)})
 	}
 }
 
@@ -53,14 +55,15 @@ func (x *table) set(err error, silent bool) {
 	x.err, x.silent = err, silent
 }
 
-func (x *table) asked() []store.DigestQuery {
+func (x *table) asked() []store.Query {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.queries
 }
 
-// Digests has the number of the next row for a place.
-func (x *table) Digests(ctx context.Context, q store.DigestQuery) (page []store.Digest, next string, err error) {
+// Scan uses the number of the next row as its cursor.
+func (x *table) Scan(ctx context.Context, q store.Query) (page store.Page, err error) {
+	time.Sleep(x.delay)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.queries = append(x.queries, q)
@@ -68,18 +71,21 @@ func (x *table) Digests(ctx context.Context, q store.DigestQuery) (page []store.
 		x.mu.Unlock()
 		<-ctx.Done()
 		x.mu.Lock()
-		return nil, "", ctx.Err()
+		return page, ctx.Err()
 	}
 	if x.err != nil && (x.broken == "" || x.broken == q.After) {
-		return nil, "", x.err
+		return page, x.err
 	}
 	at, _ := strconv.Atoi(q.After) // "" is the first
-	for ; at < len(x.rows) && len(page) < q.Limit; at++ {
-		if time.Until(x.rows[at].expires) > q.MinExpiresIn {
-			page = append(page, x.rows[at].digest)
+	for ; at < len(x.rows) && len(page.Records) < q.Limit; at++ {
+		if left := time.Until(x.rows[at].expires); left > 0 {
+			page.Records = append(page.Records, store.Record{Key: x.rows[at].key, ExpiresIn: left})
 		}
 	}
-	return page, strconv.Itoa(at), nil
+	if at < len(x.rows) {
+		page.Next = strconv.Itoa(at)
+	}
+	return page, nil
 }
 
 // kept runs a test beside a keeper, in a bubble.
@@ -137,6 +143,17 @@ func TestAManagerLearnsFromTheIndex(t *testing.T) {
 		if got := m.Stats(); got.Planned != 50_000 || got.Keys < 24_900 || got.Keys > 25_400 || got.Rebuild != 0 ||
 			got.Fill < 0.49 || got.Fill > 0.51 || got.Rate > 0.0005 || got.Bytes < 90_000 || got.Bytes > 110_000 {
 			t.Errorf("got %+v, want half a filter for 50000 keys", got)
+		}
+	})
+}
+
+func TestALargeIndexIsScannedLessOften(t *testing.T) {
+	t.Parallel()
+	x := &table{delay: 10 * time.Second}
+	kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, _ *filter.Manager) {
+		time.Sleep(time.Hour)
+		if n := len(x.asked()); n != 4 {
+			t.Errorf("got %d scans of 10 s in an hour, want 4", n)
 		}
 	})
 }

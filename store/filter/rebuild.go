@@ -4,17 +4,22 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// refresh adds the database's new done keys to the Bloom filter, and creates a replacement if it is nearly full. The
+// restFactor is how many times as long as a scan took the Manager waits before it scans for the keys of other
+// processes again.
+const restFactor = 100
+
+// refresh adds the database's done keys to the Bloom filter, and creates a replacement if it is nearly full. The
 // next refresh fills the replacement; by then, transactions that only updated the old filter have committed.
 func (m *Manager) refresh(ctx context.Context) error {
 	f := m.filters.Load()
 	if f.next == nil {
-		err := m.fill(ctx, f.current)
+		var err error
+		if !time.Now().Before(m.nextScan) {
+			err = m.fill(ctx, f.current)
+		}
 		m.measure()
 		if err != nil || m.Stats().Keys < m.rebuildAt {
 			return err
@@ -30,25 +35,28 @@ func (m *Manager) refresh(ctx context.Context) error {
 	return nil
 }
 
-// fill adds to a Bloom filter the done keys that it has not yet read from the database.
+// fill adds the database's done keys to a Bloom filter. After an error, the next call continues the scan.
 func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
-	var hashes []uint64
-	return m.read(ctx, &m.cursor, func(page []store.Digest) {
-		hashes = hashes[:0]
-		for _, digest := range page {
-			hashes = append(hashes, bloom.HashDigest(digest))
-		}
+	if m.cursor == "" {
+		m.filled = 0
+	}
+	began := time.Now()
+	err := m.read(ctx, &m.cursor, func(hashes []uint64) {
 		newest.Add(hashes...)
-		m.filled += uint64(len(page))
+		m.filled += uint64(len(hashes))
 		m.reportProgress(ctx)
 	})
+	if err == nil {
+		m.nextScan = time.Now().Add(restFactor * time.Since(began))
+	}
+	return err
 }
 
 // startRebuild counts the database's done keys and creates an empty Bloom filter for 1.5 times as many.
 func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	m.logEvent(ctx, "filter: nearly full, making a new one")
 	after, records := "", uint64(0)
-	err := m.read(ctx, &after, func(page []store.Digest) { records += uint64(len(page)) })
+	err := m.read(ctx, &after, func(page []uint64) { records += uint64(len(page)) })
 	if err != nil {
 		return err
 	}
@@ -65,8 +73,8 @@ func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	return nil
 }
 
-func (m *Manager) read(ctx context.Context, after *string, take func([]store.Digest)) error {
-	return pages.Read(ctx, m.index, m.options.MinExpiresIn, after, func(page []store.Digest) error {
+func (m *Manager) read(ctx context.Context, after *string, take func([]uint64)) error {
+	return pages.Read(ctx, m.index, m.options.MinExpiresIn, after, func(page []uint64) error {
 		take(page)
 		return nil
 	})

@@ -5,7 +5,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
 // Table is the quoted name of the table.
@@ -51,15 +50,6 @@ const (
 // NewGate returns the way into a gate for batches.
 func NewGate() func(context.Context) (release func(), err error) {
 	return make(semaphore, maxDirectBatches).acquire
-}
-
-// DigestsQuery is the statement for a page of digests.
-func (s *Store) DigestsQuery(q store.DigestQuery) string {
-	at, err := sqlrows.ParseCursor(q.After, 1, s.layout.uniqueColumns)
-	if err != nil {
-		panic(err)
-	}
-	return s.digestsAfter(at, q)
 }
 
 // SaveTogether saves steps[i] for claims[i], all in one batch, and returns the errors.

@@ -74,10 +74,6 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 			page, err := s.Scan(ctx, store.Query{Limit: 10})
 			return want(len(page.Records) > 0, err)
 		},
-		"digests": func(ctx context.Context) error {
-			page, _, err := s.Digests(ctx, store.DigestQuery{Limit: 10})
-			return want(len(page) > 0, err)
-		},
 		"post":  func(ctx context.Context) error { return s.PutMetadata(ctx, []store.Metadata{note}) },
 		"notes": func(ctx context.Context) error { _, err := s.GetMetadata(ctx, []string{note.Group}); return err },
 		"pulse": func(ctx context.Context) error {

@@ -131,7 +131,7 @@ func sqlFile(name string) string {
 // call fills in, such as its keys.
 type statements struct {
 	upsert, readBack, renew, deadLetter, fencingToken   []string
-	lookUp, digests, saveSteps, loadSteps               []string
+	lookUp, saveSteps, loadSteps                        []string
 	scan, forget, findExpired, sweep                    []string
 	heartbeat, heartbeatReply, putMetadata, getMetadata []string
 	release                                             [2][]string // index 1 if the handler ran, 0 if it did not
@@ -210,7 +210,6 @@ func (l *layout) statements(table string) statements {
 		upsert:         l.render("upsert", table, "{rows}"),
 		readBack:       l.render("read_back", table, "{keys}"),
 		lookUp:         l.render("look_up", table, "{keys}"),
-		digests:        l.render("digests", table, "{minExpiresIn}", "{where}"),
 		renew:          l.render("renew", table, "{owned}"),
 		deadLetter:     l.render("dead_letter", table, "{retention}", "{retention}", "{owned}"),
 		fencingToken:   l.render("fencing_token", table, "{owned}"),

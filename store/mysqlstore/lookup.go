@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"fmt"
 	"slices"
@@ -29,7 +30,7 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 		for n, i := range some {
 			asked[n] = &calls[i]
 		}
-		var left map[store.Digest]time.Duration
+		var left map[[sha256.Size]byte]time.Duration
 		err := s.withPrimary(ctx, func(conn *sql.Conn) (err error) {
 			left, err = s.doneKeys(ctx, conn, asked)
 			return err
@@ -44,9 +45,9 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 }
 
 // doneKeys returns the remaining retention of each done record among the calls, by key hash.
-func (s *Store) doneKeys(ctx context.Context, conn *sql.Conn, calls []*call) (map[store.Digest]time.Duration, error) {
+func (s *Store) doneKeys(ctx context.Context, conn *sql.Conn, calls []*call) (map[[sha256.Size]byte]time.Duration, error) {
 	text := append(s.appendKeys([]byte(s.statements.lookUp[0]), calls), s.statements.lookUp[1]...)
-	left := make(map[store.Digest]time.Duration, len(calls))
+	left := make(map[[sha256.Size]byte]time.Duration, len(calls))
 	var key [4]sql.RawBytes
 	var ms int64
 	err := sqlrows.ForEach(ctx, conn, string(text), sqlrows.Targets(key[:s.layout.uniqueColumns], &ms),

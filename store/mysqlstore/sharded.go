@@ -29,7 +29,6 @@ type Sharded struct {
 var (
 	_ store.Store     = (*Sharded)(nil)
 	_ store.Inspector = (*Sharded)(nil)
-	_ store.Digester  = (*Sharded)(nil)
 	_ store.Sweeper   = (*Sharded)(nil)
 	_ store.Monitor   = (*Sharded)(nil)
 

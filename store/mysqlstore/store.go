@@ -33,7 +33,6 @@ type Store struct {
 var (
 	_ store.Store      = (*Store)(nil)
 	_ store.Inspector  = (*Store)(nil)
-	_ store.Digester   = (*Store)(nil)
 	_ store.Sweeper    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
 	_ store.Monitor    = (*Store)(nil)

@@ -18,5 +18,4 @@ var Queries = map[string]string{
 	"scan of all":    `SELECT ` + rowColumns + ` FROM dedup_record ` + scanAll,
 	"scan of status": `SELECT ` + rowColumns + ` FROM dedup_record ` + scanStatus,
 	"find":           findQuery,
-	"digests":        digestsQuery,
 }

@@ -24,7 +24,6 @@ type Store struct {
 var (
 	_ store.Store     = (*Store)(nil)
 	_ store.Inspector = (*Store)(nil)
-	_ store.Digester  = (*Store)(nil)
 	_ store.Sweeper   = (*Store)(nil)
 )
 

@@ -2,6 +2,7 @@ package sqlitestore
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -110,7 +111,7 @@ func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
 // lock, so a later transaction never gets an earlier time.
 func (w *writer) execute(calls []*call) (changed bool, err error) {
 	now := time.Now().UnixMilli()
-	loaded := make(map[store.Digest]*loadedRow, len(calls))
+	loaded := make(map[[sha256.Size]byte]*loadedRow, len(calls))
 	var order []*loadedRow // the rows in the order of their first use
 	for _, c := range calls {
 		if c.alone != nil {

@@ -149,7 +149,7 @@ func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key,
 	}
 }
 
-// everyInspectionFails expects a retryable error without a result from each method of store.Inspector, store.Digester
+// everyInspectionFails expects a retryable error without a result from each method of store.Inspector
 // and store.Sweeper that the store has.
 func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k store.Key) {
 	if in, ok := s.(store.Inspector); ok {
@@ -164,11 +164,6 @@ func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k stor
 		if left := queries[0].ExpiresIn; left != 0 {
 			x.failf("look-up: got %v beside an error, want 0", left)
 		}
-	}
-	if d, ok := s.(store.Digester); ok {
-		digests, next, err := d.Digests(ctx, store.DigestQuery{Limit: 1})
-		x.wantRetryableError("digests", err)
-		x.wantNoDigests("digests", digests, next)
 	}
 	if w, ok := s.(store.Sweeper); ok {
 		_, err := w.Sweep(ctx, 1)

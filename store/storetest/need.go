@@ -9,7 +9,6 @@ const (
 	needHeartbeats need = 1 << iota
 	needMonitor
 	needInspector
-	needDigester
 	needTransactor
 	needStepTransactor
 	needSweeper
@@ -24,7 +23,6 @@ const (
 func (n need) missing(s store.Store, h Harness) string {
 	_, monitors := s.(store.Monitor)
 	_, inspects := s.(store.Inspector)
-	_, digests := s.(store.Digester)
 	_, transacts := s.(store.Transactor)
 	_, transactsSteps := store.As[store.StepTransactor](s)
 	_, sweeps := s.(store.Sweeper)
@@ -36,7 +34,6 @@ func (n need) missing(s store.Store, h Harness) string {
 		{needHeartbeats | needMonitor, monitors, "store.Monitor"},
 		{needHeartbeats, !h.NoHeartbeats, "heartbeats"},
 		{needInspector, inspects, "store.Inspector"},
-		{needDigester, digests, "store.Digester"},
 		{needTransactor, transacts, "store.Transactor"},
 		{needStepTransactor, transactsSteps, "store.StepTransactor"},
 		{needSweeper, sweeps, "store.Sweeper"},

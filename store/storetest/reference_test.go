@@ -32,7 +32,6 @@ type reference struct {
 	pulse     func(*reference, store.Heartbeat) store.HeartbeatReply
 	show      func(*record) store.Record
 	know      func(*record) time.Duration
-	digests   func(*reference, store.DigestQuery) ([]store.Digest, string, error)
 	forget    func(*record) error
 	transact  func(*reference, *record, store.TxRequest, booking) (store.ClaimResult, error)
 	scan      func(*reference, store.Query) (store.Page, error)
@@ -54,7 +53,7 @@ func newReference() *reference {
 		name: store.Key.String, check: check, claim: claim, complete: complete, release: release,
 		park: park, renew: renew, fence: fence, save: save, load: load, saveTx: saveTx,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
-		knowAll: each[store.DoneQuery], know: know, digests: digests,
+		knowAll: each[store.DoneQuery], know: know,
 		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
 		records: make(map[string]*record), monitors: make(map[string]int64), doubts: make(map[string]time.Time),
 	}

@@ -70,7 +70,7 @@ func Cases() []Case {
 	return slices.Concat(
 		claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases,
 		fencingTokenCases, batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases,
-		failureCases, historyCases, getCases, lookUpCases, digestCases, forgetCases, transactCases, scanCases,
+		failureCases, historyCases, getCases, lookUpCases, forgetCases, transactCases, scanCases,
 		queryCases, sweepCases, metadataCases, stepCases,
 	)
 }

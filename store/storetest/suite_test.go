@@ -45,7 +45,7 @@ func TestMissingAbilitiesAndHooksSkipTheirCases(t *testing.T) {
 			t.Errorf("%s: got %v, want it to pass or to be skipped", c.Name, err)
 		}
 	}
-	for _, want := range []string{"store.Monitor", "store.Inspector", "store.Digester", "store.Sweeper",
+	for _, want := range []string{"store.Monitor", "store.Inspector", "store.Sweeper",
 		"store.StepTransactor",
 		"Corrupt hook", "WrongType hook", "HasExpiry hook", "Silent hook"} {
 		if missing[want] == 0 {

@@ -21,7 +21,7 @@ type wrong struct {
 func wrongStores() []wrong {
 	return slices.Concat(wrongClaims, wrongCompletes, wrongReleases, wrongRuns, wrongParks, wrongRenewals, wrongFences,
 		wrongBatches, wrongAnswers, wrongPulses, wrongRecords, wrongKeys, wrongFailures,
-		wrongGets, wrongKnows, wrongDigests, wrongForgets, wrongTransacts, wrongScans, wrongSweeps, wrongNotes,
+		wrongGets, wrongKnows, wrongForgets, wrongTransacts, wrongScans, wrongSweeps, wrongNotes,
 		wrongSteps)
 }
 

@@ -1,6 +1,6 @@
-// Package redisfilter keeps one filter of known keys in Redis for all consumers. Use this when a
-// fleet finishes more than some 300,000 new keys a second: each process with a filter.Manager of its
-// own would have to read them all from the database.
+// Package redisfilter keeps one filter of known keys in Redis for all consumers. Use this when
+// several processes share millions of records: each filter.Manager would have to read them all from
+// the database, and would learn the keys of the others late.
 //
 // Make a [Filter] with [New], call [Filter.Run], and pass it to layeredstore as Options.Filter. It
 // costs a request to Redis for each new key, where a Manager costs none.
@@ -38,7 +38,7 @@ const (
 // Index is the store whose done keys are in the filter, such as a Store of mysqlstore.
 type Index interface {
 	store.Store
-	store.Digester
+	store.Inspector
 }
 
 // Options tune a [Filter]. The zero value works.

@@ -15,17 +15,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 var _ interface{ Seen(store.Key) bool } = (*redisfilter.Filter)(nil)
 
-// table is an index that also lists digests.
+// table is an index whose scans list the keys that the test chooses.
 type table struct {
-	store.Store
+	*memstore.Store
 	mu   sync.Mutex
-	done []store.Digest
+	done []store.Record
 	scan func() // optional: called when a scan begins
 }
 
@@ -43,20 +42,22 @@ func (x *table) complete(from, to int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := from; i < to; i++ {
-		x.done = append(x.done, rule.Hash(key(i).Bounded()))
+		x.done = append(x.done, store.Record{Key: key(i), ExpiresIn: time.Hour})
 	}
 }
 
-// Digests has the number of the next row for a place.
-func (x *table) Digests(_ context.Context, q store.DigestQuery) ([]store.Digest, string, error) {
+// Scan uses the number of the next row as its cursor.
+func (x *table) Scan(_ context.Context, q store.Query) (store.Page, error) {
 	if x.scan != nil && q.After == "" {
 		x.scan()
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, _ := strconv.Atoi(q.After) // "" is the first
-	end := min(at+q.Limit, len(x.done))
-	return x.done[at:end], strconv.Itoa(end), nil
+	if end := at + q.Limit; end < len(x.done) {
+		return store.Page{Records: x.done[at:end], Next: strconv.Itoa(end)}, nil
+	}
+	return store.Page{Records: x.done[at:]}, nil
 }
 
 // member returns the filter of one consumer, for 1,000 keys.

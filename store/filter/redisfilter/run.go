@@ -15,7 +15,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
@@ -166,7 +165,7 @@ func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whol
 // newGeneration creates an empty Bloom filter in Redis for 1.5 times as many keys as the database has.
 func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*generation, error) {
 	records, after := 0, ""
-	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error { records += len(page); return renew() })
+	err := pages.Read(ctx, f.index, 0, &after, func(page []uint64) error { records += len(page); return renew() })
 	if err != nil {
 		return nil, err
 	}
@@ -199,9 +198,9 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 		memory[part] = make([]byte, g.Bytes)
 	}
 	after := ""
-	err := pages.Read(ctx, f.index, 0, &after, func(page []store.Digest) error {
-		for _, digest := range page {
-			part, at := g.locate(bloom.HashDigest(digest))
+	err := pages.Read(ctx, f.index, 0, &after, func(page []uint64) error {
+		for _, hash := range page {
+			part, at := g.locate(hash)
 			for _, bit := range at {
 				memory[part][bit/8] |= 128 >> (bit % 8)
 			}

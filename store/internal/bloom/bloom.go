@@ -54,11 +54,11 @@ func New(keys uint64, rate float64, maxBytes uint64) (*Filter, error) {
 	return &Filter{make([]block, bytes/blockBytes)}, nil
 }
 
-// HashDigest returns the hash that filters use for the key with this digest: the digest's first eight bytes.
-func HashDigest(digest store.Digest) uint64 { return binary.BigEndian.Uint64(digest[:]) }
-
 // HashKey returns the hash that filters use for a key.
-func HashKey(k store.Key) uint64 { return HashDigest(rule.Hash(k.Bounded())) }
+func HashKey(k store.Key) uint64 {
+	digest := rule.Hash(k.Bounded())
+	return binary.BigEndian.Uint64(digest[:])
+}
 
 // Add remembers the keys with these hashes. It is fastest with 32 or more at once.
 func (f *Filter) Add(hashes ...uint64) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // theory is the least memory of a Bloom filter, in bytes.
@@ -61,18 +60,12 @@ func TestAbsurdSizesAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheColumnKeyHashHasTheHashOfTheKey(t *testing.T) {
+// Processes of different versions share a filter in Redis.
+func TestTheHashOfAKeyIsStable(t *testing.T) {
 	t.Parallel()
-	long := key(1)
-	long.ID = string(make([]byte, 1000))
-	for _, k := range []store.Key{key(1), long} {
-		if got := bloom.HashDigest(rule.Hash(k.Bounded())); got != bloom.HashKey(k) {
-			t.Errorf("got %x, want %x", got, bloom.HashKey(k))
-		}
-	}
 	known := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
 	if got := bloom.HashKey(known); got != 0x0448282d586d0fbf {
-		t.Errorf("got %x, want the first bytes of key_hash", got)
+		t.Errorf("got %x, want the first bytes of the SHA-256", got)
 	}
 }
 
