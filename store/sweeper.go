@@ -3,10 +3,21 @@ package store
 import "context"
 
 // Sweeper is a Store that keeps expired records until they are removed. Skipping
-// this only costs space: expired records count as absent.
+// this only costs space: expired records count as absent. Package sweep calls it at the right pace.
 type Sweeper interface {
-	// Sweep removes up to limit expired records, the oldest of each database first,
-	// and returns how many it removed. Fewer than limit means that there are no more
-	// for now, or that another node is sweeping. A limit below 1 is ErrInvalid.
-	Sweep(ctx context.Context, limit int) (int, error)
+	// Sweep examines up to limit records of each database and removes the expired ones. It starts at the position
+	// after, which is the Next of an earlier result, possibly from another process. An empty or unknown position
+	// means the start. The calls from the start to an empty Next are a pass, which removes every record that had
+	// expired when it began, except those that a transaction has locked. The order is up to the store.
+	//
+	// Several calls may run at once. The result counts even with an error: a Next that is not empty tells where to
+	// go on. A limit below 1 is ErrInvalid.
+	Sweep(ctx context.Context, after string, limit int) (SweepResult, error)
+}
+
+// SweepResult tells what one call of [Sweeper.Sweep] has done.
+type SweepResult struct {
+	Examined int    // records that were read, including the removed ones; it may be an estimate
+	Removed  int    // expired records that were removed
+	Next     string // where to go on, in up to 8,000 printable ASCII characters; empty at the end of a pass
 }

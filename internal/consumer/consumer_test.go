@@ -51,9 +51,9 @@ type database struct {
 func (d *database) Check(context.Context) error { return d.errCheck }
 func (d *database) LockTimeout() time.Duration  { return 2 * time.Second }
 
-func (d *database) Sweep(context.Context, int) (int, error) {
+func (d *database) Sweep(context.Context, string, int) (store.SweepResult, error) {
 	d.sweeps.Add(1)
-	return 0, nil
+	return store.SweepResult{}, nil
 }
 
 func (d *database) Claim(ctx context.Context, claims []store.Claim) {

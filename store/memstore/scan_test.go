@@ -111,14 +111,16 @@ func TestASweepGivesBackTheMemoryOfABacklog(t *testing.T) {
 			}
 		}
 		time.Sleep(leaseTime + horizonTime)
-		for _, want := range []int{1200, 300, 0} {
-			if n, err := s.Sweep(t.Context(), 1200); n != want || err != nil {
-				t.Errorf("sweep: got %d, %v, want %d", n, err, want)
+		for _, want := range []int{1000, 500, 0} {
+			if n, err := s.Sweep(t.Context(), "", 1000); n.Removed != want || err != nil {
+				t.Errorf("sweep: got %+v, %v, want %d", n, err, want)
 			}
 		}
 		time.Sleep(keepTime)
-		if n, err := s.Sweep(t.Context(), 1<<30); n != 1500 || err != nil {
-			t.Errorf("sweep: got %d, %v, want the 1500 that were done", n, err)
+		for _, want := range []int{1024, 476} {
+			if n, err := s.Sweep(t.Context(), "", 1<<30); n.Removed != want || err != nil {
+				t.Errorf("sweep: got %+v, %v, want %d of the 1500 that were done", n, err, want)
+			}
 		}
 		if got := s.Len(); got != 0 {
 			t.Errorf("got %d records left, want none", got)

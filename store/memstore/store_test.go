@@ -111,7 +111,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	_, pulseErr := s.Heartbeat(ctx, store.Heartbeat{Application: "billing", Node: r.Owner, Number: 1})
 	_, getErr := s.Get(ctx, r.Key)
 	_, scanErr := s.Scan(ctx, store.Query{Limit: 1})
-	_, sweepErr := s.Sweep(ctx, 1)
+	_, sweepErr := s.Sweep(ctx, "", 1)
 	for op, err := range map[string]error{
 		"get": getErr, "scan": scanErr, "sweep": sweepErr, "forget": s.Forget(ctx, r.Key),
 		"claim": claimErr, "complete": completeErr, "fencing token": fenceErr,

@@ -10,37 +10,27 @@ import (
 // recordsPerLock is how many records Scan and Sweep handle before they release the lock for other calls.
 const recordsPerLock = 1024
 
-// Sweep removes up to limit expired records, the oldest first. You need it only to free memory while the store is
-// idle: Claim, Settle, Renew and FencingToken also remove expired records.
-func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
+// Sweep removes up to limit expired records, 1,024 at most, and examines no others. You need it only to free memory
+// while the store is idle: Claim, Settle, Renew and FencingToken also remove expired records.
+func (s *Store) Sweep(ctx context.Context, _ string, limit int) (result store.SweepResult, err error) {
 	if limit < 1 {
-		return 0, fmt.Errorf("memstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
+		return result, fmt.Errorf("memstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
 	}
-	removed := 0
-	for removed < limit {
-		if err := check(ctx, "sweep", nil); err != nil {
-			return removed, err
-		}
-		step := min(limit-removed, recordsPerLock)
-		n := s.sweepSome(step)
-		removed += n
-		if n < step {
-			break
-		}
+	if err := check(ctx, "sweep", nil); err != nil {
+		return result, err
 	}
-	return removed, nil
-}
-
-func (s *Store) sweepSome(most int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	for n := range most {
+	for range min(limit, recordsPerLock) {
 		r := s.records.next()
 		if r == nil || r.Expires > now {
-			return n
+			return result, nil
 		}
 		s.records.remove(r)
+		result.Examined++
+		result.Removed++
 	}
-	return most
+	result.Next = "more" // The expiry heaps need no position.
+	return result, nil
 }

@@ -80,7 +80,7 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 			_, err := s.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: token, Number: 1})
 			return err
 		},
-		"sweep":   func(ctx context.Context) error { _, err := s.Sweep(ctx, 10); return err },
+		"sweep":   func(ctx context.Context) error { _, err := s.Sweep(ctx, "", 10); return err },
 		"check":   s.Check,
 		"migrate": s.Migrate,
 		"transact": func(ctx context.Context) error {

@@ -43,12 +43,12 @@ func TestHeartbeatsAreNoRecordsAndAreSwept(t *testing.T) {
 						t.Errorf("scan of %v: got %+v, %v, want nothing", status, page, err)
 					}
 				}
-				if n, err := s.Sweep(within(t, ample), 10); n != 0 || err != nil {
-					t.Errorf("sweep: got %d, %v, want 0", n, err)
+				if n, err := s.Sweep(within(t, ample), "", 10); n.Removed != 0 || err != nil {
+					t.Errorf("sweep: got %+v, %v, want 0", n, err)
 				}
 				executes(t, db, "UPDATE %s SET expire_time = 1", s.Table())
-				if n, err := s.Sweep(within(t, ample), 10); n != 2 || err != nil {
-					t.Errorf("sweep of what has expired: got %d, %v, want 2", n, err)
+				if n, err := s.Sweep(within(t, ample), "", 10); n.Removed != 2 || err != nil {
+					t.Errorf("sweep of what has expired: got %+v, %v, want 2", n, err)
 				}
 			})
 		}

@@ -72,10 +72,10 @@ func sweeping(t *testing.T, s *mysqlstore.Store) (swept func() int64) {
 	go func() {
 		defer close(ended)
 		for {
-			removed, err := s.Sweep(within(t, ample), 50)
+			removed, err := s.Sweep(within(t, ample), "", 50)
 			// On a busy server others may hold a row for longer than lock waits take. A
 			// deadlock never shows here: the store repeats the sweep.
-			if n.Add(int64(removed)); err != nil && !waitedInVain(err) {
+			if n.Add(int64(removed.Removed)); err != nil && !waitedInVain(err) {
 				t.Errorf("sweep: %v", err)
 			}
 			select {

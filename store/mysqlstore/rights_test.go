@@ -70,7 +70,7 @@ func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 			t.Errorf("check with the rights that the documentation asks for: %v", err)
 		}
 		sendHeartbeat(t, minimal, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1})
-		if _, err := minimal.Sweep(within(t, ample), 10); err != nil {
+		if _, err := minimal.Sweep(within(t, ample), "", 10); err != nil {
 			t.Errorf("sweep with the rights that the documentation asks for: %v", err)
 		}
 		if err := minimal.Migrate(within(t, ample)); err != nil {
@@ -170,8 +170,8 @@ func TestAPoolOfOneConnectionWorks(t *testing.T) {
 		k := newKey()
 		claims(t, s, request(k, store.NewOwner()), 1)
 		executes(t, db, "UPDATE %s SET expire_time = 1", s.Table())
-		if n, err := s.Sweep(within(t, ample), 1000); err != nil || n == 0 {
-			t.Errorf("sweep: got %d, %v, want more than 0", n, err)
+		if n, err := s.Sweep(within(t, ample), "", 1000); err != nil || n.Removed == 0 {
+			t.Errorf("sweep: got %+v, %v, want more than 0", n, err)
 		}
 		if err := s.Forget(within(t, ample), k); !errors.Is(err, store.ErrNoRecord) {
 			t.Errorf("forget: got %v, want %v", err, store.ErrNoRecord)

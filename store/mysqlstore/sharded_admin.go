@@ -41,7 +41,16 @@ func (s *Sharded) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 // Sweep removes up to limit expired records of all shards together, the oldest of each
 // first. It sweeps all shards at the same time. If some shards fail, the error names
 // them, and the others are swept.
-func (s *Sharded) Sweep(ctx context.Context, limit int) (int, error) {
+func (s *Sharded) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
+	n, err := s.removeExpired(ctx, limit)
+	result := store.SweepResult{Examined: n, Removed: n}
+	if n == limit {
+		result.Next = "more"
+	}
+	return result, err
+}
+
+func (s *Sharded) removeExpired(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
 	}
@@ -53,7 +62,7 @@ func (s *Sharded) Sweep(ctx context.Context, limit int) (int, error) {
 		share := (limit - removed) / n
 		var mu sync.Mutex // guards errs, removed and more
 		inParallel(turn, func(i int) {
-			n, err := s.shards[i].Sweep(ctx, share)
+			n, err := s.shards[i].removeExpired(ctx, share)
 			mu.Lock()
 			defer mu.Unlock()
 			removed += n

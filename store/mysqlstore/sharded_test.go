@@ -214,11 +214,11 @@ func TestASweepIsBoundedOverAllShards(t *testing.T) {
 	}
 	completes(t, s, store.Key{Application: "app", Topic: "t", ID: "0"}, store.NewOwner(), time.Millisecond, store.Recreated)
 	for i, c := range []struct{ limit, want int }{{1, 1}, {1, 1}, {9, 9}, {12, 12}, {100, 8}, {100, 0}} {
-		if n, err := s.Sweep(ctx, c.limit); n != c.want || err != nil {
-			t.Errorf("sweep %d of up to %d: got %d, %v, want %d", i, c.limit, n, err, c.want)
+		if n, err := s.Sweep(ctx, "", c.limit); n.Removed != c.want || err != nil {
+			t.Errorf("sweep %d of up to %d: got %+v, %v, want %d", i, c.limit, n, err, c.want)
 		}
 	}
-	if _, err := s.Sweep(ctx, 0); !errors.Is(err, store.ErrInvalid) {
+	if _, err := s.Sweep(ctx, "", 0); !errors.Is(err, store.ErrInvalid) {
 		t.Errorf("sweep of 0: got %v, want %v", err, store.ErrInvalid)
 	}
 }
@@ -252,7 +252,7 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 		}
 		completes(t, s, here, a, time.Millisecond, store.Completed)
 		proxy.Refuse(true) // answers at once, so that deadlines can be ample
-		n, err := s.Sweep(within(t, ample), 10)
+		n, err := s.Sweep(within(t, ample), "", 10)
 		wantMentions(t, err, "sweep", "shard 1")
 		if n != 1 {
 			t.Errorf("sweep: got %d records, want the one of the shard that is up", n)

@@ -22,7 +22,16 @@ const unlockTimeout = time.Second
 
 // Sweep removes up to limit expired records, the oldest first, up to 128 in one
 // statement. It returns 0 while another connection sweeps this table.
-func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
+func (s *Store) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
+	n, err := s.removeExpired(ctx, limit)
+	result := store.SweepResult{Examined: n, Removed: n}
+	if n == limit {
+		result.Next = "more"
+	}
+	return result, err
+}
+
+func (s *Store) removeExpired(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
 	}

@@ -39,18 +39,18 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 			total-i, statusCount[i%len(statusCount)], []byte(strconv.Itoa(i)))
 	}
 	claim(t, s, "alive", store.Claimed)
-	if n, err := s.Sweep(t.Context(), 7); n != 7 || err != nil {
-		t.Errorf("got %d, %v, want 7", n, err)
+	if n, err := s.Sweep(t.Context(), "", 7); n.Removed != 7 || err != nil {
+		t.Errorf("got %+v, %v, want 7", n, err)
 	}
 	var oldest int
 	if err := db.QueryRow(`SELECT min(expire_time) FROM dedup_record`).Scan(&oldest); err != nil || oldest != 8 {
 		t.Errorf("got %d as the oldest, %v, want 8: the 7 before it are gone", oldest, err)
 	}
-	if n, err := s.Sweep(t.Context(), math.MaxInt); n != total-7 || err != nil {
-		t.Errorf("got %d, %v, want the other %d", n, err, total-7)
+	if n, err := s.Sweep(t.Context(), "", math.MaxInt); n.Removed != total-7 || err != nil {
+		t.Errorf("got %+v, %v, want the other %d", n, err, total-7)
 	}
-	if n, err := s.Sweep(t.Context(), 10); n != 0 || err != nil {
-		t.Errorf("got %d, %v, want nothing more", n, err)
+	if n, err := s.Sweep(t.Context(), "", 10); n.Removed != 0 || err != nil {
+		t.Errorf("got %+v, %v, want nothing more", n, err)
 	}
 	claim(t, s, "alive", store.Busy)
 }

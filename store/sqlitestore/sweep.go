@@ -14,7 +14,16 @@ import (
 const sweepBatch = 500
 
 // Sweep removes up to limit expired records, in transactions of a few hundred.
-func (s *Store) Sweep(ctx context.Context, limit int) (int, error) {
+func (s *Store) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
+	n, err := s.removeExpired(ctx, limit)
+	result := store.SweepResult{Examined: n, Removed: n}
+	if n == limit {
+		result.Next = "more"
+	}
+	return result, err
+}
+
+func (s *Store) removeExpired(ctx context.Context, limit int) (int, error) {
 	if limit < 1 {
 		return 0, wrapInvalid("sweep", fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit))
 	}

@@ -166,7 +166,7 @@ func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k stor
 		}
 	}
 	if w, ok := s.(store.Sweeper); ok {
-		_, err := w.Sweep(ctx, 1)
+		_, err := w.Sweep(ctx, "", 1)
 		x.wantRetryableError("sweep", err)
 	}
 }

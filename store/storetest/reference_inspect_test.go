@@ -1,7 +1,6 @@
 package storetest_test
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -59,17 +58,17 @@ func (s *reference) Scan(ctx context.Context, q store.Query) (store.Page, error)
 	return s.scan(s, q)
 }
 
-func (s *reference) Sweep(ctx context.Context, limit int) (int, error) {
+func (s *reference) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	var invalid error
 	if limit < 1 {
 		invalid = fmt.Errorf("%w: limit is %d", store.ErrInvalid, limit)
 	}
 	if err := s.check(ctx, invalid); err != nil {
-		return 0, err
+		return store.SweepResult{}, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sweep(s, limit), nil
+	return s.sweep(s, after, limit), nil
 }
 
 // show is the record as people see it, a zero one for an absent one.
@@ -154,24 +153,34 @@ func position(after string) (string, error) {
 	return string(name), nil
 }
 
-func sweep(s *reference, limit int) int { return s.remove(s.expired(), limit) }
-
-// remove removes at most limit of the records and returns how many.
-func (s *reference) remove(names []string, limit int) int {
-	names = names[:max(0, min(limit, len(names)))]
-	for _, name := range names {
-		delete(s.records, name)
-	}
-	return len(names)
+func sweep(s *reference, after string, limit int) store.SweepResult {
+	return s.remove(s.expired(), after, limit)
 }
 
-// expired are the names of records to sweep, the longest expired first.
+// remove examines up to limit records in the order of their names, and removes those that are among the chosen.
+func (s *reference) remove(chosen []string, after string, limit int) (r store.SweepResult) {
+	last, _ := hex.DecodeString(after)
+	for _, name := range slices.Sorted(maps.Keys(s.records)) {
+		if name <= string(last) {
+			continue
+		}
+		if r.Examined >= limit {
+			return r
+		}
+		r.Examined++
+		r.Next = hex.EncodeToString([]byte(name))
+		if slices.Contains(chosen, name) {
+			delete(s.records, name)
+			r.Removed++
+		}
+	}
+	r.Next = ""
+	return r
+}
+
+// expired are the names of records to sweep.
 func (s *reference) expired() []string {
-	names := slices.DeleteFunc(slices.Collect(maps.Keys(s.records)), func(name string) bool {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(s.records)), func(name string) bool {
 		return !s.records[name].expired()
 	})
-	slices.SortFunc(names, func(a, b string) int {
-		return cmp.Or(s.records[a].expires.Compare(s.records[b].expires), strings.Compare(a, b))
-	})
-	return names
 }

@@ -35,7 +35,7 @@ type reference struct {
 	forget    func(*record) error
 	transact  func(*reference, *record, store.TxRequest, booking) (store.ClaimResult, error)
 	scan      func(*reference, store.Query) (store.Page, error)
-	sweep     func(*reference, int) int
+	sweep     func(*reference, string, int) store.SweepResult
 	post      func([]posted, store.Metadata) []posted
 	entries   []posted
 

@@ -17,7 +17,7 @@ var sweepCases = []Case{{
 	run: func(x *tester) {
 		x.makeAllKinds() // records of other kinds must not stop a sweep
 		keys := x.makeExpired()
-		x.sweepUntil(func() bool { return !slices.ContainsFunc(keys, x.hasRecord) })
+		x.sweepAway(keys)
 		for _, k := range keys {
 			x.wantAttempt(x.request(k, store.NewOwner()), 1)
 		}
@@ -28,9 +28,7 @@ var sweepCases = []Case{{
 	needs: needSweeper,
 	run: func(x *tester) {
 		all := x.makeAllKinds()
-		for range 3 {
-			x.sweep(1000)
-		}
+		x.sweepPass("", 1000)
 		for _, want := range all {
 			x.wantClaimAnswer(want)
 		}
@@ -40,28 +38,27 @@ var sweepCases = []Case{{
 	Why:   "one statement would lock the table for as long as a backlog of millions takes",
 	needs: needSweeper,
 	run: func(x *tester) {
+		x.makeAllKinds()
 		x.makeExpired()
-		for _, want := range []int{3, 1, 0} {
-			if n := x.sweep(3); x.h.FakeTime && n != want {
-				x.failf("sweep: removed %d of 4 expired records in steps of 3, want %d", n, want)
+		if !x.h.FakeTime {
+			x.sweep("", 3)
+			return
+		}
+		for _, want := range []int{4, 0} {
+			if n := x.sweepPass("", 3); n != want {
+				x.failf("sweep: a pass in steps of 3 removed %d of 4 expired records, want %d", n, want)
 			}
 		}
 	},
 }, {
-	Name:  "a sweep removes the longest expired first",
-	Why:   "if the newest records are removed first, the oldest ones stay for ever",
-	needs: needSweeper | needHasExpiry,
+	Name:  "a sweep from an unknown position begins at the start",
+	Why:   "a saved position that the store no longer understands would stop all sweeps",
+	needs: needSweeper,
 	run: func(x *tester) {
-		keys, a := []store.Key{x.key("b"), x.key("c"), x.key("a")}, store.NewOwner()
-		for _, k := range slices.Backward(keys) {
-			x.wantClaimed(x.request(k, a))
+		x.makeExpired()
+		if n := x.sweepPass("~'unknown", 1000); x.h.FakeTime && n != 4 {
+			x.failf("sweep: removed %d of 4 expired records", n)
 		}
-		// The keys expire in this order, however slow the machine is.
-		x.complete(keys[0], a, x.h.Unit, store.Completed)
-		x.wantClaimed(store.Claim{Key: keys[1], Owner: a, Lease: x.h.Unit, AttemptRetention: 2 * x.h.Unit})
-		x.complete(keys[2], a, 5*x.h.Unit, store.Completed)
-		x.wait(6 * x.h.Unit)
-		x.sweepUntil(func() bool { return x.allRemoved(keys) })
 	},
 }, {
 	Name:  "of many concurrent claims beside sweeps exactly one is granted",
@@ -76,35 +73,49 @@ var sweepCases = []Case{{
 	needs: needSweeper,
 	run: func(x *tester) {
 		for _, limit := range []int{0, -1, -1 << 31} {
-			_, err := x.store.(store.Sweeper).Sweep(x.ctx, limit)
+			_, err := x.store.(store.Sweeper).Sweep(x.ctx, "", limit)
 			x.wantError("sweep", err, store.ErrInvalid)
 		}
 	},
 }}
 
-func (x *tester) sweep(limit int) int {
+// sweep makes one call. Only FakeTime shows a broken limit, because a real store may have several databases.
+func (x *tester) sweep(after string, limit int) store.SweepResult {
 	if x.err != nil {
-		return 0
+		return store.SweepResult{}
 	}
-	n, err := x.store.(store.Sweeper).Sweep(x.ctx, limit)
-	if !x.failed("sweep", err) && (n < 0 || n > limit) {
-		x.failf("sweep: removed %d records with a limit of %d", n, limit)
+	r, err := x.store.(store.Sweeper).Sweep(x.ctx, after, limit)
+	if !x.failed("sweep", err) && (r.Removed < 0 || r.Removed > r.Examined || x.h.FakeTime && r.Examined > limit) {
+		x.failf("sweep: got %+v with a limit of %d", r, limit)
 	}
-	return n
+	return r
 }
 
-// sweepUntil repeats Sweep until done returns true. It raises the batch size each time, because a shared server also
-// holds the expired records of other test cases.
-func (x *tester) sweepUntil(done func() bool) {
-	end := time.Now().Add(20*x.h.Unit + 10*time.Second)
-	for limit := 1; x.err == nil && !done(); limit = min(2*limit, 1000) {
-		if x.sweep(limit) == 0 {
-			x.wait(x.h.Unit / 5)
+// sweepPass sweeps to the end of a pass and returns how many records were removed.
+func (x *tester) sweepPass(after string, limit int) (removed int) {
+	for range 10_000 {
+		r := x.sweep(after, limit)
+		removed += r.Removed
+		if r.Next == "" {
+			return removed
 		}
-		if time.Now().After(end) {
-			x.failf("sweep: an expired record is still there")
-		}
+		after = r.Next
 	}
+	x.failf("sweep: the pass does not end")
+	return removed
+}
+
+// sweepAway makes passes until none of the keys has a record. On a real server one pass may skip a record that the
+// sweep of another case has locked.
+func (x *tester) sweepAway(keys []store.Key) {
+	for range 10 {
+		x.sweepPass("", 1000)
+		if !slices.ContainsFunc(keys, x.hasRecord) {
+			return
+		}
+		x.wait(x.h.Unit / 5)
+	}
+	x.failf("sweep: an expired record is still there")
 }
 
 // hasRecord reports whether the key has a record with an expiry, even one that has passed.
@@ -115,21 +126,6 @@ func (x *tester) hasRecord(k store.Key) bool {
 	there, err := x.h.HasExpiry(x.ctx, x.store, k)
 	x.failed("Harness.HasExpiry", err)
 	return there
-}
-
-// allRemoved reports whether none of the keys has a record. The keys must be in the order of their expiry, and with
-// FakeTime must be removed in that order. On a real server that is not required, because other cases sweep too and
-// each shard has its own order.
-func (x *tester) allRemoved(keys []store.Key) bool {
-	olderLeft := false
-	for _, k := range keys {
-		left := x.hasRecord(k)
-		if olderLeft && !left && x.h.FakeTime {
-			x.failf("sweep: removed a record and left one that had expired longer ago")
-		}
-		olderLeft = olderLeft || left
-	}
-	return !olderLeft
 }
 
 // raceBesideSweeps claims expired keys while concurrent sweeps try to remove their old records.
@@ -158,8 +154,9 @@ func (x *tester) raceBesideSweeps() {
 
 // keepSweeping calls Sweep until stop is closed. It ignores errors, which other cases test.
 func (x *tester) keepSweeping(stop <-chan struct{}) {
+	var r store.SweepResult
 	for {
-		_, _ = x.store.(store.Sweeper).Sweep(x.ctx, raceKeys)
+		r, _ = x.store.(store.Sweeper).Sweep(x.ctx, r.Next, 1000)
 		select {
 		case <-stop:
 			return

@@ -224,7 +224,6 @@ var wrongClaims = []wrong{{
 		"an invalid call about a claim is refused and touches no record",
 		"concurrent calls with lost replies and repeats look as if they had happened one after the other",
 		"a claim in flight is not forgotten and loses nothing",
-		"a sweep removes the longest expired first",
 	},
 }, {
 	mistake: "counts a repeated claim as an attempt",
@@ -254,7 +253,6 @@ var wrongClaims = []wrong{{
 	},
 	caught: []string{
 		"claiming again with the same owner ID starts the lease that the repeat asks for",
-		"a sweep removes the longest expired first",
 	},
 }, {
 	mistake: "grants a late copy of a released claim",

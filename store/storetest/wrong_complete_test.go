@@ -48,7 +48,6 @@ var wrongCompletes = []wrong{{
 		"a sweep removes what has expired",
 		"a sweep removes no more than its limit and counts what it removed",
 		"of many concurrent claims beside sweeps exactly one is granted",
-		"a sweep removes the longest expired first",
 		"look-up tells which keys are done and for how long, each in its place",
 		"look-up changes nothing",
 		"look-up calls no expired key done",

@@ -1,12 +1,21 @@
 package storetest_test
 
-import "slices"
+import (
+	"slices"
 
-// sweeping is the change that removes other records, in the order given.
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// sweepingBy is the change that replaces Sweep.
+func sweepingBy(f func(s *reference, after string, limit int) store.SweepResult) func(*reference) {
+	return func(s *reference) { s.sweep = f }
+}
+
+// sweeping is the change that removes other records.
 func sweeping(choose func(*reference) []string) func(*reference) {
-	return func(s *reference) {
-		s.sweep = func(s *reference, limit int) int { return s.remove(choose(s), limit) }
-	}
+	return sweepingBy(func(s *reference, after string, limit int) store.SweepResult {
+		return s.remove(choose(s), after, limit)
+	})
 }
 
 var wrongSweeps = []wrong{{
@@ -15,7 +24,6 @@ var wrongSweeps = []wrong{{
 	caught: []string{
 		"a sweep removes what has expired",
 		"a sweep removes no more than its limit and counts what it removed",
-		"a sweep removes the longest expired first",
 	},
 }, {
 	mistake: "sweeps consumed records only",
@@ -25,7 +33,6 @@ var wrongSweeps = []wrong{{
 	caught: []string{
 		"a sweep removes what has expired",
 		"a sweep removes no more than its limit and counts what it removed",
-		"a sweep removes the longest expired first",
 	},
 }, {
 	mistake: "sweeps claims whose lease has ended",
@@ -57,46 +64,51 @@ var wrongSweeps = []wrong{{
 	},
 }, {
 	mistake: "sweeps one record more than its limit",
-	change:  func(s *reference) { s.sweep = func(s *reference, limit int) int { return sweep(s, limit+1) } },
-	caught: []string{
-		"a sweep removes what has expired",
-		"a sweep removes no more than its limit and counts what it removed",
-		"a sweep removes the longest expired first",
-	},
-}, {
-	mistake: "sweeps without a limit and counts up to it",
-	change: func(s *reference) {
-		s.sweep = func(s *reference, limit int) int { return min(limit, sweep(s, len(s.records))) }
-	},
+	change: sweepingBy(func(s *reference, after string, limit int) store.SweepResult {
+		return sweep(s, after, limit+1)
+	}),
 	caught: []string{
 		"a sweep removes no more than its limit and counts what it removed",
 	},
 }, {
 	mistake: "does not say what it swept",
-	change: func(s *reference) {
-		s.sweep = func(s *reference, limit int) int {
-			sweep(s, limit)
-			return 0
-		}
+	change: sweepingBy(func(s *reference, after string, limit int) store.SweepResult {
+		r := sweep(s, after, limit)
+		r.Removed = 0
+		return r
+	}),
+	caught: []string{
+		"a sweep removes no more than its limit and counts what it removed",
+		"a sweep from an unknown position begins at the start",
 	},
+}, {
+	mistake: "sweeps from the start every time",
+	change: sweepingBy(func(s *reference, _ string, limit int) store.SweepResult {
+		return sweep(s, "", limit)
+	}),
 	caught: []string{
 		"a sweep removes no more than its limit and counts what it removed",
 	},
 }, {
-	mistake: "sweeps the youngest first",
-	change: sweeping(func(s *reference) []string {
-		names := s.expired()
-		slices.Reverse(names)
-		return names
+	mistake: "ends a pass after its first step",
+	change: sweepingBy(func(s *reference, after string, limit int) store.SweepResult {
+		r := sweep(s, after, limit)
+		r.Next = ""
+		return r
 	}),
 	caught: []string{
-		"a sweep removes the longest expired first",
+		"a sweep removes no more than its limit and counts what it removed",
 	},
 }, {
-	mistake: "sweeps in the order of the keys",
-	change:  sweeping(func(s *reference) []string { return slices.Sorted(slices.Values(s.expired())) }),
+	mistake: "ends a pass at a position that it does not know",
+	change: sweepingBy(func(s *reference, after string, limit int) store.SweepResult {
+		if after > "g" {
+			return store.SweepResult{}
+		}
+		return sweep(s, after, limit)
+	}),
 	caught: []string{
-		"a sweep removes the longest expired first",
+		"a sweep from an unknown position begins at the start",
 	},
 }, {
 	mistake: "reads, then sweeps",

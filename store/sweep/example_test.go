@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
@@ -13,12 +14,13 @@ type backlog struct {
 	empty   context.CancelFunc
 }
 
-func (b *backlog) Sweep(_ context.Context, limit int) (int, error) {
+func (b *backlog) Sweep(_ context.Context, _ string, limit int) (store.SweepResult, error) {
 	n := min(limit, b.records)
 	if b.records -= n; b.records == 0 {
 		b.empty()
+		return store.SweepResult{Examined: n, Removed: n}, nil
 	}
-	return n, nil
+	return store.SweepResult{Examined: n, Removed: n, Next: "more"}, nil
 }
 
 // A loop runs for as long as the program. Here the program ends with the

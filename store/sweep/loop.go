@@ -18,6 +18,7 @@ type Loop struct {
 	options Options
 
 	running atomic.Bool
+	after   string // where the next step starts
 
 	mu    sync.Mutex // guards stats
 	stats Stats
@@ -72,8 +73,11 @@ func (l *Loop) step(ctx context.Context) time.Duration {
 	call, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
 	began := time.Now()
-	n, err := l.sweeper.Sweep(call, l.options.Batch)
+	result, err := l.sweeper.Sweep(call, l.after, l.options.Batch)
+	if err == nil || result.Next != "" {
+		l.after = result.Next
+	}
 	took := time.Since(began)
 	due := time.Duration(float64(took) * (1/l.options.Share - 1))
-	return max(due, l.recordStep(ctx, n, err))
+	return max(due, l.recordStep(ctx, result.Removed, err))
 }

@@ -37,7 +37,7 @@ func (l *Loop) updateStats(ctx context.Context, n int, err error) time.Duration 
 		return sleep.Jitter(min(l.options.Every, firstRetryDelay<<min(s.Failures-1, 20)))
 	}
 	s.Err, s.Failures = nil, 0
-	if n >= l.options.Batch {
+	if l.after != "" {
 		return 0
 	}
 	s.Passes++

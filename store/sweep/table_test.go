@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
@@ -24,7 +25,15 @@ type table struct {
 	limits  []int
 }
 
-func (b *table) Sweep(ctx context.Context, limit int) (int, error) {
+func (b *table) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
+	n, err := b.remove(ctx, limit)
+	if n == limit {
+		return store.SweepResult{Examined: n, Removed: n, Next: "more"}, err
+	}
+	return store.SweepResult{Examined: n, Removed: n}, err
+}
+
+func (b *table) remove(ctx context.Context, limit int) (int, error) {
 	b.mu.Lock()
 	b.steps, b.limits = append(b.steps, time.Now()), append(b.limits, limit)
 	b.mu.Unlock()
