@@ -126,7 +126,7 @@ func (a *Admin) covers(application string) bool {
 // latestReports returns the latest status report that each consumer process has saved in the store, by node ID.
 func (a *Admin) latestReports(ctx context.Context) (map[string]*report.Report, error) {
 	all, err := a.reports(ctx)
-	return latest(all), err
+	return report.Latest(all), err
 }
 
 func (a *Admin) reports(ctx context.Context) ([]report.Report, error) {
@@ -134,12 +134,4 @@ func (a *Admin) reports(ctx context.Context) ([]report.Report, error) {
 	defer cancel()
 	all, err := report.Read(ctx, a.monitor)
 	return slices.DeleteFunc(all, func(r report.Report) bool { return !a.covers(r.Application) }), err
-}
-
-func latest(all []report.Report) map[string]*report.Report {
-	nodes := map[string]*report.Report{}
-	for i := range all {
-		nodes[all[i].Node] = &all[i]
-	}
-	return nodes
 }

@@ -62,7 +62,7 @@ func (a *Admin) Stats(ctx context.Context, since time.Time) (Stats, error) {
 	for i := range all {
 		s.count(&all[i])
 	}
-	for _, r := range latest(all) {
+	for _, r := range report.Latest(all) {
 		if r.Alive() {
 			s.gauge(r)
 		}

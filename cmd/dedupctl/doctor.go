@@ -89,7 +89,8 @@ func (op *operator) checkStore(ctx context.Context) []admin.Finding {
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return append(all, a.Examine(ctx, op.config.ShortestLease())...)
+	return slices.Concat(all, open.ExamineMemory(ctx, op.config, op.records, a.Application()),
+		a.Examine(ctx, op.config.ShortestLease()))
 }
 
 func (op *operator) checkBroker(ctx context.Context) []admin.Finding {

@@ -113,7 +113,8 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	t.Parallel()
 	redis := testserver.Redis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--appendonly", "no")
 	fixture{file: file(t, "store: {redis: {addrs: ['"+redis.Addr()+"']}}")}.answers(t, "doctor", "names no broker",
-		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +clock`, `ok +latency`)
+		`problem +redis`, `warning +eviction`, `warning +persistence`, `warning +replicas`, `ok +memory: .*maxmemory is 105 MB`,
+		`ok +clock`, `ok +latency`)
 	fixture{file: file(t, valid+"defaults: {retention: 1s}")}.answers(t, "doctor", `problem +configuration: .*retention`, `problem +redis`)
 	fixture{file: file(t, "rocketmq: {group: g}\ntopics: [{name: t, lease: 1ms}]\nstore: {type: memory}")}.
 		says(t, 1, "doctor", "topics[0].lease")

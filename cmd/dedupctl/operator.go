@@ -55,8 +55,8 @@ type operation func(ctx context.Context, op *operator, args []string) error
 func (t *tool) operate(use, short string, run operation) (*cobra.Command, *operator) {
 	s := &operator{tool: t}
 	c := newVerb(use, short, func(ctx context.Context, args []string) (err error) {
-		if s.format != "table" && s.format != "json" {
-			return usageError("-o wants table or json")
+		if err := s.checkFormat(); err != nil {
+			return err
 		}
 		if err := s.load(); err != nil {
 			return err
@@ -72,9 +72,20 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only messages need more than its store")
 	c.Flags().StringVar(&s.application, "application", "",
 		"first part of the keys, or '*' for all (default: that of the configuration)")
-	c.Flags().StringVarP(&s.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
-	complete(c, "output", "table", "json")
+	s.outputFlag(c)
 	return c, s
+}
+
+func (op *operator) outputFlag(c *cobra.Command) {
+	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object a line")
+	complete(c, "output", "table", "json")
+}
+
+func (op *operator) checkFormat() error {
+	if op.format != "table" && op.format != "json" {
+		return usageError("-o wants table or json")
+	}
+	return nil
 }
 
 // refuseEmpty rejects flags with an empty value, so that an unset variable in a script cannot select all keys.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -57,13 +58,30 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Fin
 	if isCache {
 		return all
 	}
+	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]admin.Finding, error) {
+		return examineMaster(ctx, master, c.NoInfo)
+	})
+	all = append(all, slices.Concat(found...)...)
+	if err != nil {
+		all = append(all, diag.Unchecked("persistence", err))
+	}
+	return all
+}
+
+// fromMasters calls read for all masters at once, and returns the results of the calls that succeeded.
+func fromMasters[T any](
+	ctx context.Context, client redis.UniversalClient, read func(context.Context, *redis.Client) (T, error),
+) (all []T, err error) {
 	var mu sync.Mutex // guards all
 	look := func(ctx context.Context, master *redis.Client) error {
-		found, err := examineMaster(ctx, master, c.NoInfo)
+		result, err := read(ctx, master)
+		if err != nil {
+			return err
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		all = append(all, found...)
-		return err
+		all = append(all, result)
+		return nil
 	}
 	switch client := client.(type) {
 	case *redis.ClusterClient:
@@ -71,10 +89,14 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Fin
 	case *redis.Client:
 		err = look(ctx, client)
 	}
-	if err != nil {
-		all = append(all, diag.Unchecked("persistence", err))
-	}
-	return all
+	return all, err
+}
+
+// infoField returns a value from a reply to INFO, or "" if it is missing.
+func infoField(info, name string) string {
+	_, rest, _ := strings.Cut(info, "\n"+name+":")
+	value, _, _ := strings.Cut(rest, "\n")
+	return strings.TrimSpace(value)
 }
 
 func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]admin.Finding, error) {
@@ -91,11 +113,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]ad
 	if err != nil {
 		return nil, err
 	}
-	field := func(name string) string {
-		_, rest, _ := strings.Cut(text, "\n"+name+":")
-		value, _, _ := strings.Cut(rest, "\n")
-		return strings.TrimSpace(value)
-	}
+	field := func(name string) string { return infoField(text, name) }
 	all := []admin.Finding{clock()}
 	if field("kvrocks_version") == "" { // Kvrocks keeps all keys on disk
 		policy, logs := field("maxmemory_policy"), field("aof_enabled")

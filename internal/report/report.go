@@ -100,6 +100,15 @@ func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
 	return all, err
 }
 
+// Latest returns the latest report of each process, by node ID. The reports must be in the order of [Read].
+func Latest(all []Report) map[string]*Report {
+	nodes := map[string]*Report{}
+	for i := range all {
+		nodes[all[i].Node] = &all[i]
+	}
+	return nodes
+}
+
 func hourGroup(hour time.Time) string { return "hour " + hour.UTC().Format("2006-01-02T15") }
 
 // The names of the metadata entries about one key.

@@ -1,0 +1,127 @@
+package open
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sizing"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ExamineMemory warns of each Redis master that the current rate of new records will fill before their retention
+// ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
+// in records, a store from [Records]; "" means all applications. It returns nothing if c uses no Redis.
+func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []admin.Finding {
+	if !c.Store.Uses("redis") {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	forecast, err := forecastRedis(ctx, c, records, application)
+	if err != nil {
+		return []admin.Finding{diag.Unchecked("memory", err)}
+	}
+	if c.Store.Redis.NoInfo {
+		peak, _ := forecast.Peak(0, 0, 1)
+		return []admin.Finding{diag.Found("memory", "%.1f new records a second need %s; compare that with maxmemory, "+
+			"which is not read because store.redis.no_info is set", forecast.Rate(), sizing.Format(peak))}
+	}
+	client, _, err := newRedis(c.Store.Redis, store.MaxDuration)
+	if err != nil {
+		return []admin.Finding{diag.Unchecked("memory", err)}
+	}
+	defer client.Close()
+	masters, err := fromMasters(ctx, client, readMemory)
+	if err != nil {
+		return []admin.Finding{diag.Unchecked("memory", err)}
+	}
+	var all []admin.Finding
+	for _, m := range masters {
+		all = append(all, m.check(forecast, 1/float64(len(masters)), c.Store))
+	}
+	return all
+}
+
+func forecastRedis(ctx context.Context, c config.Config, s store.Store, application string) (sizing.Forecast, error) {
+	monitor, _ := store.As[store.Monitor](s)
+	reports, err := report.Read(ctx, monitor)
+	reports = slices.DeleteFunc(reports, func(r report.Report) bool {
+		return application != "" && r.Application != application
+	})
+	inspector, _ := store.As[store.Inspector](s)
+	query := store.Query{Application: application, Status: store.StatusDone, Limit: 1000}
+	sample, _ := inspector.Scan(ctx, query) // some stores cannot list their records
+	return sizing.NewForecast(reports, time.Now(), func(topic string) []sizing.Part {
+		r := typicalRecord(c, topic, sample.Records)
+		switch {
+		case c.Store.Type == "layered":
+			r.Retention = min(r.Retention/2, c.Store.Layered.Retention)
+		case c.Store.Redis.JavaCompatible:
+			return r.JavaRedis()
+		}
+		return r.Redis()
+	}), err
+}
+
+// typicalRecord describes the done records of a topic by one from the sample, if there is one. The retention comes
+// from c if that lists the topic, because the record may be older than the latest change of the retention.
+func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.Record {
+	r := sizing.Record{Key: sizing.ExampleKey(sizing.IDLength), Retention: c.PolicyOf(config.Topic{}).Retention}
+	if i := slices.IndexFunc(sample, func(r store.Record) bool { return r.Key.Topic == topic }); i >= 0 {
+		r.Key, r.Fingerprint = sample[i].Key, sample[i].Fingerprint != 0
+		r.Retention = cmp.Or(sample[i].Retention, r.Retention)
+	}
+	if i := slices.IndexFunc(c.Topics, func(t config.Topic) bool { return t.Name == topic }); i >= 0 {
+		r.Retention = c.PolicyOf(c.Topics[i]).Retention
+	}
+	return r
+}
+
+// redisMemory is the memory of one master, in bytes.
+type redisMemory struct {
+	address     string
+	used, limit float64 // limit is 0 if the server shows none, as Kvrocks does, which keeps its keys on disk
+	limitName   string
+}
+
+func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) {
+	info, err := master.Info(ctx).Result()
+	bytes := func(name string) float64 {
+		n, _ := strconv.ParseUint(infoField(info, name), 10, 64) // a missing field counts as 0
+		return float64(n)
+	}
+	m := redisMemory{address: master.Options().Addr, limit: bytes("maxmemory"), limitName: "maxmemory"}
+	m.used = bytes("used_memory") - bytes("mem_not_counted_for_evict") // the buffers for replicas and the AOF
+	if m.limit == 0 {
+		m.limit, m.limitName = bytes("total_system_memory"), "the machine's memory (maxmemory is 0)"
+	}
+	return m, err
+}
+
+// check compares the master's limit with the forecast for its share of the records.
+func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) admin.Finding {
+	peak, full := forecast.Peak(m.used, m.limit, share)
+	what := fmt.Sprintf("%s uses %s, and up to %s at %.1f new records a second",
+		m.address, sizing.Format(m.used), sizing.Format(peak), share*forecast.Rate())
+	if m.limit == 0 {
+		return diag.Found("memory", "%s; it shows no limit", what)
+	}
+	why := "then Redis refuses new keys and messages wait, or it evicts records and their keys run again"
+	remedy := "shorten the retention"
+	if c.Type == "layered" {
+		why, remedy = "then more duplicates go to the database", "shorten store.layered.retention"
+	}
+	why = fmt.Sprintf("it is full in about %v; %s", cmp.Or(full.Round(time.Minute), full.Round(time.Second)), why)
+	return diag.Found("memory", "%s; %s is %s", what, m.limitName, sizing.Format(m.limit)).
+		If(peak > m.limit, diag.Warning, why, "give this server more than "+sizing.Format(peak)+", or "+remedy)
+}

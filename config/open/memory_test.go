@@ -1,0 +1,163 @@
+//go:build go1.26
+
+package open_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// runKeys runs n keys of the application "app" and the topic "t", and returns the store once they are counted there.
+func runKeys(t *testing.T, c config.Config, n, idLength int, retention time.Duration) store.Store {
+	t.Helper()
+	s, closeStore, err := open.Store(t.Context(), c)
+	must(t, err)
+	g, err := dedup.New(s, dedup.Options{})
+	must(t, err)
+	ctx, stop := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() { _ = g.Watch(ctx, "app") })
+	t.Cleanup(func() {
+		stop()
+		watching.Wait()
+		must(t, closeStore())
+	})
+	monitor, _ := store.As[store.Monitor](s)
+	waitForRuns := func(want int) {
+		for deadline := time.Now().Add(ample); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+			all, err := report.Read(ctx, monitor)
+			if err == nil && len(all) > 0 && all[len(all)-1].LastMinute["t"].Ran == int64(want) {
+				return
+			}
+		}
+		t.Fatalf("no report of %d runs", want)
+	}
+	waitForRuns(0)
+	for i := range n {
+		k := store.Key{Application: "app", Topic: "t", ID: fmt.Sprintf("%0*d", idLength, i)}
+		_, err := g.Do(ctx, k, dedup.Policy{Retention: retention}, func(context.Context) error { return nil })
+		must(t, err)
+	}
+	waitForRuns(n)
+	return s
+}
+
+func wantMemory(t *testing.T, c config.Config, s store.Store, application, want string) {
+	t.Helper()
+	var lines string
+	for _, f := range open.ExamineMemory(t.Context(), c, s, application) {
+		lines += strings.Join([]string{f.Level, f.What, f.Why, f.Fix}, "|") + "\n"
+	}
+	t.Log(lines)
+	if !regexp.MustCompile(want).MatchString(lines) {
+		t.Errorf("got\n%swant %q", lines, want)
+	}
+}
+
+func TestTheDoctorForeseesAFullRedis(t *testing.T) {
+	t.Parallel()
+	// One record a second is 86,400 a day, or 17 MB.
+	const day = 24 * time.Hour
+	small := []string{"--maxmemory", "15000000"}
+	for _, row := range []struct {
+		name      string
+		server    []string
+		change    func(*config.Config)
+		idLength  int
+		retention time.Duration // of the consumer
+		want      string
+	}{
+		{"too small", small, nil, 20, day,
+			`^warning.* 1\.0 new records a second; maxmemory is 15 MB\|it is full in about (1[6-9]|20)h.*more than (1[89]|20) MB, or shorten`},
+		{"large enough", []string{"--maxmemory", "25000000"}, nil, 20, day, `^ok`},
+		{"long keys", []string{"--maxmemory", "25000000"}, nil, 200, day, `^warning`},
+		{"the records tell the retention", small, nil, 20, day / 2, `^ok`},
+		{"the file tells the retention", small, func(c *config.Config) {
+			c.Topics[0].Name, c.Topics[0].Retention = "t", day/2
+		}, 20, day, `^ok`},
+		{"shared with Java", small, func(c *config.Config) {
+			c.Store.Redis.JavaCompatible, c.Store.Redis.Prefix = true, ""
+		}, 20, day, `^warning`},
+		{"maxmemory 0", nil, nil, 20, day, `^ok.*the machine's memory`},
+		{"maxmemory 0, and records for 100 years", nil, nil, 250, store.MaxDuration, `^warning.*the machine's memory`},
+		{"no INFO", []string{"--rename-command", "INFO", ""}, func(c *config.Config) { c.Store.Redis.NoInfo = true },
+			20, day, `^ok.* need 17 MB; compare`},
+		{"a cache", small, func(c *config.Config) { asCache(t, c, time.Hour) }, 20, 7 * day, `^ok`},
+		{"a cache that is too small", small, func(c *config.Config) { asCache(t, c, day) }, 20, 7 * day,
+			`^warning.*go to the database.*store.layered.retention`},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			t.Parallel()
+			c := at(testserver.Redis(t, row.server...).Addr())
+			if row.change != nil {
+				row.change(&c)
+			}
+			s := runKeys(t, c, 60, row.idLength, row.retention)
+			wantMemory(t, c, s, "app", row.want)
+			wantMemory(t, c, s, "another", `^ok.* ?0\.0 new records`)
+		})
+	}
+}
+
+func asCache(t *testing.T, c *config.Config, retention time.Duration) {
+	c.Store.Type, c.Store.SQLite = "layered", atFile(t).Store.SQLite
+	c.Store.Layered.Index, c.Store.Layered.Retention = "sqlite", retention
+}
+
+func TestEachMasterOfAClusterHasItsOwnLimit(t *testing.T) {
+	t.Parallel()
+	c := at(testserver.Cluster(t, 2, 0, "--maxmemory", "15000000").Addrs()...)
+	c.Store.Redis.Cluster = true
+	s := runKeys(t, c, 60, 20, 24*time.Hour)
+	wantMemory(t, c, s, "", `^(ok.* 0\.5 new records.*\n){2}$`)
+	master := redis.NewClient(&redis.Options{Addr: c.Store.Redis.Addrs[1]})
+	defer master.Close()
+	must(t, master.ConfigSet(t.Context(), "maxmemory", "8000000").Err())
+	wantMemory(t, c, s, "", `warning\|`+master.Options().Addr)
+}
+
+func TestRecordsThatExpireMakeRoomForNewOnes(t *testing.T) {
+	t.Parallel()
+	const perMinute, day = 10, 24 * time.Hour
+	c := at(testserver.Redis(t, "--maxmemory", "6500000").Addr())
+	s := runKeys(t, c, perMinute, 20, day)
+	records := make([]store.Settlement, perMinute*day/time.Minute)
+	for i := range records {
+		k := store.Key{Application: "app", Topic: "t", ID: fmt.Sprintf("1%019d", i)}
+		records[i] = store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: day}
+	}
+	for i := 0; i < len(records); i += 100 {
+		s.Settle(t.Context(), records[i:i+100])
+	}
+	wantMemory(t, c, s, "app", `^warning`) // nobody has counted these records, so they are other data
+
+	var history []store.Metadata
+	now := time.Now()
+	for hour := now.Truncate(time.Hour).Add(-day); hour.Before(now); hour = hour.Add(time.Hour) {
+		r := report.Report{Application: "app", Node: "earlier", Topics: map[string]report.Counts{"t": {Ran: 1}}}
+		for i := 0; i < 60 && hour.Add(time.Duration(i+1)*time.Minute).Before(now); i++ {
+			r.Minutes[i][0] = perMinute
+		}
+		text, err := json.Marshal(r)
+		must(t, err)
+		group := "hour " + hour.UTC().Format("2006-01-02T15")
+		history = append(history, store.Metadata{Group: group, Name: "earlier", Text: string(text), Retention: day})
+	}
+	must(t, s.(store.Monitor).PutMetadata(t.Context(), history))
+	wantMemory(t, c, s, "app", `^ok.* uses (3\.[6-9]|4\.\d) MB`)
+}
