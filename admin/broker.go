@@ -78,6 +78,9 @@ type Message struct {
 	Body    []byte // decompressed; never log it
 	Size    int    // of the whole body, in bytes; set by Admin.Messages, which shortens Body
 
+	Fingerprint store.Fingerprint // as consumers compute it; never show it, because an amount can be guessed from it
+	Conflict    bool              // the record of its key has another fingerprint; set by Admin.Messages
+
 	// Send publishes the message again, to this consumer group only.
 	Send func(ctx context.Context) error
 }

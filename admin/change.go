@@ -190,7 +190,8 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	var begun backport.WaitGroup
 	for i := range changes {
 		s := &changes[i]
-		if s.Err == nil && c.DryRun && s.Entry.Status != Done { // only an unfinished key has steps to report
+		mayConflict := s.message != nil && s.message.Fingerprint != 0
+		if s.Err == nil && c.DryRun && (s.Entry.Status != Done || mayConflict) { // a done key has no steps to report
 			if ctx.Err() != nil {
 				break
 			}

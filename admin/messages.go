@@ -43,6 +43,9 @@ func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 // 64 KiB of the body. An error means that there may be more messages: those found so far are returned with it.
 func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message, error) {
 	found, keyless, err := a.search(ctx, k, depth)
+	if errRecord := a.markConflicts(context.WithoutCancel(ctx), found); errRecord != nil { // ctx may be used up
+		err = errors.Join(err, errRecord)
+	}
 	if keyless > 0 {
 		err = errors.Join(err, fmt.Errorf("dead letters and retries with no readable key, which may be this order's; "+
 			"look at them with the broker's tools: %d", keyless))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,51 @@ func (o *order) run(message uint64, rest func(context.Context) error) dedup.Resu
 
 func returns(err error) func(context.Context) error {
 	return func(context.Context) error { return err }
+}
+
+// pay delivers a message with the key "1" whose fingerprint is its number. The handler saves a step and returns err.
+func (s *shop) pay(number uint64, err error) dedup.Result {
+	defer time.Sleep(1001 * time.Millisecond)
+	d := dedup.Delivery{Key: key("1"), Message: number, Fingerprint: store.Fingerprint(number)}
+	s.messages = append(s.messages, admin.Message{
+		Key: d.Key, Number: number, ID: fmt.Sprint("m", number), Fingerprint: d.Fingerprint, Sent: time.Now(),
+		Send: func(context.Context) error { return s.down },
+	})
+	return s.guard.Deliver(s.Context(), d, func(ctx context.Context) error {
+		_, errStep := dedup.Step(ctx, "lock", func(context.Context) (int, error) { return 0, nil })
+		return errors.Join(errStep, err)
+	})
+}
+
+func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
+	for name, c := range map[string]struct {
+		failure error // of the first message
+		change  admin.Change
+		want    string // in the error
+	}{
+		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, MessageID: "m2"}, "forget the key"},
+		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "forget the key"},
+		"replay of a conflict with steps":   {dedup.Permanent(errBug), replay, "--message-id"},
+		"a replay that is taken back":       {nil, replay, "made done again"},
+		"mark-done of a key that has steps": {errBug, admin.Change{Action: admin.MarkDone}, "<nil>"},
+	} {
+		inShop(t, func(s *shop) {
+			s.pay(1, c.failure)
+			s.pay(2, nil)
+			e, _ := s.Get(s.Context(), key("1"))
+			found, err := s.Messages(s.Context(), key("1"), 0)
+			if err != nil || len(found) != 2 || found[0].Conflict || !found[1].Conflict || e.Error != "conflict" {
+				s.Errorf("%s: got %+v, %v and the error class %q, want the second message as a conflict", name, found, err, e.Error)
+			}
+			s.down = errors.New("down")
+			if err := s.apply(c.change, []admin.Entry{e}); !strings.Contains(fmt.Sprint(err), c.want) {
+				s.Errorf("%s: got %v, want %q", name, err, c.want)
+			}
+			if r := s.pay(2, nil); !r.Conflict {
+				s.Errorf("%s: got %+v afterwards, want a conflict", name, r)
+			}
+		})
+	}
 }
 
 func TestStepsAreKeptByEveryChangeButForget(t *testing.T) {

@@ -68,7 +68,7 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 }
 
 // reread reads a key's record again to get its steps, because the entries of a list have none. It returns an error if
-// the record has changed since it was selected, or if a replay would lose its steps.
+// the record has changed since it was selected, or if a replay would lose its steps or send a conflicting message.
 func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
 	now, err := a.record(ctx, s.Entry.Key)
 	switch {
@@ -77,7 +77,10 @@ func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
 	case now.Status != s.Entry.Record.Status || now.Owner != s.Entry.Record.Owner:
 		return ErrChanged
 	}
-	s.Entry.Record.Steps = now.Steps
+	s.Entry.Record.Steps, s.Entry.Record.Fingerprint = now.Steps, now.Fingerprint
+	if c.Action == Replay && s.message.conflictsWith(now) {
+		return conflictError(s.message)
+	}
 	if c.Action == Replay && now.Steps != "" && refusesAllClaims(now) {
 		return errors.New("a replay would lose its steps, because its record is corrupt or names no message: finish " +
 			"the work by hand and use mark-done, or forget the key to run all steps again")
@@ -116,8 +119,8 @@ func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
 		}
 		return one.Release(ctx, k, owner, true) // counts as a run, so a Verifier is asked before the next
 	case MarkDone:
-		_, err := one.Complete(ctx, k, store.NewOwner().For(owner.Message()), cmp.Or(c.Retention, settings.ChangeRetention))
-		return err
+		retention := cmp.Or(c.Retention, settings.ChangeRetention)
+		return one.CompleteWith(ctx, k, store.NewOwner().For(owner.Message()), retention, fingerprintOf(s.Entry.Record))
 	case Forget:
 		return a.forget(ctx, s)
 	}
@@ -186,7 +189,7 @@ func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	switch e.Status {
 	case Done:
 		left := cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
-		_, err = single.Of(a.database()).Complete(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left)
+		err = single.Of(a.database()).CompleteWith(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left, e.Record.Fingerprint)
 	case Dead:
 		_, err = a.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
 	default:

@@ -2,12 +2,14 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
@@ -107,6 +109,7 @@ type Policy struct {
 	MaxAttempts      int           `yaml:"max_attempts"`  // 0: no limit; in a topic, -1 turns off that of the defaults
 	Mode             string        `yaml:"mode"`          // enforce or shadow
 	OnStoreDown      string        `yaml:"on_store_down"` // wait, retry or run
+	OnConflict       string        `yaml:"on_conflict"`   // dead_letter or skip
 	StoreWait        time.Duration `yaml:"store_wait"`
 	BusyWait         time.Duration `yaml:"busy_wait"` // 0: off; in a topic, -1 turns off that of the defaults
 }
@@ -123,7 +126,8 @@ type Topic struct {
 	KeyWithoutTag bool   `yaml:"key_without_tag"` // see listener.Topic
 	MissingKey    string `yaml:"missing_key"`     // see key.Missing; empty: default
 
-	SameKeyAs []string `yaml:"same_key_as,omitempty"` // see listener.Topic
+	SameKeyAs   []string `yaml:"same_key_as,omitempty"` // see listener.Topic
+	Fingerprint string   `yaml:"fingerprint,omitempty"` // a key expression; empty: none
 
 	Policy `yaml:",inline"`
 }
@@ -219,33 +223,44 @@ func (c Config) ShortestLease() time.Duration {
 // KeyOf returns the key expression of t, or "default" if it has none. See [key.Parse].
 func (c Config) KeyOf(t Topic) string { return cmp.Or(t.Key, "default") }
 
+// ParseFingerprint returns the function for the fingerprint expression of t, or nil if it has none. The error is that
+// of [key.Parse].
+func (t Topic) ParseFingerprint() (key.Func, error) {
+	if t.Fingerprint == "" {
+		return nil, nil
+	}
+	return key.Parse(t.Fingerprint, key.MessageID()) // Validation refuses both message_id and default.
+}
+
 var modes = []dedup.Mode{dedup.Enforce, dedup.Shadow}
 
 var storeDownActions = []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected}
 
+var conflictActions = []dedup.ConflictAction{dedup.DeadLetterConflict, dedup.SkipConflict}
+
 func (p Policy) dedup() dedup.Policy {
-	out := dedup.Policy{
+	return dedup.Policy{
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, Retention: p.Retention, AttemptRetention: p.AttemptRetention,
-		MaxAttempts: p.MaxAttempts, StoreWait: p.StoreWait, BusyWait: p.BusyWait,
+		MaxAttempts: p.MaxAttempts, StoreWait: p.StoreWait, BusyWait: p.BusyWait, Mode: choiceNamed(modes, p.Mode),
+		OnStoreDown: choiceNamed(storeDownActions, p.OnStoreDown), OnConflict: choiceNamed(conflictActions, p.OnConflict),
 	}
-	for _, m := range modes {
-		if m.String() == p.Mode {
-			out.Mode = m
+}
+
+// choiceNamed returns the choice with the given name, or zero if there is none.
+func choiceNamed[T fmt.Stringer](choices []T, name string) (zero T) {
+	for _, choice := range choices {
+		if choice.String() == name {
+			return choice
 		}
 	}
-	for _, o := range storeDownActions {
-		if o.String() == p.OnStoreDown {
-			out.OnStoreDown = o
-		}
-	}
-	return out
+	return zero
 }
 
 // fromDedup converts a policy of package dedup to its form in a configuration file.
 func fromDedup(p dedup.Policy) Policy {
 	return Policy{
 		p.Lease, p.MaxConsumeTime, p.Retention, p.AttemptRetention, p.MaxAttempts,
-		p.Mode.String(), p.OnStoreDown.String(), p.StoreWait, p.BusyWait,
+		p.Mode.String(), p.OnStoreDown.String(), p.OnConflict.String(), p.StoreWait, p.BusyWait,
 	}
 }
 

@@ -105,17 +105,17 @@ func TestLoadedValues(t *testing.T) {
 func TestPolicyInEffect(t *testing.T) {
 	c := load(t, minimal+`
   - {name: a, key: keys, lease: 1m}
-  - {name: b, key: keys, max_attempts: 0, on_store_down: retry}
+  - {name: b, key: keys, max_attempts: 0, on_store_down: retry, on_conflict: skip}
 defaults: {max_consume_time: 5m, max_attempts: 3, on_store_down: run, store_wait: 1m, busy_wait: 5s}
 `)
 	base := dedup.Policy{
 		Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 24 * time.Hour, AttemptRetention: 24 * time.Hour,
 		MaxAttempts: 3, Mode: dedup.Enforce, OnStoreDown: dedup.RunUnprotected, StoreWait: time.Minute,
-		BusyWait: 5 * time.Second,
+		BusyWait: 5 * time.Second, OnConflict: dedup.DeadLetterConflict,
 	}
 	longer, unlimited := base, base
 	longer.Lease = time.Minute
-	unlimited.MaxAttempts, unlimited.OnStoreDown = 0, dedup.RetryLater
+	unlimited.MaxAttempts, unlimited.OnStoreDown, unlimited.OnConflict = 0, dedup.RetryLater, dedup.SkipConflict
 	for i, want := range []dedup.Policy{base, longer, unlimited} {
 		if got := c.PolicyOf(c.Topics[i]); !reflect.DeepEqual(got, want) {
 			t.Errorf("topic %d: got %+v, want %+v", i, got, want)

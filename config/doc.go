@@ -164,20 +164,22 @@
 //	store.sweep.batch    500   records deleted at once, 1 to 10000
 //	store.sweep.share    0.1   largest share of the time spent on deleting, 0.001 to 1
 //
-//	defaults.lease              30s      how long a key stays blocked when its consumer dies
-//	defaults.max_consume_time   10m      time limit for one run of the handler
-//	defaults.retention          24h      how long a done key is remembered; longer than all retries together
-//	defaults.attempt_retention  24h      how long the attempts and saved steps of a retrying key are remembered; if
-//	                                     it is left out, as long as retention, but at least 3h
-//	defaults.max_attempts       0        runs before a message goes to the dead-letter queue; 0: no limit of its own
-//	defaults.mode               enforce  enforce skips duplicates; shadow only counts them, and never waits for a store
-//	                                     that is down
-//	defaults.on_store_down      wait     while the store is down: wait for it, retry the message later, or run it
-//	                                     without protection
-//	defaults.store_wait         1m40s    how long a message waits for a store that is down, before it runs or to write
-//	                                     its record; less if rocketmq.consume_timeout is short
-//	defaults.busy_wait          off      how long a duplicate waits for its key before it is sent back; with
-//	                                     kafka.order: none, off means 1s
+//	defaults.lease              30s          how long a key stays blocked when its consumer dies
+//	defaults.max_consume_time   10m          time limit for one run of the handler
+//	defaults.retention          24h          how long a done key is remembered; longer than all retries together
+//	defaults.attempt_retention  24h          how long the attempts and saved steps of a retrying key are remembered; if
+//	                                         it is left out, as long as retention, but at least 3h
+//	defaults.max_attempts       0            runs before a message goes to the dead-letter queue; 0: no limit of its own
+//	defaults.mode               enforce      enforce skips duplicates; shadow only counts them, and never waits for a
+//	                                         store that is down
+//	defaults.on_store_down      wait         while the store is down: wait for it, retry the message later, or run it
+//	                                         without protection
+//	defaults.on_conflict        dead_letter  for a message whose key is done with another fingerprint: dead_letter or
+//	                                         skip
+//	defaults.store_wait         1m40s        how long a message waits for a store that is down, before it runs or to
+//	                                         write its record; less if rocketmq.consume_timeout is short
+//	defaults.busy_wait          off          how long a duplicate waits for its key before it is sent back; with
+//	                                         kafka.order: none, off means 1s
 //
 //	topics[].name               required        topic
 //	topics[].tags               *               all messages, or tags such as paid || refunded
@@ -187,6 +189,8 @@
 //	                                            the error after a key change lists them
 //	topics[].missing_key        default         for a message without its key: default runs it, retry sends it back,
 //	                                            dead_letter makes it a dead letter
+//	topics[].fingerprint        none            what duplicates must share besides the key, such as json:order.amount;
+//	                                            not with java_compatible
 //	topics[].lease              as in defaults  see defaults.lease
 //	topics[].max_consume_time   as in defaults  see defaults.max_consume_time
 //	topics[].retention          as in defaults  see defaults.retention
@@ -194,6 +198,7 @@
 //	topics[].max_attempts       as in defaults  see defaults.max_attempts
 //	topics[].mode               as in defaults  see defaults.mode
 //	topics[].on_store_down      as in defaults  see defaults.on_store_down
+//	topics[].on_conflict        as in defaults  see defaults.on_conflict
 //	topics[].store_wait         as in defaults  see defaults.store_wait
 //	topics[].busy_wait          as in defaults  see defaults.busy_wait
 //

@@ -23,7 +23,8 @@ func TestRecordsOfTheOriginalHaveItsNames(t *testing.T) {
 // neither may be taken unless somebody says so.
 func TestBesideTheOriginalEveryTopicNeedsAKeyThatBothCompute(t *testing.T) {
 	for key, want := range map[string]string{
-		"":                                   "topics[0].key: missing; want the key",
+		"": "topics[0].key: missing; want the key",
+		", key: keys, fingerprint: 'json:amount'": `topics[0].fingerprint: "json:amount": leave it out: records that are shared`,
 		", key: default":                     `topics[0].key: "default": the Java consumers lack this key`,
 		", key: keys, key_without_tag: true": "topics[0].key_without_tag: true: leave it out: the Java consumers have the tag in their keys",
 	} {

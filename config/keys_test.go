@@ -50,6 +50,7 @@ var (
 	explained = map[string]string{
 		"kafka.sasl.mechanism": "none", "kafka.order": "key partition none", "synchronous": "full normal",
 		"mode": "enforce shadow", "on_store_down": "wait retry run", "missing_key": "default retry dead_letter",
+		"on_conflict": "dead_letter skip",
 	}
 )
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -152,6 +153,7 @@ func (c Config) checkTopics(r *report) {
 			t.checkRocketMQ(path, r)
 		}
 		t.check(path, r)
+		c.checkFingerprint(path+".fingerprint", t, r)
 		if t.Name != "" && seen[t.Name] {
 			r.wrong(path+".name", shown(t.Name), "this topic is there twice")
 		}
@@ -188,6 +190,17 @@ func (t Topic) check(path string, r *report) {
 	t.Policy.check(path, r)
 }
 
+func (c Config) checkFingerprint(field string, t Topic, r *report) {
+	f, err := t.ParseFingerprint()
+	if err != nil {
+		r.wrong(field, shown(t.Fingerprint), `want json:PATH, property:NAME or a template such as "{json:a}/{json:b}"`)
+		return
+	}
+	if err := consumer.CheckFingerprint(f, c.Store.SharesWithJava()); err != nil {
+		r.wrong(field, shown(t.Fingerprint), "%v", err)
+	}
+}
+
 // areTags reports whether text is a usable tag filter. It refuses a list with commas and a * beside other tags,
 // because the broker would read them as literal tags that match no message.
 func areTags(text string) bool {
@@ -206,7 +219,7 @@ func keyProblem(err error) string {
 	return problem
 }
 
-// check reports an invalid value of the settings "mode" and "on_store_down".
+// check reports an invalid value of the settings "mode", "on_store_down" and "on_conflict".
 func (p Policy) check(path string, r *report) {
 	if p.Mode != "" {
 		r.oneOf(join(path, "mode"), p.Mode, modes[0].String(), modes[1].String())
@@ -214,6 +227,9 @@ func (p Policy) check(path string, r *report) {
 	if p.OnStoreDown != "" {
 		r.oneOf(join(path, "on_store_down"), p.OnStoreDown,
 			storeDownActions[0].String(), storeDownActions[1].String(), storeDownActions[2].String())
+	}
+	if p.OnConflict != "" {
+		r.oneOf(join(path, "on_conflict"), p.OnConflict, conflictActions[0].String(), conflictActions[1].String())
 	}
 }
 

@@ -77,6 +77,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	a.machine, a.verifier = protocol.New(p.config(&g.options, d.Tx != nil)), p.Verifier
 	a.maxDelay = min(cmp.Or(d.MaxRetryAfter, settings.MaxRetryAfter), p.AttemptRetention-p.Lease)
 	config := &a.machine.Config
+	config.Fingerprint = d.Fingerprint
 	if d.Tx == nil && p.Mode != Shadow {
 		config.Grace, a.machine.GraceEnds = g.grace, d.wait.graceEnds
 	}
@@ -100,6 +101,8 @@ func (g *Guard) check(ctx context.Context, outer *runContext, d *Delivery, p *Po
 		return ErrTxUnsupported
 	case d.Tx != nil && p.Mode == Shadow:
 		return errShadowTx
+	case d.Fingerprint != 0 && g.withJava:
+		return errJavaFingerprint
 	case !p.valid():
 		return cmp.Or(d.Key.Validate(), p.Validate())
 	case outer != nil && outer.contains(func(r *run) bool { return r.key == d.Key }):

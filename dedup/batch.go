@@ -35,7 +35,8 @@ type BatchOptions struct {
 //
 // Of several messages with one key, the first is delivered first. The others are skipped if the key is
 // done then, and deferred if the first could not claim it or has failed with [RetryAfter]. Otherwise the
-// next one is delivered: it may have been sent to correct the first.
+// next one is delivered: it may have been sent to correct the first. A message with another fingerprint
+// than the first is compared with the record.
 func (g *Guard) DeliverBatch(ctx context.Context, ds []Delivery, o BatchOptions) []Result {
 	o.Parallel = max(1, o.Parallel)
 	b := &batch{BatchOptions: o, guard: g, deliveries: ds, results: make([]Result, len(ds))}
@@ -96,8 +97,8 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 	for _, dup := range duplicates {
 		var result Result
 		switch first := &b.results[dup.first]; {
-		case first.Outcome.Finished():
-			result = Result{Outcome: Skipped}
+		case first.Outcome.Finished() && b.deliveries[dup.index].Fingerprint == b.deliveries[dup.first].Fingerprint:
+			result = Result{Outcome: Skipped, Conflict: first.Conflict}
 		case first.Outcome == Deferred && first.Attempt == 0 && !first.Dead(),
 			first.Outcome == Failed && first.RetryAfter > 0:
 			result = Result{Outcome: Deferred, Err: first.Err, RetryAfter: first.RetryAfter}

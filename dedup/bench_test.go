@@ -38,6 +38,13 @@ func TestADuplicateOfADoneKeyAllocatesNothing(t *testing.T) {
 	}
 }
 
+func TestARunStaysInItsSizeClass(t *testing.T) {
+	const sizeClass, mallocHeader = 768, 8
+	if dedup.RunSize+mallocHeader > sizeClass {
+		t.Errorf("a run has %d bytes, so each message allocates 128 more: put its small fields together", dedup.RunSize)
+	}
+}
+
 func BenchmarkDuplicate(b *testing.B) {
 	g, k, ctx := benchGuard(b), key("1"), context.Background()
 	g.Do(ctx, k, dedup.Policy{}, succeed)

@@ -49,15 +49,15 @@ func (g *Guard) claimRuns(ctx context.Context, runs []*run) {
 // write-back queue holds the key or is full, or in shadow mode while the store is down.
 func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
 	in, config := protocol.Input{Kind: protocol.Claimed}, &a.machine.Config
-	queued, full := g.writeBack.Status(&a.key)
-	queued = queued && !config.Shadow
+	success, full := g.writeBack.Status(&a.key)
+	queued := success != nil && !config.Shadow
 	switch {
 	case ctx.Err() != nil:
 		in.Kind, in.Err = protocol.Aborted, ctx.Err()
 	case config.Shadow && g.reachability.IsDown():
 		in.Err = errDown
 	case queued && config.RunUnprotected: // with an error, RunUnprotected would run this duplicate
-		in.ClaimResult.State = store.Done
+		in.ClaimResult = store.ClaimResult{State: store.Done, Fingerprint: success.Fingerprint}
 	case queued:
 		in.Err = errUnrecorded
 	case full && !config.RunUnprotected: // RunUnprotected does not promise to record successes
@@ -91,8 +91,12 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	sent := g.now()
 	g.store.Claim(call, *claims)
 	for i, a := range attempts {
-		if c := &(*claims)[i]; a.ordered && c.Err == nil && c.Result.State == store.Claimed && c.Result.Attempt > 1 {
+		c, config := &(*claims)[i], &a.machine.Config
+		if a.ordered && grantedAgain(c) {
 			g.refuseDeadLetter(call, a, c)
+		}
+		if config.Fingerprint != 0 && !config.Shadow && grantedAgain(c) {
+			g.addStepsFingerprint(call, c)
 		}
 	}
 	now, takeOvers := g.now(), 0
@@ -117,6 +121,11 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	if takeOvers > 0 {
 		g.claim(ctx, attempts[:takeOvers])
 	}
+}
+
+// grantedAgain reports whether a claim was granted on a key that has had an earlier attempt.
+func grantedAgain(c *store.Claim) bool {
+	return c.Err == nil && c.Result.State == store.Claimed && c.Result.Attempt > 1
 }
 
 // settleWithRetries writes a run's result to the store, and retries until that works, time is up, or the write-back
@@ -154,7 +163,7 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 	for i, r := range runs {
 		s := store.Settlement{
 			Key: r.key, Owner: r.owner, End: storeEnds[r.action.Kind], Retention: r.machine.Config.Retention,
-			Ran: r.machine.HasRun, Err: protocol.ErrNoResult,
+			Ran: r.machine.HasRun, Fingerprint: r.machine.Config.Fingerprint, Err: protocol.ErrNoResult,
 		}
 		(*settlements)[i] = s
 		if r.machine.Counted && s.End != store.Complete {

@@ -34,8 +34,9 @@ func WithClass(class string, err error) error {
 }
 
 // ClassOf returns the class that was given to [WithClass]. Without one, it returns the first of these that applies:
-// "panic", "outcome unknown" for [ErrStepUnknown], "result lost" for [ErrStepResultLost], "timeout", "cancelled", the
-// Go type of the cause of err, or "error". The class never contains the text of err. ClassOf(nil) is "".
+// "panic", "outcome unknown" for [ErrStepUnknown], "result lost" for [ErrStepResultLost], "conflict", "timeout",
+// "cancelled", the Go type of the cause of err, or "error". The class never contains the text of err.
+// ClassOf(nil) is "".
 func ClassOf(err error) string {
 	if classed, ok := backport.AsType[*classedError](err); ok {
 		return classed.class
@@ -49,6 +50,8 @@ func ClassOf(err error) string {
 		return "outcome unknown"
 	case errors.Is(err, ErrStepResultLost):
 		return "result lost"
+	case errors.Is(err, ErrConflict):
+		return "conflict"
 	case errors.Is(err, ErrMaxConsumeTime), errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
 	case errors.Is(err, ErrLeaseLost), errors.Is(err, context.Canceled):

@@ -151,6 +151,8 @@ type Running struct {
 	Key         store.Key
 	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish
 	Unprotected bool // there is no claim, because of RunUnprotected
+
+	Fingerprint store.Fingerprint // of the message; see [ErrConflict] for its use in a Verifier
 }
 
 // FromContext returns the claim of the handler that ctx was passed to. It returns false
@@ -162,7 +164,7 @@ func FromContext(ctx context.Context) (Running, bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return Running{r.key, r.machine.Result.Attempt, r.machine.Result.Unprotected}, true
+	return Running{r.key, r.machine.Result.Attempt, r.machine.Result.Unprotected, r.machine.Config.Fingerprint}, true
 }
 
 // currentRun returns the run of the handler that ctx belongs to. It returns nil outside a handler, and in a

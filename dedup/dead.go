@@ -24,8 +24,8 @@ var deadLetterOwner = store.Owner{1}
 // the key is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
 //
 // The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if the
-// delivery never claimed it or lost its lease, or if it is done or has another owner by now. MarkDead takes up to
-// [Options].ClaimTimeout, and only logs a failure.
+// delivery never claimed it, lost its lease or was a conflict, or if it is done or has another owner by now. MarkDead
+// takes up to [Options].ClaimTimeout, and only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	if err := g.RecordDead(ctx, d, r); err != nil {
 		g.logger.log(ctx, slog.LevelWarn, "dedup: a dead letter could not be marked, so dedupctl may not show it",
@@ -64,7 +64,7 @@ func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
 func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner store.Owner) error {
 	p := d.Policy.WithDefaults()
 	retention := max(p.Retention, p.AttemptRetention)
-	if r.Attempt > 0 && !errors.Is(r.Err, ErrLeaseLost) {
+	if r.Attempt > 0 && !r.Conflict && !errors.Is(r.Err, ErrLeaseLost) {
 		err := g.markKey(ctx, d, owner, retention)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has it
 			return err

@@ -3,6 +3,7 @@ package dedup_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -30,4 +31,25 @@ func Example() {
 	// charge order 7
 	// ran <nil>
 	// skipped <nil>
+}
+
+func ExampleFingerprintOf() {
+	records, err := memstore.New(memstore.Options{})
+	if err != nil {
+		panic(err)
+	}
+	guard, err := dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		panic(err)
+	}
+	key := store.Key{Application: "billing", Topic: "orders", ID: "order-7"}
+	for _, amount := range []string{"10.00", "10.00", "99.00"} {
+		d := dedup.Delivery{Key: key, Fingerprint: dedup.FingerprintOf(amount)}
+		r := guard.Deliver(context.Background(), d, func(context.Context) error { return nil })
+		fmt.Println(amount, r.Outcome, "conflict:", r.Conflict, "dead letter:", r.Dead())
+	}
+	// Output:
+	// 10.00 ran conflict: false dead letter: false
+	// 10.00 skipped conflict: false dead letter: false
+	// 99.00 deferred conflict: true dead letter: true
 }

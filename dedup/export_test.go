@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"unsafe"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 )
@@ -14,6 +15,9 @@ var (
 	ErrUnrecorded     = errUnrecorded
 	ErrUnverified     = protocol.ErrUnverified
 )
+
+// RunSize is the size in bytes of what each run allocates.
+const RunSize = unsafe.Sizeof(run{})
 
 // Report lets tests log and observe a result that they made up.
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {

@@ -27,6 +27,7 @@ import (
 type Guard struct {
 	store       store.Store
 	transactor  store.Transactor // nil if the store has no transactions
+	withJava    bool             // the store shares its records with the Java library
 	options     Options
 	runObserver RunObserver   // nil unless Options.Observer implements RunObserver
 	grace       time.Duration // how long other owners get after an outage before their keys are taken over
@@ -81,6 +82,9 @@ func New(s store.Store, o Options) (*Guard, error) {
 	if _, inMemory := s.(interface{ Instant() }); inMemory { // such a store never blocks and is never down
 		g.deadlines, g.grace, g.options.Linger = deadline.New(0), 0, 0
 	}
+	if java, ok := store.As[interface{ SharesWithJava() bool }](s); ok {
+		g.withJava = java.SharesWithJava()
+	}
 	g.runObserver, _ = o.Observer.(RunObserver)
 	g.transactor, _ = s.(store.Transactor)
 	g.scheduler, g.writeBack = &scheduler{guard: g, firesAt: protocol.Never}, newWriteBack(g)
@@ -106,6 +110,12 @@ type Delivery struct {
 	// MaxAttempts counts the runs of each message. After a dead letter, a new message with the same key
 	// runs, and the old one does not. With 0, all messages with that key count as one message.
 	Message uint64
+
+	// Fingerprint is optional; make it with [FingerprintOf]. The record keeps it, and a later message with the same
+	// key and another fingerprint is a conflict: see [Policy].OnConflict. 0 matches everything, in a message and in a
+	// record. A key that is not done accepts any fingerprint, unless it has saved steps. It costs one more store call
+	// for each attempt after the key's first. With a store that shares its records with Java, it must be 0.
+	Fingerprint store.Fingerprint
 
 	// MaxWait is how long the delivery waits instead of being deferred: for a busy key, for a Verifier that
 	// cannot tell, or for the store. Set it when the message has no retry left. If the time runs out, the

@@ -74,7 +74,7 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 
 // permanentRefusals are the errors that keep a delivery from running however long it waits.
 var permanentRefusals = []error{
-	ErrDeadLettered, ErrCorrupt, ErrNested, ErrDraining, ErrTxUnsupported, errShadowTx, store.ErrInvalid,
+	ErrDeadLettered, ErrConflict, ErrCorrupt, ErrNested, ErrDraining, ErrTxUnsupported, errShadowTx, store.ErrInvalid,
 }
 
 // waitLimit returns how long in total the delivery may wait and retry after err kept it from running; 0: no wait.

@@ -75,6 +75,8 @@ func (l *logger) logLimited(ctx context.Context, level slog.Level, kind lineKind
 // for events that must each be logged, such as a failed handler or a message that is out of retries.
 func (e *Event) outageKind() (lineKind, bool) {
 	switch {
+	case e.Conflict:
+		return lineKind{}, false
 	case e.Outcome == Ran && e.Unprotected && !e.Cancelled && (!e.Shadow || e.Unrecorded):
 		return lineKind{subject: deliveryUnprotected}, true
 	case e.Outcome != Deferred || e.Unrecorded || errors.Is(e.Err, ErrExhausted):
@@ -116,7 +118,11 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.Cancelled, slog.Bool("cancelled", true))
 	add(e.ExpiryRestored, slog.Bool("expiry_restored", true))
 	add(e.Err != nil, slog.Any("error", e.Err))
-	if (e.Dead() || errors.Is(e.Err, ErrCorrupt)) && e.Key.ID != "" {
+	switch {
+	case e.Conflict: // The log has no fingerprints, because an amount can be guessed from its hash.
+		attrs = append(attrs, slog.Bool("conflict", true),
+			slog.String("remedy", "to compare its messages: dedupctl get --body "+e.Key.String()))
+	case (e.Dead() || errors.Is(e.Err, ErrCorrupt)) && e.Key.ID != "":
 		attrs = append(attrs, replayRemedy(e.Key))
 	}
 	if p, ok := backport.AsType[*PanicError](e.Err); ok {

@@ -98,6 +98,7 @@ type Policy struct {
 	MaxAttempts int             // runs before a message goes to the dead-letter queue; 0: no limit
 	Mode        Mode            // whether duplicates are skipped or only counted
 	OnStoreDown StoreDownAction // what happens to messages while the store is down
+	OnConflict  ConflictAction  // what happens to a message whose key is done with another fingerprint
 	StoreWait   time.Duration   // how long a success, and with WaitForStore a claim, waits for the store; default 100 s
 	BusyWait    time.Duration   // how long a message waits while another consumer has its key; 0: deferred at once
 	Verifier    Verifier        // optional: asked before an interrupted key runs again, and after a Loss before any run
@@ -116,6 +117,7 @@ func (p Policy) WithDefaults() Policy {
 	p.AttemptRetention = cmp.Or(p.AttemptRetention, max(settings.AttemptRetention, p.Lease, p.Retention))
 	p.Mode = cmp.Or(p.Mode, Enforce)
 	p.OnStoreDown = cmp.Or(p.OnStoreDown, WaitForStore)
+	p.OnConflict = cmp.Or(p.OnConflict, DeadLetterConflict)
 	p.StoreWait = cmp.Or(p.StoreWait, settings.StoreWait)
 	return p
 }
@@ -130,6 +132,7 @@ func (p Policy) Over(base Policy) Policy {
 	p.MaxAttempts = cmp.Or(p.MaxAttempts, base.MaxAttempts)
 	p.Mode = cmp.Or(p.Mode, base.Mode)
 	p.OnStoreDown = cmp.Or(p.OnStoreDown, base.OnStoreDown)
+	p.OnConflict = cmp.Or(p.OnConflict, base.OnConflict)
 	p.StoreWait = cmp.Or(p.StoreWait, base.StoreWait)
 	p.BusyWait = cmp.Or(p.BusyWait, base.BusyWait)
 	if p.Verifier == nil {
@@ -175,6 +178,9 @@ func (p Policy) Validate() error {
 	if p.OnStoreDown < WaitForStore || p.OnStoreDown > RunUnprotected {
 		bad("OnStoreDown", p.OnStoreDown, "want WaitForStore, RetryLater or RunUnprotected")
 	}
+	if p.OnConflict > SkipConflict {
+		bad("OnConflict", p.OnConflict, "want DeadLetterConflict or SkipConflict")
+	}
 	return errors.Join(errs...)
 }
 
@@ -183,7 +189,7 @@ func (p *Policy) valid() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
 	return within(p.Lease, settings.MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
 		within(p.Retention, limits.MinDuration) && within(p.AttemptRetention, limits.MinDuration) &&
-		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) &&
+		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) && p.OnConflict <= SkipConflict &&
 		p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected && p.Mode >= Enforce && p.Mode <= Shadow
 }
 
@@ -192,7 +198,7 @@ func (p *Policy) config(o *Options, inTx bool) protocol.Config {
 	c := protocol.Config{
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, AttemptRetention: p.AttemptRetention, Retention: p.Retention,
 		ClaimTimeout: o.ClaimTimeout, SettleTimeout: o.SettleTimeout, RecordWait: p.StoreWait,
-		MaxAttempts: p.MaxAttempts, HasVerifier: p.Verifier != nil, InTx: inTx,
+		MaxAttempts: p.MaxAttempts, HasVerifier: p.Verifier != nil, InTx: inTx, SkipConflicts: p.OnConflict == SkipConflict,
 	}
 	switch p.OnStoreDown {
 	case WaitForStore:

@@ -87,7 +87,7 @@ func (g *Guard) callObserver(ctx context.Context, observe func()) {
 	observe()
 }
 
-// countEvent adds a delivery to the counters that dedupctl shows. If the handler failed or crashed too often, it
+// countEvent adds a delivery to the counters that dedupctl shows. After a conflict, a failure or too many crashes, it
 // also notes the kind of failure for that key, to be kept for retention.
 func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	var c report.Counts
@@ -106,6 +106,8 @@ func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	}
 	w.Count(e.Key, c)
 	switch {
+	case retention > 0 && e.Conflict:
+		w.AddMetadata(e.Key, report.MetaError, ClassOf(ErrConflict), retention)
 	case retention == 0 || e.Err == nil:
 	case e.Outcome == Failed:
 		w.AddMetadata(e.Key, report.MetaError, ClassOf(e.Err), retention)
@@ -135,6 +137,10 @@ func (e *Event) level() slog.Level {
 	switch {
 	case e.Outcome == Deferred && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
 		return slog.LevelError
+	case e.Conflict && e.Dead():
+		return slog.LevelError
+	case e.Conflict:
+		return slog.LevelWarn
 	case e.Shadow && e.Duplicate():
 		return slog.LevelInfo
 	case e.Shadow && e.Outcome == Ran && !e.Unrecorded:

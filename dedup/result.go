@@ -40,6 +40,10 @@ type Result struct {
 	Unrecorded     bool
 	Cancelled      bool // the handler's context was cancelled because its claim had ended
 	ExpiryRestored bool // the record had lost its expiry and was given a new one
+
+	// Conflict says that another message with this key had a different fingerprint. The delivery is Deferred with
+	// [ErrConflict], or Skipped because of [SkipConflict]. Only in shadow mode has the handler run.
+	Conflict bool
 }
 
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
@@ -49,7 +53,9 @@ func (r *Result) Duplicate() bool {
 }
 
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
-func (r *Result) Dead() bool { return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) }
+func (r *Result) Dead() bool {
+	return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) || r.Conflict && errors.Is(r.Err, ErrConflict)
+}
 
 // Causes with which the context of a running handler is cancelled.
 var (
@@ -66,6 +72,10 @@ var (
 	ErrBusy = protocol.ErrBusy
 	// ErrDeadLettered says that the message went to the dead-letter queue and does not run again.
 	ErrDeadLettered = protocol.ErrDeadLettered
+	// ErrConflict says that the key is done, or has saved steps, with another [Delivery].Fingerprint. The message
+	// belongs in the dead-letter queue. A Verifier returns it if the work that it finds does not match
+	// [Running].Fingerprint.
+	ErrConflict = protocol.ErrConflict
 	// ErrCorrupt says that the record of the key is damaged.
 	ErrCorrupt = protocol.ErrCorrupt
 	// ErrDraining is wrapped when a delivery would have to wait after [Guard.StopWaiting].

@@ -206,7 +206,7 @@ func (p *stepProcess) LoadSteps(_ context.Context, k store.Key, o store.Owner) (
 func (p *stepProcess) SaveSteps(_ context.Context, k store.Key, o store.Owner, next store.Steps) error {
 	if p.sim.bug == startNotSaved {
 		list, version, _ := steps.Decode(next)
-		next = slices.DeleteFunc(list, func(s steps.Step) bool { return s.State == steps.Started }).Encode(version)
+		next = slices.DeleteFunc(list, func(s steps.Step) bool { return s.State == steps.Started }).Encode(version, 0)
 	}
 	return p.call(func(ctx context.Context) error { return p.sim.save(ctx, k, o, next) })
 }

@@ -23,6 +23,8 @@ type stepState struct {
 	writes  atomic.Int64 // counts the saves sent and the steps in progress; 0 means that this run saves nothing
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
 
+	fingerprint store.Fingerprint // of the message; it is saved with the steps
+
 	// lock is used as a mutex. It is a channel, so that a step can stop waiting for it when its context ends. It guards
 	// the fields below, and is held during store calls and for the whole transaction of a StepTx.
 	lock    chan struct{}
@@ -41,7 +43,8 @@ func (r *run) stepState() *stepState {
 		claimed := !r.machine.Result.Unprotected && !r.machine.Config.Shadow
 		r.steps = &stepState{
 			run: r, claimed: claimed, lock: make(chan struct{}, 1), used: map[string]bool{},
-			loaded: !claimed || r.machine.Result.Attempt == 1, // the first attempt has no steps to load
+			fingerprint: r.machine.Config.Fingerprint,
+			loaded:      !claimed || r.machine.Result.Attempt == 1, // the first attempt has no steps to load
 		}
 	}
 	return r.steps
@@ -218,7 +221,7 @@ func (s *stepState) fits(step steps.Step) bool {
 			list = append(list, steps.Step{State: steps.Lost, Name: name})
 		}
 	}
-	return len(list.Encode(1)) <= store.MaxSteps
+	return len(list.Encode(1, s.fingerprint)) <= store.MaxSteps
 }
 
 // saveLost saves that a step has had its effect but has no result, and returns the step's error.
@@ -231,7 +234,7 @@ func (s *stepState) saveLost(ctx context.Context, name string, cause error) erro
 func (s *stepState) nextVersion(step steps.Step) store.Steps {
 	s.writes.Add(1)
 	s.version++
-	return s.saved.With(step).Encode(s.version)
+	return s.saved.With(step).Encode(s.version, s.fingerprint)
 }
 
 // save writes a step to the store. After a failed load or save it writes nothing, because it could overwrite a saved

@@ -45,8 +45,8 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 // outcome Ran both are there, after Failed or Deferred neither is, even if the process or
 // the database crashes. The store must be a [store.Transactor].
 //
-// Of the policy, only Retention, MaxConsumeTime, StoreWait, OnStoreDown and Verifier count. There is no
-// lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as
+// Of the policy, only Retention, MaxConsumeTime, StoreWait, OnStoreDown, OnConflict and Verifier count.
+// There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as
 // the server allows, then they are deferred. A rollback leaves no attempt behind, so
 // MaxAttempts is never reached and [Permanent] does not block the key. RunUnprotected works like
 // RetryLater, and [FencingToken] returns an error.
@@ -89,7 +89,9 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	claimTimer := time.AfterFunc(g.options.ClaimTimeout, cancel)
 	defer claimTimer.Stop()
 	granted, failure := false, error(nil)
-	request := store.TxRequest{Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention}
+	request := store.TxRequest{
+		Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention, Fingerprint: r.machine.Config.Fingerprint,
+	}
 	result, err := g.transactor.Transact(txCtx, request, func(ctx context.Context, tx *sql.Tx, number int) error {
 		if !claimTimer.Stop() {
 			return context.DeadlineExceeded

@@ -45,8 +45,7 @@ func (b *database) Transact(ctx context.Context, r store.TxRequest,
 	if err != nil {
 		return v, errors.Join(err, one.Release(ctx, r.Key, r.Owner, false))
 	}
-	_, err = one.Complete(ctx, r.Key, r.Owner, r.Retention)
-	return v, err
+	return v, one.CompleteWith(ctx, r.Key, r.Owner, r.Retention, r.Fingerprint)
 }
 
 // ledger is a guard on a database.

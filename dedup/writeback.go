@@ -48,7 +48,8 @@ func (g *Guard) awaitWriteBack(runs ...*run) {
 		m := &r.machine
 		if _, full := g.writeBack.Status(&r.key); !full || !m.Result.Unprotected {
 			entries[i] = g.writeBack.Add(&writeback.Entry{
-				Key: r.key, Owner: r.owner, Retention: m.Config.Retention, Err: m.Result.Err,
+				Key: r.key, Owner: r.owner, Retention: m.Config.Retention, Fingerprint: m.Config.Fingerprint,
+				Err: m.Result.Err,
 			})
 		}
 	}

@@ -92,6 +92,10 @@ func tags() listener.Topic {
 	return listener.Topic{Name: "orders", Key: key.Keys(), KeyWithoutTag: true}
 }
 
+func fingerprint() listener.Topic {
+	return listener.Topic{Name: "orders", Key: key.JSON("order.no"), Fingerprint: key.JSON("order.amount")}
+}
+
 func idempotent(bank interface {
 	Charge(ctx context.Context, idempotencyKey string, order []byte) error
 }) listener.Handler {

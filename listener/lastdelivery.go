@@ -57,7 +57,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 
 // worthWaiting reports whether the handler did not run for a temporary reason, such as another consumer's claim.
 func worthWaiting(it *item) bool {
-	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil {
+	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil || it.Result.Conflict {
 		return false
 	}
 	err := it.Result.Err

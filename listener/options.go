@@ -42,6 +42,10 @@ type Topic struct {
 	// "json:orderNo" after that field was renamed. Without it a consumer does not start while the store has
 	// records of another setting. Copy the names from that error; see docs/keys.md.
 	SameKeyAs []string
+
+	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
+	// message whose key is done with another value is not skipped in silence: see Policy.OnConflict and docs/keys.md.
+	Fingerprint key.Func
 }
 
 // Options are the settings of a listener. The zero value works for a consumer

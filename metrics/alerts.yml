@@ -94,6 +94,13 @@ groups:
           summary: Messages have no business key
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupkeymissing
 
+      - alert: DedupConflicts
+        expr: sum by (consumer_group, topic) (increase(dedup_conflicts_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages have the key of an earlier message, but another fingerprint
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupconflicts
+
       - alert: DedupDuplicateStorm
         expr: >-
           sum by (consumer_group, topic) (rate(dedup_duplicates_prevented_total[5m]))

@@ -70,6 +70,20 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 	}, "key: keys", "key: json:no")
 }
 
+func TestGetAndThePageShowAConflict(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		s.consume(t, "true")
+		s.produce(t, "K", "--body", `{"amount":10}`)
+		s.answers(t, "get K", `status: +done`)
+		s.produce(t, "K", "--body", `{"amount":99}`)
+		s.answers(t, "get K", `status: +done`, `last error: +conflict`, ` yes +\S+::K\n\nConflict: \S+ has another fingerprint`)
+		matches(t, s.ctl(t, 0, "get", "K", "-o", "json"), `"dead_letter":false,"body_bytes".*"dead_letter":true,"conflict":true`)
+		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)in the dead-letter queue.*its fingerprint differs`)
+	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
+}
+
 func TestGetAnswersWhileTheBrokerIsDown(t *testing.T) {
 	t.Parallel()
 	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"

@@ -26,6 +26,7 @@ type listedMessage struct {
 	Sent       time.Time `json:"sent"`
 	Retries    int       `json:"retries"`
 	DeadLetter bool      `json:"dead_letter"`
+	Conflict   bool      `json:"conflict,omitempty"`
 	Size       int       `json:"body_bytes"`
 	Text       string    `json:"body,omitempty"`
 	Binary     []byte    `json:"body_base64,omitempty"` // instead of Text, if the body is not UTF-8
@@ -94,7 +95,7 @@ func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]adm
 func (g *getFlags) listed(m admin.Message) listedMessage {
 	l := listedMessage{
 		ID: m.ID, Key: m.Key.String(), Sent: report.Local(m.Sent), Retries: m.Retries, DeadLetter: m.Dead, Size: m.Size,
-		Truncated: g.bodies && len(m.Body) < m.Size,
+		Conflict: m.Conflict, Truncated: g.bodies && len(m.Body) < m.Size,
 	}
 	switch {
 	case g.bodies && utf8.Valid(m.Body):
@@ -118,6 +119,11 @@ func printMessages(w io.Writer, list messageList) {
 			dead = "not seen"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, report.FormatTime(m.Sent), m.Retries, dead, m.Key)
+	}
+	for _, m := range list.Messages {
+		if m.Conflict {
+			fmt.Fprintf(w, "\nConflict: %s has another fingerprint than the record of its key. Compare with --body.\n", m.ID)
+		}
 	}
 	switch {
 	case !list.Complete:

@@ -75,6 +75,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 	for _, t := range shared.Topics {
 		out.Topics = append(out.Topics, kafkalistener.Topic{
 			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
+			Fingerprint: t.Fingerprint,
 		})
 	}
 	return out, err

@@ -3,11 +3,14 @@ package brokertest
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -18,6 +21,7 @@ func deadLetterScenarios() []scenario {
 		{name: "a dead letter is shown, and runs when it is replayed or sent again", short: true, run: deadLettersAreShown},
 		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
+		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
 	}
 }
 
@@ -87,6 +91,54 @@ func unmarkedDeadLetter(f *Fixture) {
 	f.AwaitDeadLetter("dead")
 	f.AwaitRuns(1+f.Options.Retries, "dead")
 	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
+}
+
+func changedAmount(f *Fixture) {
+	f.Options.Fingerprint = key.JSON("amount")
+	order := func(id, body string) Message { return Message{Body: []byte(body), Headers: Order(id).Headers} }
+	first, changed := order("A1", `{"amount":10}`), order("A1", `{"amount":99}`)
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, first)
+	f.AwaitRuns(1, "A1")
+	f.Send(Orders, changed, order("A1", `{"amount":10,"resent":true}`), order("behind", `{"amount":1}`))
+	wantUnchanged(f, f.AwaitDeadLetter("A1"), changed)
+	f.AwaitRuns(1, "A1", "behind")
+	f.AwaitLog("level=ERROR", "conflict=true", "A1")
+	if dead := f.Read(DeadLetters); len(dead) != 1 {
+		f.Errorf("got %d dead letters, want 1", len(dead))
+	}
+	if f.Operator(f.Store, f.Options) != nil {
+		replayConflict(f, "A1")
+	}
+}
+
+// replayConflict checks that the one conflicting message of a done key is shown, and can be replayed only after the key
+// is forgotten.
+func replayConflict(f *Fixture, id string) {
+	a := f.admin()
+	var messages []admin.Message
+	f.Await("the conflict to be listed", func() bool {
+		messages, _ = a.Messages(f.Context(), store.Key{ID: id}, 0) // It fails until the consumer has reported its topic.
+		messages = slices.DeleteFunc(messages, func(m admin.Message) bool { return !m.Conflict })
+		return len(messages) == 1
+	})
+	apply := func(action admin.Action, status admin.Status) (failed error) {
+		e, err := a.Get(f.Context(), messages[0].Key)
+		f.Must(err)
+		if e.Status != status {
+			f.Fatalf("before %s: got the status %s, want %s", action, e.Status, status)
+		}
+		c := admin.Change{Action: action, Who: "test", Reason: "refunded", MessageID: messages[0].ID, Wait: waitTimeout}
+		f.Must(a.Apply(f.Context(), c, []admin.Entry{e}, func(r admin.Result) { failed = r.Err }))
+		return failed
+	}
+	if err := apply(admin.Replay, admin.Done); err == nil || !strings.Contains(err.Error(), "forget the key") {
+		f.Fatalf("replay of a conflict: got %v, want a refusal", err)
+	}
+	f.Must(apply(admin.Forget, admin.Done))
+	f.Must(apply(admin.Replay, admin.Absent))
+	f.AwaitRuns(2, id)
 }
 
 // refusesMarks is a store that fails when a key is to be recorded as a dead letter.

@@ -36,12 +36,13 @@ type Handler func(context.Context, Message) error
 // Options are the settings of a consumer. All others keep the defaults of a configuration file, so a new
 // group begins at the end of its topic.
 type Options struct {
-	Key        key.Func
-	MissingKey key.Missing
-	Policy     dedup.Policy
-	Guard      dedup.Options
-	Retries    int // how often a failed message runs again, through the retry topic and after one to five seconds
-	Parallel   int // how many handlers run at once; 0: the listener's default
+	Key         key.Func
+	MissingKey  key.Missing
+	Fingerprint key.Func
+	Policy      dedup.Policy
+	Guard       dedup.Options
+	Retries     int // how often a failed message runs again, through the retry topic and after one to five seconds
+	Parallel    int // how many handlers run at once; 0: the listener's default
 }
 
 // Consumer is a running member of the group.

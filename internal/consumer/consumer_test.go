@@ -22,12 +22,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // message is the message of an imaginary broker. Its business key is in keys.
 type message struct {
 	id, topic, keys string
+	body            string
 	last            bool
 }
 
@@ -36,7 +38,7 @@ var broker = consumer.Broker[message]{
 	DefaultKey: key.MessageID(),
 	FitPolicy:  dedup.Policy.WithDefaults,
 	Decode: func(m message, to *consumer.Message) {
-		to.Fields, to.Topic, to.Last = key.Message{ID: m.id, Keys: m.keys}, m.topic, m.last
+		to.Fields, to.Topic, to.Last = key.Message{ID: m.id, Keys: m.keys, Body: []byte(m.body)}, m.topic, m.last
 	},
 }
 
@@ -97,6 +99,74 @@ func (f *fixture) process(m message) dedup.Result {
 	defer f.Release(batch)
 	f.Process(context.Background(), batch.Items, 1)
 	return batch.Items[0].Result
+}
+
+func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
+	t.Parallel()
+	const ten, none, broken = `{"amount":10}`, `{}`, `secret`
+	for name, c := range map[string]struct {
+		topic         consumer.Topic
+		first, second string
+		action        consumer.Action
+		runs          int64
+		logged        string
+	}{
+		"a missing amount is a conflict":   {consumer.Topic{}, ten, none, consumer.DeadLetter, 1, "conflict=true"},
+		"an added amount is a conflict":    {consumer.Topic{}, none, ten, consumer.DeadLetter, 1, "finds nothing"},
+		"two missing amounts are equal":    {consumer.Topic{}, none, none, consumer.Acknowledge, 1, "finds nothing"},
+		"a failure uses up a retry":        {consumer.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
+		"a failure with MissingDeadLetter": {consumer.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
+		"a failure runs in shadow mode":    {consumer.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot be computed"},
+		"a panic uses up a retry":          {consumer.Topic{Fingerprint: func(*key.Message) (string, error) { panic("bug") }}, ten, ten, consumer.Retry, 0, "panic"},
+	} {
+		c.topic.Name = "orders"
+		if c.topic.Fingerprint == nil {
+			c.topic.Fingerprint = key.JSON("amount")
+		}
+		f := newFixture(t, consumer.Options{Topics: []consumer.Topic{c.topic}})
+		f.process(message{id: "m1", topic: "orders", keys: "A1", body: c.first})
+		got := f.process(message{id: "m2", topic: "orders", keys: "A1", body: c.second})
+		action, _ := consumer.NextAction(&got, false, []time.Duration{time.Second}, new(int))
+		if action != c.action || f.runs.Load() != c.runs {
+			t.Errorf("%s: got action %d after %d runs: %+v; want %d after %d", name, action, f.runs.Load(), got, c.action, c.runs)
+		}
+		if text := f.log.String(); !strings.Contains(text, c.logged) || strings.Contains(text, broken) {
+			t.Errorf("%s: got the log %q, want %q in it and no body", name, text, c.logged)
+		}
+	}
+}
+
+// withJava is a store that shares its records with the Java library.
+type withJava struct {
+	*memstore.Store
+	store.Transactor
+}
+
+func (withJava) SharesWithJava() bool { return true }
+
+func TestAFingerprintThatCannotWorkIsRefusedAtTheStart(t *testing.T) {
+	t.Parallel()
+	index, _ := memstore.New(memstore.Options{})
+	cache, _ := memstore.New(memstore.Options{})
+	layers, err := layeredstore.New(withJava{Store: index}, cache, layeredstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		store       store.Store
+		fingerprint key.Func
+		want        string
+	}{
+		{withJava{Store: index}, key.JSON("amount"), "Java"},
+		{layers, func(*key.Message) (string, error) { return "", nil }, "Java"},
+		{index, key.JSON(""), "the path is empty"},
+		{index, key.Template("{json:amount}/{message_id}"), "another ID"},
+	} {
+		o := consumer.Options{Group: "billing", Topics: []consumer.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}
+		if got := fmt.Sprint(o.Validate("test", c.store)); !strings.Contains(got, "(orders): Fingerprint: ") || !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want the field and %q", got, c.want)
+		}
+	}
 }
 
 func TestAMessageWithoutAKeyOrAHandler(t *testing.T) {
@@ -180,7 +250,7 @@ func TestAClaimGetsMoreTimeThanALockedRowTakes(t *testing.T) {
 func TestProcessEachHandsBackDuplicatesWithinTheBatch(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, consumer.Options{})
-	batch := f.NewBatch([]message{{"m1", "orders", "A1", false}, {"m2", "orders", "A1", false}, {"m3", "orders", "A2", false}})
+	batch := f.NewBatch([]message{{id: "m1", topic: "orders", keys: "A1"}, {id: "m2", topic: "orders", keys: "A1"}, {id: "m3", topic: "orders", keys: "A2"}})
 	var outcomes sync.Map
 	f.ProcessEach(t.Context(), batch.Items, func(it *consumer.Item[message]) { outcomes.Store(it.Source.id, it.Result.Outcome) })
 	for id, want := range map[string]dedup.Outcome{"m1": dedup.Ran, "m2": 0, "m3": dedup.Ran} {

@@ -16,6 +16,8 @@ var (
 	ErrKey = errors.New("dedup: no business key")
 	// ErrNoHandler is wrapped when no handler is known for the topic of a message.
 	ErrNoHandler = errors.New("dedup: no handler for this topic: subscribe all processes of the group to the same topics")
+
+	errFingerprint = errors.New("dedup: the fingerprint cannot be computed")
 )
 
 // Message is a broker's message in broker-neutral terms.
@@ -57,7 +59,28 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) erro
 		return c.missingKey(d, m, r, err)
 	}
 	d.Key.ID = id
-	return nil
+	return c.fillFingerprint(d, m, r)
+}
+
+// emptyFingerprint is the fingerprint of a message in which the topic's fingerprint function finds nothing.
+var emptyFingerprint = dedup.FingerprintOf("")
+
+// fillFingerprint computes the fingerprint of a message if its topic has one. A failure is treated like that of a key
+// function: the message does not run, except in shadow mode.
+func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) error {
+	if r.Fingerprint == nil {
+		return nil
+	}
+	value, err := callKey(r.Fingerprint, &m.Fields)
+	switch {
+	case err == nil:
+		d.Fingerprint = dedup.FingerprintOf(value)
+		return nil
+	case r.Policy.Mode == dedup.Shadow:
+		c.warnOnce(m, "the fingerprint of a message cannot be computed: outside shadow mode it would not run")
+		return nil
+	}
+	return refusal(m, r, fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err))
 }
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
@@ -73,6 +96,11 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err er
 		err = errors.New("it finds nothing")
 	}
 	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, c.messageID(m), keyExpression(r), err)
+	return refusal(m, r, err)
+}
+
+// refusal makes the error of a message that cannot run permanent, if MissingKey says so or no retry is left.
+func refusal(m *Message, r *Topic, err error) error {
 	if r.MissingKey == key.MissingDeadLetter || m.Last {
 		return dedup.Permanent(neverRanError{err})
 	}
@@ -103,12 +131,16 @@ func callKey(f key.Func, m *key.Message) (id string, err error) {
 	return f(m)
 }
 
-// neverRanError says that a message without a business key becomes a dead letter although its handler never ran.
+// neverRanError says that a message becomes a dead letter because its key or its fingerprint cannot be computed.
 type neverRanError struct{ err error }
 
 func (e neverRanError) Error() string {
-	return e.err.Error() + ": the message goes to the dead-letter queue without a run: correct the topic's Key or the " +
-		"producer, then send the message again"
+	field := "Key"
+	if errors.Is(e.err, errFingerprint) {
+		field = "Fingerprint"
+	}
+	return e.err.Error() + ": the message goes to the dead-letter queue without a run: correct the topic's " + field +
+		" or the producer, then send the message again"
 }
 
 func (e neverRanError) Unwrap() error { return e.err }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -21,6 +22,7 @@ type Topic struct {
 	Policy        dedup.Policy
 	KeyWithoutTag bool
 	SameKeyAs     []string
+	Fingerprint   key.Func
 }
 
 // Options are the settings that all listeners have. listener.Options documents the fields.
@@ -60,6 +62,8 @@ func (o Options) Validate(listener string, s store.Store) error {
 			"%sMissingKey is %v, want key.MissingDefault, key.MissingRetry or key.MissingDeadLetter", where, t.MissingKey)
 		refuse(t.KeyWithoutTag && sharesWithJava(s), "%sKeyWithoutTag: leave it out: the Java consumers that share "+
 			"the records have the tag in their keys, and would run finished messages again", where)
+		err = CheckFingerprint(t.Fingerprint, sharesWithJava(s))
+		refuse(err != nil, "%sFingerprint: %w", where, err)
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
 	}
@@ -76,6 +80,19 @@ func (o Options) Validate(listener string, s store.Store) error {
 		validateTopic(fmt.Sprintf("Options.Topics[%d] (%s): ", i, t.Name), t)
 	}
 	return errors.Join(errs...)
+}
+
+// CheckFingerprint returns an error if a topic cannot have this fingerprint function, which may be nil. withJava says
+// that the store shares its records with the Java library.
+func CheckFingerprint(f key.Func, withJava bool) error {
+	expression, err := f.Expression()
+	switch {
+	case f != nil && withJava:
+		return errors.New("leave it out: records that are shared with the Java library have no fingerprint")
+	case expression == "message_id" || strings.Contains(expression, "{message_id}"):
+		return errors.New("a message that is sent again has another ID: want a field such as json:order.amount")
+	}
+	return err
 }
 
 // Policies yields the default policy and that of each topic, with the name of its field for error texts.

@@ -33,7 +33,8 @@ const (
 // message may get. A failure increments *retries, unless interrupted says that an outage or a shutdown has caused it.
 // The pause is never shorter than the delay of [dedup.RetryAfter], which the engine has capped.
 func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retries *int) (Action, time.Duration) {
-	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, dedup.ErrCorrupt)
+	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, errFingerprint) ||
+		errors.Is(r.Err, dedup.ErrCorrupt)
 	switch {
 	case r.Unrecorded && !r.Unprotected && !r.Shadow: // It is acknowledged only after the store has its record.
 		return Wait, shortPause

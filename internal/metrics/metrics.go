@@ -37,6 +37,7 @@ const (
 	unrecorded
 	cancelled
 	keyless
+	conflicts
 )
 
 const deliveries, deliveriesHelp = "deliveries_total", "Deliveries that have ended."
@@ -53,6 +54,7 @@ var counters = [...]Counter{
 	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the store wait.", ""},
 	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than the max consume time.", ""},
 	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
+	conflicts:   {"conflicts_total", "Deliveries whose key was known with another fingerprint.", ""},
 }
 
 // Counters returns the counters of a [Table]. Counters with the same name are adjacent.
@@ -116,6 +118,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
 	count(cancelled, e.Cancelled)
 	count(keyless, e.Fallback || e.Key.ID == "")
+	count(conflicts, e.Conflict)
 	if e.Err != nil {
 		_, ofStore := backport.AsType[*store.Error](e.Err)
 		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))

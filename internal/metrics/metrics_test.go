@@ -45,7 +45,9 @@ func TestEachEventHasItsCounters(t *testing.T) {
 		"deferred dead_lettered_total": {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
 		"failed dead_lettered_total":   {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
 		"failed cancelled_total":       {Outcome: dedup.Failed, Cancelled: true},
-		"ran keyless_total":            {Outcome: dedup.Ran},
+		"skipped conflicts_total":      {Outcome: dedup.Skipped, Conflict: true},
+		"deferred dead_lettered_total conflicts_total": {Outcome: dedup.Deferred, Err: dedup.ErrConflict, Conflict: true},
+		"ran keyless_total":                            {Outcome: dedup.Ran},
 	} {
 		table := metrics.NewTable(nothing)
 		table.Count(&dedup.Event{Key: store.Key{Topic: "t", ID: "1"}, Result: r, Fallback: strings.Contains(want, "keyless")})

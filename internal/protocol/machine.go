@@ -46,18 +46,22 @@ type Machine struct {
 	orphaned     bool          // the handler is still running a whole lease after its context was cancelled
 }
 
-// Config has the settings that the protocol depends on. The flags, StoreWait, Grace and MaxAttempts are
-// optional; all other fields are required.
+// Config has the settings that the protocol depends on. The flags, StoreWait, Grace, MaxAttempts and
+// Fingerprint are optional; all other fields are required.
 type Config struct {
 	Lease, MaxConsumeTime, AttemptRetention, Retention time.Duration
 
-	ClaimTimeout   time.Duration // how long a failed claim is retried before the store counts as down
-	SettleTimeout  time.Duration // how long a failed release or dead-letter call is retried
-	StoreWait      time.Duration // how long a delivery waits for a store that is down; 0: not at all
-	RunUnprotected bool          // the handler runs without a claim if the store is down
-	RecordWait     time.Duration // how long a successful delivery waits until its success is recorded
-	Grace          time.Duration // how long owners get after an outage before their keys are taken over
-	MaxAttempts    int           // how many runs a message gets before it is a dead letter; 0: no limit
+	ClaimTimeout  time.Duration // how long a failed claim is retried before the store counts as down
+	SettleTimeout time.Duration // how long a failed release or dead-letter call is retried
+	StoreWait     time.Duration // how long a delivery waits for a store that is down; 0: not at all
+	RecordWait    time.Duration // how long a successful delivery waits until its success is recorded
+	Grace         time.Duration // how long owners get after an outage before their keys are taken over
+	MaxAttempts   int           // how many runs a message gets before it is a dead letter; 0: no limit
+
+	Fingerprint store.Fingerprint // of the message; a success is recorded with it
+
+	RunUnprotected bool // the handler runs without a claim if the store is down
+	SkipConflicts  bool // a message whose key is done with another fingerprint is skipped
 	HasVerifier    bool
 
 	// Shadow selects shadow mode: the handler runs whatever the store answers to the claim, is never
@@ -128,7 +132,7 @@ type Input struct {
 	Jitter         float64       // a random number in [0,1) that spreads retries over time
 	Aborted        error         // set if the caller has given up; nothing is retried or started then
 	Err            error
-	ClaimResult    store.ClaimResult
+	ClaimResult    store.ClaimResult // a granted claim has the fingerprint of the saved steps, if any
 	Finding        store.Finding
 	CompleteResult store.CompleteResult
 	ErrorKind      ErrorKind // how the handler marked its error

@@ -45,6 +45,7 @@ type Result struct {
 	Unrecorded     bool
 	Cancelled      bool
 	ExpiryRestored bool
+	Conflict       bool
 }
 
 // Errors of the protocol. Package dedup exports and documents those that users need.
@@ -54,6 +55,7 @@ var (
 	ErrBusy           = errors.New("dedup: key is busy")
 	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may return from an outage", ErrBusy)
 	ErrDeadLettered   = errors.New("dedup: the message is a dead letter")
+	ErrConflict       = errors.New("dedup: conflict: another message with this key has a different fingerprint")
 	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the " +
 		"dead-letter queue without a run")
 	ErrDraining   = errors.New("dedup: draining")

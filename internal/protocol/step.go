@@ -13,14 +13,15 @@ func (m *Machine) claimed(in Input) Action {
 		return m.claimFailed(in)
 	}
 	m.Result.ExpiryRestored = m.Result.ExpiryRestored || in.ClaimResult.ExpiryRestored
+	if in.ClaimResult.State == store.Done {
+		return m.foundDone(in.Now, in.ClaimResult.Fingerprint)
+	}
 	if m.ignoredInShadow(in.ClaimResult) {
 		return m.runUnprotected(in.Now)
 	}
 	switch in.ClaimResult.State {
 	case store.Claimed:
 		return m.grant(in)
-	case store.Done:
-		return m.end(Skipped, nil)
 	case store.Busy:
 		if in.ClaimResult.LeaseLeft == 0 && m.NoTakeOver() && in.Aborted == nil {
 			return m.leaseExpired(in)
@@ -75,6 +76,9 @@ func (m *Machine) grant(in Input) Action {
 		}
 		return m.releaseUnused(in.Now, ErrTooLate)
 	}
+	if Conflicts(m.Config.Fingerprint, in.ClaimResult.Fingerprint) {
+		return m.refuseConflict(in.Now)
+	}
 	if in.Aborted == nil && (in.ClaimResult.Attempt > 1 || in.LossSuspected) && m.Config.HasVerifier {
 		m.phase = verifying
 		return Action{Kind: Verify}
@@ -88,6 +92,8 @@ func (m *Machine) enoughLeaseLeft(now time.Duration) bool {
 
 func (m *Machine) verified(in Input) Action {
 	switch {
+	case errors.Is(in.Err, ErrConflict):
+		return m.refuseConflict(in.Now)
 	case in.Err != nil:
 		return m.releaseUnused(in.Now, fmt.Errorf("%w: %w", ErrUnverified, in.Err))
 	case in.Finding == store.Happened:

@@ -27,6 +27,13 @@ func (o Caller) Complete(ctx context.Context,
 	return o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: retention})
 }
 
+// CompleteWith is Complete for a record that gets a fingerprint.
+func (o Caller) CompleteWith(ctx context.Context,
+	k store.Key, t store.Owner, retention time.Duration, f store.Fingerprint) error {
+	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: retention, Fingerprint: f})
+	return err
+}
+
 // Release gives the claim back. ran tells whether its handler was started.
 func (o Caller) Release(ctx context.Context, k store.Key, t store.Owner, ran bool) error {
 	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Release, Ran: ran})

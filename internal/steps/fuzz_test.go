@@ -14,6 +14,7 @@ func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		"", "00000001", "00000002d\ta\t1\ns\tb\t\nl\tc\t\n", "00000001d\ta\t1", "00000001x\ta\t\n", "00000001d\ta\n",
 		"00000001d\ta\t1\t2\n", "00000001\n", "00000000d\ta\t1\n", "d\ta\t1\n", "1",
+		"00000001f\tff00000000000007\nd\ta\t1\n", "00000001f\t7\nd\ta\t1\n", "00000001f\t0000000000000007\n",
 	} {
 		f.Add(seed)
 	}
@@ -25,7 +26,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
-		if got := list.Encode(version); string(got) != text || version < 1 {
+		if got := list.Encode(version, steps.Fingerprint(store.Steps(text))); string(got) != text || version < 1 {
 			t.Errorf("got %q with version %d, want %q with a version from 1", got, version, text)
 		}
 	})
@@ -41,7 +42,7 @@ func FuzzEncode(f *testing.F) {
 		version, done := int(n%99_999_999)+1, steps.Step{State: steps.Done, Name: name, Result: result}
 		other := steps.Step{State: steps.Lost, Name: name + "2"}
 		list := steps.List{{State: steps.Started, Name: name}}.With(other).With(done)
-		got, gotVersion, err := steps.Decode(list.Encode(version))
+		got, gotVersion, err := steps.Decode(list.Encode(version, 7))
 		if want := (steps.List{other, done}); !slices.Equal(got, want) || gotVersion != version || err != nil {
 			t.Errorf("got %q, version %d, %v, want %q, version %d", got, gotVersion, err, want, version)
 		}

@@ -57,9 +57,16 @@ func (l List) With(s Step) List {
 	return append(l, s)
 }
 
-// Encode writes one line for each step: its state, name and result, separated by tabs.
-func (l List) Encode(version int) store.Steps {
+// fingerprintLine is the format of the line with the fingerprint of the message that has run the steps.
+const fingerprintLine = "f\t%016x\n"
+
+// Encode writes one line for each step: its state, name and result, separated by tabs. A line with the fingerprint
+// comes first, unless that is 0 or there are no steps.
+func (l List) Encode(version int, f store.Fingerprint) store.Steps {
 	var text strings.Builder
+	if f != 0 && len(l) > 0 {
+		fmt.Fprintf(&text, fingerprintLine, f)
+	}
 	for _, s := range l {
 		text.WriteString(string(s.State) + "\t" + s.Name + "\t" + s.Result + "\n")
 	}
@@ -72,6 +79,7 @@ var errDamaged = errors.New("the saved steps are damaged: check what has happene
 // Decode is the reverse of [List.Encode]. Empty steps give version 0 and no list.
 func Decode(saved store.Steps) (l List, version int, err error) {
 	version, text := saved.Split()
+	_, text = cutFingerprint(text)
 	for line := range strings.Lines(text) {
 		fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		if len(fields) != 3 || !slices.Contains([]State{Done, Started, Lost}, State(fields[0])) {
@@ -83,4 +91,22 @@ func Decode(saved store.Steps) (l List, version int, err error) {
 		return nil, 0, errDamaged
 	}
 	return l, version, nil
+}
+
+// Fingerprint returns the fingerprint that the steps were saved with, or 0.
+func Fingerprint(saved store.Steps) store.Fingerprint {
+	_, text := saved.Split()
+	f, _ := cutFingerprint(text)
+	return f
+}
+
+// cutFingerprint removes the first line of text if it is a fingerprint as Encode writes it.
+func cutFingerprint(text string) (_ store.Fingerprint, rest string) {
+	var f store.Fingerprint
+	_, err := fmt.Sscanf(text, fingerprintLine, &f)
+	rest, found := strings.CutPrefix(text, fmt.Sprintf(fingerprintLine, f))
+	if err != nil || !found || f == 0 || rest == "" {
+		return 0, text
+	}
+	return f, rest
 }

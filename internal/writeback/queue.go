@@ -46,6 +46,8 @@ type Entry struct {
 	Retention time.Duration // of the done record; the queue drops the entry when that record would have expired
 	Err       error         // why the success is not recorded yet; read it only after Flush
 
+	Fingerprint store.Fingerprint // of the done record
+
 	added  time.Time
 	result store.CompleteResult
 	done   chan struct{} // closed when the entry is recorded or dropped
@@ -59,15 +61,15 @@ func New(s store.Store, o Options) *Queue {
 // Len returns how many successes wait to be recorded.
 func (q *Queue) Len() int { return int(q.length.Load()) }
 
-// Status reports whether a success of the key is queued, and whether the queue is full. A full queue still
-// accepts entries: the caller should stop starting new work instead.
-func (q *Queue) Status(k *store.Key) (queued, full bool) {
+// Status returns the queued success of the key or nil, and reports whether the queue is full. A full queue
+// still accepts entries: the caller should stop starting new work instead.
+func (q *Queue) Status(k *store.Key) (queued *Entry, full bool) {
 	if q.length.Load() == 0 {
-		return false, false
+		return nil, false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.byKey[*k] != nil, len(q.entries) >= q.options.Limit
+	return q.byKey[*k], len(q.entries) >= q.options.Limit
 }
 
 // Failing reports whether entries are waiting and the latest store call recorded none of them.

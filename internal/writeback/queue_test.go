@@ -71,12 +71,12 @@ func TestAKeyIsQueuedOnceAndAFullQueueTakesMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, _ := newQueue(time.Minute, nil)
 		first := q.Add(entry(1))
-		if queued, full := q.Status(&first.Key); q.Add(entry(1)) != first || !queued || full {
+		if queued, full := q.Status(&first.Key); q.Add(entry(1)) != first || queued != first || full {
 			t.Errorf("got queued %v and full %v, want the key queued once", queued, full)
 		}
 		q.Add(entry(2))
 		third := entry(3)
-		if queued, full := q.Status(&third.Key); queued || !full || q.Add(third) != third {
+		if queued, full := q.Status(&third.Key); queued != nil || !full || q.Add(third) != third {
 			t.Errorf("got queued %v and full %v, want a full queue that takes a new key", queued, full)
 		}
 		q.Flush(t.Context())

@@ -73,7 +73,8 @@ func (w *writer) write(batch []*Entry) {
 	w.buffer = w.buffer[:0]
 	for _, e := range batch {
 		w.buffer = append(w.buffer, store.Settlement{
-			Key: e.Key, Owner: e.Owner, End: store.Complete, Retention: e.Retention, Err: protocol.ErrNoResult,
+			Key: e.Key, Owner: e.Owner, End: store.Complete, Retention: e.Retention, Fingerprint: e.Fingerprint,
+			Err: protocol.ErrNoResult,
 		})
 	}
 	ctx, cancel := context.WithTimeout(w.ctx, w.options.CallTimeout)

@@ -27,6 +27,10 @@ type Topic struct {
 	// SameKeyAs lists earlier key settings of the topic that identify the same business operations as Key, for example
 	// before a field was renamed. The records written with those settings stay valid. See docs/keys.md.
 	SameKeyAs []string
+
+	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
+	// message whose key is done with another value is not skipped in silence: see Policy.OnConflict and docs/keys.md.
+	Fingerprint key.Func
 }
 
 // Options are the settings of a listener. Key and DeadLetter are required.
@@ -34,10 +38,10 @@ type Options struct {
 	// Key finds the business key of a message. It may be nil if every entry of Topics has a Key.
 	Key key.Func
 
-	// DeadLetter gets a message that has used up its retries or whose error is [dedup.Permanent], and that error.
-	// Save the message, for example in another topic: it is acknowledged when DeadLetter returns nil. After an
-	// error or a panic, DeadLetter is called again every second, and the handler is not. A crash before the
-	// acknowledgement can pass the same message twice. DeadLetter must be safe for concurrent use.
+	// DeadLetter gets a message that has used up its retries or whose error is [dedup.Permanent] or
+	// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when
+	// DeadLetter returns nil. After an error or a panic, DeadLetter is called again every second, and the handler is
+	// not. A crash before the acknowledgement can pass the same message twice. DeadLetter must be safe for concurrent use.
 	DeadLetter func(ctx context.Context, m Message, cause error) error
 
 	// Retries are the pauses before a failed message runs again. Handle blocks meanwhile.

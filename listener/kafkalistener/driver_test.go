@@ -199,7 +199,7 @@ func (d *driver) hasOffsets(t brokertest.Topic) bool {
 
 func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.Listener, error) {
 	return kafkalistener.New(d.group, s, kafkalistener.Options{
-		Topics: []kafkalistener.Topic{{Name: d.Name(orders)}},
+		Topics: []kafkalistener.Topic{{Name: d.Name(orders), Fingerprint: o.Fingerprint}},
 		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard, Parallel: o.Parallel,
 		Order: d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
 	})

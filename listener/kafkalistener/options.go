@@ -53,6 +53,10 @@ type Topic struct {
 	// "json:orderNo" after that field was renamed. Without it a consumer does not start while the store has
 	// records of another setting. Copy the names from that error; see docs/keys.md.
 	SameKeyAs []string
+
+	// Fingerprint is optional. It returns what all duplicates of a record share, such as key.JSON("order.amount"). A
+	// record whose key is done with another value is not skipped in silence: see Policy.OnConflict and docs/keys.md.
+	Fingerprint key.Func
 }
 
 // Options are the settings of a listener. The zero value works.
@@ -100,6 +104,7 @@ func (o Options) shared(group string) consumer.Options {
 	for _, t := range o.Topics {
 		shared.Topics = append(shared.Topics, consumer.Topic{
 			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
+			Fingerprint: t.Fingerprint,
 		})
 	}
 	return shared

@@ -220,7 +220,7 @@ func (s search) report(from rmq.QueueSet, body []byte) error {
 		send := func(ctx context.Context) error { return s.servers.Replay(ctx, from, m) }
 		if (err == nil || s.wanted.All) && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,
-			Retries: retries, Dead: dead, Body: m.Body,
+			Retries: retries, Dead: dead, Body: m.Body, Fingerprint: d.Fingerprint,
 		}) {
 			return errStopSearch
 		}

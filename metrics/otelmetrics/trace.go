@@ -74,6 +74,9 @@ func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
 	}
 	span.SetAttributes(attribute.String("dedup.outcome", e.Outcome.String()), attribute.Int("dedup.attempt", e.Attempt),
 		attribute.Bool("dedup.duplicate_prevented", e.Prevented))
+	if e.Conflict {
+		span.SetAttributes(attribute.Bool("dedup.conflict", true))
+	}
 	waits := e.Outcome == dedup.Deferred && errors.Is(e.Err, dedup.ErrBusy) && !errors.Is(e.Err, dedup.ErrExhausted)
 	if !e.Outcome.Finished() && !waits {
 		setError(span, e.Err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -15,6 +16,8 @@ type claim struct {
 	*pass
 	seen  *store.Record // the record as the scan returned it
 	owner store.Owner
+
+	fingerprint store.Fingerprint // of the key's saved steps; 0 without steps, because the reconciler has no message
 }
 
 // acquire claims the key. It returns false if a consumer or another reconciler has handled the key since the scan.
@@ -68,6 +71,7 @@ func (c *claim) takeFencingToken(ctx context.Context) (bool, error) {
 	if now.FencingToken != c.seen.FencingToken {
 		return false, nil
 	}
+	c.fingerprint = steps.Fingerprint(now.Steps)
 	_, err = c.store.FencingToken(ctx, c.seen.Key, c.owner)
 	switch {
 	case errors.Is(err, store.ErrNotOwner): // the reconciler's claim was taken over
@@ -82,7 +86,7 @@ func (c *claim) takeFencingToken(ctx context.Context) (bool, error) {
 func (c *claim) complete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.options.Timeout)
 	defer cancel()
-	if _, err := c.store.Complete(ctx, c.seen.Key, c.owner, c.options.Retention); err != nil {
+	if err := c.store.CompleteWith(ctx, c.seen.Key, c.owner, c.options.Retention, c.fingerprint); err != nil {
 		return fmt.Errorf("complete: %w", err)
 	}
 	c.known.forget(c.seen.Key)

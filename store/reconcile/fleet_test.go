@@ -133,7 +133,7 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w, ctx, owner := memory(t), newWorld(), t.Context(), store.NewOwner()
 				w.answer("A1", store.NotHappened)
-				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1), horizon
+				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1, 0), horizon
 				take(t, s, "A1", owner)
 				if err := s.SaveSteps(ctx, keyOf("A1"), owner, saved); err != nil {
 					t.Fatal(err)
@@ -153,6 +153,23 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheReconcilerCompletesAKeyWithTheFingerprintOfItsSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, w, owner := memory(t), newWorld(), store.NewOwner()
+		w.answer("A1", store.Happened)
+		take(t, s, "A1", owner)
+		saved := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1, 7)
+		if err := s.SaveSteps(t.Context(), keyOf("A1"), owner, saved); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(lease + time.Hour)
+		passed(t, reconciler(t, s, w, reconcile.Options{}))
+		if got := record(t, s, "A1"); got.Status != store.StatusDone || got.Fingerprint != 7 {
+			t.Errorf("got %+v, want it done with the fingerprint 7", got)
+		}
+	})
 }
 
 func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) {

@@ -32,11 +32,13 @@ func Shared(
 	for _, t := range c.Topics {
 		f, errKey := key.Parse(c.KeyOf(t), defaultKey)
 		missing, errMissing := key.ParseMissing(t.MissingKey)
-		errs = append(errs, errKey, errMissing)
+		fingerprint, errFingerprint := t.ParseFingerprint()
+		errs = append(errs, errKey, errMissing, errFingerprint)
 		policy := c.PolicyOf(t)
 		policy.Verifier = verifiers[t.Name]
 		o.Topics = append(o.Topics, consumer.Topic{
 			Name: t.Name, Key: f, MissingKey: missing, Policy: policy, KeyWithoutTag: t.KeyWithoutTag, SameKeyAs: t.SameKeyAs,
+			Fingerprint: fingerprint,
 		})
 	}
 	for topic := range verifiers {

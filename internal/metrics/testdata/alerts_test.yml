@@ -19,6 +19,7 @@ tests:
       - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_cancelled_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_keyless_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
+      - {series: 'dedup_conflicts_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_losses_total{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_offset_reset_timestamp_seconds{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_blocked_queues{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
@@ -97,6 +98,12 @@ tests:
       - {series: 'dedup_keyless_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupKeyMissing"}', value: 1}]}
+
+  - interval: 1m
+    input_series:
+      - {series: 'dedup_conflicts_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
+    promql_expr_test:
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupConflicts"}', value: 1}]}
 
   - interval: 1m
     input_series:

@@ -348,7 +348,7 @@ func (d *driver) commit(queue int, offset int64) {
 
 func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listener, error) {
 	options := listener.Options{
-		Topics:            []listener.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey}},
+		Topics:            []listener.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
 		MaxReconsumeTimes: int32(o.Retries), Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))

@@ -186,7 +186,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 		o.Key = key.Keys()
 	}
 	l, err := anylistener.New(d.group, s, anylistener.Options{
-		Topics: []anylistener.Topic{{Name: d.Name(brokertest.Orders)}}, DeadLetter: d.deadLetter,
+		Topics: []anylistener.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}}, DeadLetter: d.deadLetter,
 		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
 		Retries: slices.Repeat([]time.Duration{500 * time.Millisecond}, o.Retries),
 	})

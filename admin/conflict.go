@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// fingerprintOf returns the fingerprint of a done key, or that of the saved steps of an unfinished one.
+func fingerprintOf(r store.Record) store.Fingerprint {
+	return cmp.Or(r.Fingerprint, steps.Fingerprint(r.Steps))
+}
+
+func (m *Message) conflictsWith(r store.Record) bool {
+	return protocol.Conflicts(m.Fingerprint, fingerprintOf(r))
+}
+
+// conflictError refuses the replay of a conflicting message. The replay would replace the record of another message,
+// or continue its steps, and the operator may not know that.
+func conflictError(m *Message) error {
+	return fmt.Errorf("message %s has another fingerprint than the message that ran: to run it, undo the earlier "+
+		"work, forget the key and repeat the replay; to replay another message, use --message-id", printable(m.ID, ""))
+}
+
+// markConflicts sets Conflict in each message that has another fingerprint than the record of its key.
+func (a *Admin) markConflicts(ctx context.Context, messages []Message) error {
+	for i := range messages {
+		m := &messages[i]
+		if m.Fingerprint == 0 {
+			continue
+		}
+		r, err := a.record(ctx, m.Key)
+		if err != nil {
+			return fmt.Errorf("the fingerprints could not be compared: %w", err)
+		}
+		m.Conflict = m.conflictsWith(r)
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package dedup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// FingerprintOf returns the fingerprint of a value that all duplicates of a message share, such as its amount, for
+// [Delivery].Fingerprint. It is the first 8 bytes of the value's SHA-256 hash, and the same in every process and
+// version of this library. It is never 0, not even for "". A short value can be guessed from its fingerprint.
+func FingerprintOf(value string) store.Fingerprint {
+	sum := sha256.Sum256([]byte(value))
+	return store.Fingerprint(max(binary.BigEndian.Uint64(sum[:]), 1))
+}
+
+// ConflictAction says what happens to a message whose key is done with another fingerprint. The handler does not run
+// and the record stays as it is. Zero means DeadLetterConflict.
+type ConflictAction uint8
+
+const (
+	// DeadLetterConflict defers the message with [ErrConflict], so that it goes to the dead-letter queue.
+	DeadLetterConflict ConflictAction = iota + 1
+	// SkipConflict skips the message like a duplicate. It is still logged, and has [Result].Conflict.
+	SkipConflict
+)
+
+// String is the action's name in configuration files.
+func (c ConflictAction) String() string {
+	switch c {
+	case DeadLetterConflict:
+		return "dead_letter"
+	case SkipConflict:
+		return "skip"
+	}
+	return fmt.Sprintf("OnConflict(%d)", uint8(c))
+}
+
+var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: records that are shared with the Java "+
+	"library have no fingerprint", store.ErrInvalid)
+
+// addStepsFingerprint adds to a granted claim the fingerprint that earlier attempts have saved with their steps.
+// The first step would be too late to read it: a Verifier, or a handler that calls no step, could complete the key.
+func (g *Guard) addStepsFingerprint(ctx context.Context, c *store.Claim) {
+	saved, err := g.store.LoadSteps(ctx, c.Key, c.Owner)
+	c.Result.Fingerprint = steps.Fingerprint(saved)
+	if err != nil { // The key is claimed, whatever the class of err says.
+		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}
+	}
+}

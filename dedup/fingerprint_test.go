@@ -1,0 +1,350 @@
+//go:build go1.26
+
+package dedup_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+)
+
+// payment returns a message with the key 1. Each amount is another message.
+func payment(amount string, p dedup.Policy) dedup.Delivery {
+	f := dedup.FingerprintOf(amount)
+	return dedup.Delivery{Key: key("1"), Policy: p, Fingerprint: f, Message: uint64(f)}
+}
+
+func wantRecord(t *testing.T, b *fixture, status store.Status, f store.Fingerprint) {
+	t.Helper()
+	if r, err := b.store.Get(t.Context(), key("1")); err != nil || r.Status != status || r.Fingerprint != f || r.Owner.IsDead() {
+		t.Errorf("got the record %+v, %v; want %v with the fingerprint %x", r, err, status, f)
+	}
+}
+
+func TestAFingerprintIsTheSameInEveryVersion(t *testing.T) {
+	for value, want := range map[string]store.Fingerprint{"": 0xe3b0c44298fc1c14, "abc": 0xba7816bf8f01cfea} {
+		if got := dedup.FingerprintOf(value); got != want {
+			t.Errorf("%q: got %x, want %x", value, got, want)
+		}
+	}
+}
+
+// A pathToDone completes the key with the message first, delivers second, and returns the result of second.
+type pathToDone func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result)
+
+// after returns a path on which second arrives when complete has returned.
+func after(complete func(*testing.T, *fixture, dedup.Delivery)) pathToDone {
+	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+		b := newFixture(t, nil)
+		complete(t, b, first)
+		return b, b.Deliver(t.Context(), second, mustNotRun(t))
+	}
+}
+
+// inBatch returns a path on which second is the last message of a batch. before has the messages in front of it.
+func inBatch(together, doneBefore bool, before func(first, second dedup.Delivery) []dedup.Delivery) pathToDone {
+	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+		b := newFixture(t, nil)
+		if doneBefore {
+			b.Deliver(t.Context(), first, succeed)
+		}
+		ds := append(before(first, second), dedup.Delivery{Key: key("other")}, second)
+		o := dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }}
+		if together {
+			o.BatchHandler = func(context.Context, []int) error { return nil }
+		}
+		return b, b.DeliverBatch(t.Context(), ds, o)[len(ds)-1]
+	}
+}
+
+// whileUnrecorded returns a path on which second arrives while the success of first is in the write-back queue.
+func whileUnrecorded(action dedup.StoreDownAction) pathToDone {
+	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+		b, l := newLossy(t, losses["refused"])
+		first.Policy.StoreWait, second.Policy.OnStoreDown = time.Second, action
+		if r := b.Deliver(t.Context(), first, losing(l, time.Minute)); !r.Unrecorded {
+			t.Fatalf("got %+v, want an unrecorded success", r)
+		}
+		r := b.Deliver(t.Context(), second, mustNotRun(t))
+		time.Sleep(2 * time.Minute)
+		return b, r
+	}
+}
+
+// whileRunning returns a path on which second waits for the run of first.
+func whileRunning(batch bool) pathToDone {
+	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+		b := newFixture(t, nil)
+		go b.Deliver(t.Context(), first, func(context.Context) error { time.Sleep(time.Second); return nil })
+		synctest.Wait()
+		second.Policy.BusyWait = time.Minute
+		if !batch {
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		}
+		o := dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }}
+		return b, b.DeliverBatch(t.Context(), []dedup.Delivery{second, {Key: key("other")}}, o)[0]
+	}
+}
+
+// inTransactions returns a path on which both messages have transactions. The handler of first returns err.
+func inTransactions(err error) pathToDone {
+	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+		b := newLedger(t).fixture
+		first.Tx = func(context.Context, *sql.Tx) error { return err }
+		second.Tx = func(ctx context.Context, _ *sql.Tx) error { return mustNotRun(t)(ctx) }
+		b.Deliver(t.Context(), first, nil)
+		return b, b.Deliver(t.Context(), second, nil)
+	}
+}
+
+// beforeTakeOver calls a function just before a claim that may take over an expired one.
+type beforeTakeOver struct {
+	store.Store
+	call func()
+}
+
+func (s *beforeTakeOver) Claim(ctx context.Context, claims []store.Claim) {
+	if !claims[0].NoTakeOver {
+		s.call()
+	}
+	s.Store.Claim(ctx, claims)
+}
+
+func happened(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+
+func saveAStepAndFail(ctx context.Context) error {
+	_, err := dedup.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
+	return errors.Join(err, errBoom)
+}
+
+func pathsToDone() map[string]pathToDone {
+	none := func(_, _ dedup.Delivery) []dedup.Delivery { return nil }
+	theFirst := func(first, _ dedup.Delivery) []dedup.Delivery { return []dedup.Delivery{first} }
+	itself := func(_, second dedup.Delivery) []dedup.Delivery { return []dedup.Delivery{second} }
+	unmarked := func(_, _ dedup.Delivery) []dedup.Delivery { return []dedup.Delivery{{Key: key("1")}} }
+	return map[string]pathToDone{
+		"a plain run": after(func(t *testing.T, b *fixture, d dedup.Delivery) { b.Deliver(t.Context(), d, succeed) }),
+		"AlreadyDone": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.Deliver(t.Context(), d, func(context.Context) error { return dedup.AlreadyDone(errBoom) })
+		}),
+		"the Verifier finds the work done": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
+			d.Policy.Verifier = happened
+			b.Deliver(t.Context(), d, fail)
+			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Skipped, nil)
+		}),
+		"a retry that resumes steps": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.Deliver(t.Context(), d, saveAStepAndFail)
+			b.Deliver(t.Context(), d, succeed)
+		}),
+		"a corrected message without steps": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.Deliver(t.Context(), payment("wrong", d.Policy), func(context.Context) error { return dedup.Permanent(errBoom) })
+			b.Deliver(t.Context(), d, succeed)
+		}),
+		"a run in shadow mode": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
+			d.Policy.Mode = dedup.Shadow
+			b.Deliver(t.Context(), d, succeed)
+		}),
+		"a batch after the first":                          inBatch(false, true, none),
+		"both in one batch":                                inBatch(false, false, theFirst),
+		"both in one batch with a batch handler":           inBatch(true, false, theFirst),
+		"in a batch behind a duplicate of the first":       inBatch(false, true, theFirst),
+		"in a batch behind its own duplicate":              inBatch(false, true, itself),
+		"in a batch behind a message without fingerprint":  inBatch(false, true, unmarked),
+		"waiting for the running key":                      whileRunning(false),
+		"waiting for the running key in a batch":           whileRunning(true),
+		"transactions":                                     inTransactions(nil),
+		"AlreadyDone in a transaction":                     inTransactions(dedup.AlreadyDone(errBoom)),
+		"waiting for the write-back queue":                 whileUnrecorded(dedup.WaitForStore),
+		"the write-back queue answers with RunUnprotected": whileUnrecorded(dedup.RunUnprotected),
+		"a complete that is retried": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+			b, l := newLossy(t, losses["refused"])
+			b.Deliver(t.Context(), first, losing(l, 100*time.Millisecond))
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		},
+		"an unprotected run": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+			b, l := newLossy(t, losses["refused"])
+			first.Policy.OnStoreDown = dedup.RunUnprotected
+			l.goAway(time.Minute)
+			if r := b.Deliver(t.Context(), first, succeed); !r.Unprotected {
+				t.Fatalf("got %+v, want an unprotected run", r)
+			}
+			time.Sleep(2 * time.Minute)
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		},
+		"waiting for the store": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+			b, l := newLossy(t, losses["refused"])
+			b.Deliver(t.Context(), first, succeed)
+			l.goAway(time.Minute)
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		},
+		"a late complete just before a takeover": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+			late, owner := &beforeTakeOver{}, store.NewOwner()
+			b := newFixture(t, func(s store.Store) store.Store { late.Store = s; return late })
+			late.call = func() { b.one.CompleteWith(t.Context(), first.Key, owner, time.Hour, first.Fingerprint) }
+			b.one.Claim(t.Context(), store.Claim{Key: first.Key, Owner: owner, Lease: time.Second, AttemptRetention: time.Hour})
+			time.Sleep(2 * time.Second)
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		},
+	}
+}
+
+func TestAChangedAmountIsNoticedOnEveryPathToDone(t *testing.T) {
+	for name, path := range pathsToDone() {
+		for _, c := range []struct {
+			name          string
+			first, second string // "" means no fingerprint
+			action        dedup.ConflictAction
+			conflict      bool
+			outcome       dedup.Outcome
+			err           error
+		}{
+			{"dead letter", "10", "99", 0, true, dedup.Deferred, dedup.ErrConflict},
+			{"skip", "10", "99", dedup.SkipConflict, true, dedup.Skipped, nil},
+			{"the same amount", "10", "10", 0, false, dedup.Skipped, nil},
+			{"a record without fingerprint", "", "99", 0, false, dedup.Skipped, nil},
+			{"a message without fingerprint", "10", "", 0, false, dedup.Skipped, nil},
+		} {
+			t.Run(name+"/"+c.name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					p := dedup.Policy{OnConflict: c.action}
+					first, second := payment(c.first, p), payment(c.second, p)
+					if c.first == "" {
+						first.Fingerprint = 0
+					}
+					if c.second == "" {
+						second.Fingerprint = 0
+					}
+					second.MaxWait = time.Hour // a conflict must not wait for anything
+					began := time.Now()
+					b, r := path(t, first, second)
+					want(t, r, c.outcome, c.err)
+					if r.Conflict != c.conflict || r.Dead() != (c.err != nil) || time.Since(began) >= time.Hour {
+						t.Errorf("got %+v after %v, want Conflict %v", r, time.Since(began), c.conflict)
+					}
+					reported := false
+					for len(b.events) > 0 {
+						reported = (<-b.events).Conflict || reported
+					}
+					if reported != c.conflict {
+						t.Errorf("an event has Conflict: got %v, want %v", reported, c.conflict)
+					}
+					b.MarkDead(t.Context(), second, r)
+					wantRecord(t, b, store.StatusDone, first.Fingerprint)
+				})
+			})
+		}
+	}
+}
+
+func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
+	for name, change := range map[string]func(*dedup.Delivery){
+		"by default":                 func(*dedup.Delivery) {},
+		"even with SkipConflict":     func(d *dedup.Delivery) { d.Policy.OnConflict = dedup.SkipConflict },
+		"before the Verifier is run": func(d *dedup.Delivery) { d.Policy.Verifier = happened },
+		"in an ordered queue":        func(d *dedup.Delivery) { d.Ordered = true },
+		"with MaxAttempts":           func(d *dedup.Delivery) { d.Policy.MaxAttempts = 2 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, first, second := newFixture(t, nil), payment("10", short()), payment("99", short())
+			change(&second)
+			b.Deliver(t.Context(), first, saveAStepAndFail)
+			r := b.Deliver(t.Context(), second, mustNotRun(t))
+			if want(t, r, dedup.Deferred, dedup.ErrConflict); !r.Conflict || !r.Dead() {
+				t.Errorf("got %+v, want a conflict that is a dead letter", r)
+			}
+			b.MarkDead(t.Context(), second, r)
+			wantRecord(t, b, store.StatusRetrying, 0)
+			r = b.Deliver(t.Context(), first, func(ctx context.Context) error {
+				_, err := dedup.Step(ctx, "charge", func(ctx context.Context) (int, error) { return 0, mustNotRun(t)(ctx) })
+				return err
+			})
+			if want(t, r, dedup.Ran, nil); r.Attempt != 2 {
+				t.Errorf("got attempt %d, want 2: a conflict is no attempt", r.Attempt)
+			}
+		})
+	}
+}
+
+// unreadableSteps fails to load steps.
+type unreadableSteps struct{ store.Store }
+
+func (unreadableSteps) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
+	return "", errBoom
+}
+
+func TestNothingRunsWhileTheFingerprintOfStepsIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t, func(s store.Store) store.Store { return unreadableSteps{s} })
+		b.Deliver(t.Context(), payment("10", short()), saveAStepAndFail)
+		r := b.Deliver(t.Context(), payment("99", short()), mustNotRun(t))
+		if want(t, r, dedup.Deferred, errBoom); r.Dead() {
+			t.Errorf("got %+v, want a retry", r)
+		}
+		wantRecord(t, b, store.StatusRetrying, 0)
+	})
+}
+
+func TestAKeyWhoseOnlyStepDidNotStartAcceptsACorrection(t *testing.T) {
+	b := newFixture(t, nil)
+	b.Deliver(t.Context(), payment("10", short()), func(ctx context.Context) error {
+		_, err := dedup.StepOnce(ctx, "charge", func(context.Context) (int, error) { return 0, dedup.NotStarted(errBoom) })
+		return err
+	})
+	want(t, b.Deliver(t.Context(), payment("99", short()), succeed), dedup.Ran, nil)
+}
+
+func TestAVerifierCanReportAConflict(t *testing.T) {
+	b, p := newFixture(t, nil), short()
+	p.Verifier = func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+		if running, _ := dedup.FromContext(ctx); running.Fingerprint != dedup.FingerprintOf("10") {
+			return dedup.Unknown, dedup.ErrConflict
+		}
+		return dedup.Happened, nil
+	}
+	b.Deliver(t.Context(), payment("10", p), fail)
+	if r := b.Deliver(t.Context(), payment("99", p), mustNotRun(t)); !r.Conflict || !r.Dead() {
+		t.Errorf("got %+v, want a conflict that is a dead letter", r)
+	}
+	want(t, b.Deliver(t.Context(), payment("10", p), mustNotRun(t)), dedup.Skipped, nil)
+}
+
+func TestAConflictIsLoggedWithoutItsFingerprint(t *testing.T) {
+	for level, p := range map[string]dedup.Policy{
+		"ERROR msg=\"dedup: delivery deferred": {},
+		"WARN msg=\"dedup: delivery skipped":   {OnConflict: dedup.SkipConflict},
+		"WARN msg=\"dedup: delivery ran":       {Mode: dedup.Shadow},
+	} {
+		var log strings.Builder
+		s, _ := memstore.New(memstore.Options{})
+		g, _ := dedup.New(s, dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		second := payment("99", p)
+		g.Deliver(t.Context(), payment("10", p), succeed)
+		g.Deliver(t.Context(), second, succeed)
+		got := log.String()
+		if !strings.Contains(got, level) || !strings.Contains(got, "conflict=true") || strings.Contains(got, "replay") ||
+			strings.Contains(got, fmt.Sprint(second.Fingerprint)) {
+			t.Errorf("got the log %q, want %s with a conflict, and no advice to replay", got, level)
+		}
+	}
+}
+
+// withJava is a store that shares its records with the Java library.
+type withJava struct{ store.Store }
+
+func (withJava) SharesWithJava() bool { return true }
+
+func TestAFingerprintIsRefusedWithJava(t *testing.T) {
+	b := newFixture(t, func(s store.Store) store.Store { return new(storetest.Faults).Wrap(withJava{s}) })
+	want(t, b.Deliver(t.Context(), payment("10", short()), mustNotRun(t)), dedup.Deferred, store.ErrInvalid)
+}

@@ -1,0 +1,32 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Conflicts reports whether two fingerprints belong to different messages. Zero matches every fingerprint.
+func Conflicts(a, b store.Fingerprint) bool { return a != 0 && b != 0 && a != b }
+
+// foundDone handles the answer that the key is done, with the fingerprint of its record.
+func (m *Machine) foundDone(now time.Duration, recorded store.Fingerprint) Action {
+	m.Result.Conflict = Conflicts(m.Config.Fingerprint, recorded)
+	switch {
+	case m.Config.Shadow:
+		if m.Result.Conflict { // The success of this run must not replace the fingerprint in the record.
+			m.Config.Fingerprint = recorded
+		}
+		return m.runUnprotected(now)
+	case m.Result.Conflict && !m.Config.SkipConflicts:
+		return m.end(Deferred, ErrConflict)
+	}
+	return m.end(Skipped, nil)
+}
+
+// refuseConflict releases a key that another message has begun. It ignores SkipConflicts, because a message may be
+// acknowledged only if its key is done.
+func (m *Machine) refuseConflict(now time.Duration) Action {
+	m.Result.Conflict = true
+	return m.releaseUnused(now, ErrConflict)
+}
