@@ -197,7 +197,7 @@ func hooks(db *sql.DB, table string, s *layeredstore.Store, r cacheStore) storet
 		}
 	}
 	return storetest.Hooks{
-		Corrupt: change("status = '?'"),
+		Corrupt: change("status = 'METADATA'"),
 		Persist: change(fmt.Sprintf("expire_time = %d", int64(math.MaxInt64))),
 		HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (bool, error) {
 			var n int

@@ -126,6 +126,7 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 	case 4, 5, 6, 8:
 		end := map[int]store.End{4: store.Complete, 5: store.Complete, 6: store.Release, 8: store.DeadLetter}[n]
 		settlement := store.Settlement{Key: a.key, Owner: token, End: end, Retention: keep, Ran: ran}
+		settlement.Fingerprint = store.Fingerprint(a.random.Uint64() * a.random.Uint64N(2))
 		return fmt.Sprintf("%v %d, ran %v", end, i, ran), settled(a.settle(ctx, settlement)),
 			func(r *rule.Record, now int64) answer { r.Settle(&settlement, now); return settled(settlement) }
 	case 10, 11, 12:
@@ -150,7 +151,8 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 // judged is a verdict, with what is left of another's lease.
 func judged(c store.Claim) answer {
 	v := c.Result
-	text := fmt.Sprintf("%v %d after %d, rearmed %v, %v", v.State, v.Attempt, v.Runs, v.ExpiryRestored, c.Err)
+	text := fmt.Sprintf("%v %d after %d, rearmed %v, %x, %v",
+		v.State, v.Attempt, v.Runs, v.ExpiryRestored, v.Fingerprint, c.Err)
 	return answer{text, v.LeaseLeft.Milliseconds()}
 }
 
@@ -205,7 +207,7 @@ func (a *agreement) shift(ctx context.Context) error {
 	case n < 7 && (a.row.Status == rule.Consuming || a.row.Status == rule.Consumed):
 		a.row.Expires = 1<<63 - 1
 	case n < 8 && !a.row.Absent(now):
-		a.row.Status = "GARBAGE"
+		a.row.Status = "METADATA" // no status of a record
 	}
 	if a.row.Status == "" { // there is none yet
 		a.row.Expires = 0
@@ -222,10 +224,11 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 	var got rule.Record
 	var owner []byte
 	err := a.db.QueryRowContext(ctx, fmt.Sprintf(
-		"SELECT status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, note FROM %s WHERE %s",
-		a.s.Table(), a.s.Where(a.key))).
+		"SELECT status, owner, IFNULL(attempts, 1), IFNULL(runs, 0), IFNULL(lease_ms, 0), retention_ms, retention_ms,"+
+			" IFNULL(fencing_token, 0), expire_time, IFNULL(data, ''), CAST(IFNULL(fingerprint, 0) AS UNSIGNED)"+
+			" FROM %s WHERE %s", a.s.Table(), a.s.Where(a.key))).
 		Scan(&got.Status, &owner, &got.Attempts, &got.Runs, &got.Lease,
-			&got.AttemptRetention, &got.Retention, &got.FencingToken, &got.Expires, &got.Steps)
+			&got.AttemptRetention, &got.Retention, &got.FencingToken, &got.Expires, &got.Steps, &got.Fingerprint)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}

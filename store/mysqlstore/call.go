@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // The operations on a record. Error messages show these names.
@@ -32,16 +33,14 @@ type call struct {
 	parts store.Key         // the key as the table stores it, with long parts hashed
 	owner store.Owner
 
-	lease, attemptRetention, retention int64         // in milliseconds
-	ran                                bool          // for a release: the handler has run
-	noTakeOver                         bool          // for a claim
-	linger                             time.Duration // how long the call may wait for others to share its statement
-	steps                              store.Steps   // for a save of steps
+	claim      store.Claim      // for a claim or a transaction: the request and its result
+	settlement store.Settlement // for the end of a claim or a transaction: the request and its result
+	steps      store.Steps      // for a save of steps
+	err        error            // if it is not nil, the results above are not valid
 
-	claimResult    store.ClaimResult
-	completeResult store.CompleteResult
-	fencingToken   int64
-	err            error
+	row       row         // the key's row, if the call has read it
+	record    rule.Record // the record that the call writes
+	conflicts int         // how often the row has changed between the read and the write
 
 	maybeApplied bool  // a failed try may have changed the record
 	earlierErr   error // the error of the last try that was retried, or nil
@@ -65,8 +64,8 @@ func (s *Store) initValidCall(c *call, op string, k store.Key, t store.Owner, in
 }
 
 // run executes the valid calls and returns all calls with their results. A single call goes through the batcher, to
-// share a statement with other callers. Several calls are sent directly. So is a renewal: a shared statement may
-// need a SELECT to learn its results, and a short lease could expire before that.
+// share a statement with other callers. Several calls are sent directly. So is a renewal, which must not
+// wait for other calls.
 func (s *Store) run(ctx context.Context, calls []call) []call {
 	if len(calls) == 1 && calls[0].err == nil && calls[0].op != opRenew {
 		return s.doBatched(ctx, calls)
@@ -100,7 +99,7 @@ func (s *Store) tryBatched(ctx context.Context, one []call) []call {
 		return one
 	}
 	c.err = nil
-	pending, err := s.batcher.Do(ctx, c, c.linger)
+	pending, err := s.batcher.Do(ctx, c, c.claim.Linger)
 	if err == nil {
 		return one
 	}
@@ -140,6 +139,29 @@ func (c *call) shouldRetry() bool {
 		c.earlierErr = c.err
 	}
 	return retry
+}
+
+// lockedResult is the result of a claim that timed out waiting for a row lock. The remaining lease is a guess.
+func lockedResult() store.ClaimResult {
+	return store.ClaimResult{State: store.Busy, LeaseLeft: 2 * time.Second}
+}
+
+// setError stores the error of a statement that executed only this call. For a claim, a lock wait timeout
+// becomes the result Busy.
+func (c *call) setError(err error) {
+	if c.op == opClaim && isLockTimeout(err) {
+		c.claim.Result, err = lockedResult(), nil
+	}
+	c.err = err
+}
+
+// resultOf returns the result of a call that has succeeded, and otherwise only its error.
+func resultOf[T any](c *call, result T) (T, error) {
+	if c.err != nil {
+		var none T
+		return none, c.storeError()
+	}
+	return result, nil
 }
 
 // storeError returns the call's error, wrapped in a classified [store.Error] unless it is ErrNotOwner or

@@ -132,7 +132,7 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 }
 
 // checkStatements runs the statements on test records, singly and in batches, and reports the first wrong
-// result. Compatible servers may differ in how they evaluate the assignments of an upsert.
+// result. Compatible servers may differ in how they count changed rows or run an UPDATE with a join.
 func (s *Store) checkStatements(ctx context.Context) error {
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k

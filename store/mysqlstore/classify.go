@@ -53,7 +53,6 @@ const (
 	erOutOfRange       = 1264
 	erOutOfRangeResult = 1690
 	erPacketTooLarge   = 1153
-	erAssignedTwice    = 4140
 	erBinlogFormat     = 1665
 )
 
@@ -134,13 +133,11 @@ var serverErrors = map[uint16]struct {
 // classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
 // An unknown error counts as MaybeApplied.
 func classify(err error) (class store.ErrorClass, retry bool) {
-	if r, known := serverErrors[errorNumber(err)]; known && !neterr.As[errAfterWrite](err) && !isBadSession(err) {
+	if r, known := serverErrors[errorNumber(err)]; known && !isBadSession(err) {
 		return r.class, r.retry
 	}
 	switch {
-	case neterr.As[errAfterWrite](err):
-		return store.MaybeApplied, true
-	case isBadSession(err), errors.Is(err, errRecordGone):
+	case isBadSession(err), errors.Is(err, errConflict):
 		return store.NotApplied, true
 	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
 		return store.MaybeApplied, false
@@ -245,7 +242,7 @@ func isPoolClosed(err error) bool {
 func safeMessage(e *mysql.MySQLError) string {
 	if isBadSession(e) {
 		return "this connection would lose records: add autocommit=1 and completion_type=0 to the DSN," +
-			" and sql_mode without SIMULTANEOUS_ASSIGNMENT, or remove what sets them"
+			" or remove what sets them"
 	}
 	if _, known := serverErrors[e.Number]; !known || isRowError(e) || e.Number == erSyntax {
 		return quotes.ReplaceAllString(e.Message, "$1'…'")

@@ -51,9 +51,6 @@ func TestWhatAServerAnswersHasAClass(t *testing.T) {
 					t.Errorf("%v: got %v, again %v, want %v, again %v", err, class, again, group.class, group.again)
 				}
 			}
-			if class, again := mysqlstore.Classify(mysqlstore.Applied(err)); class != store.MaybeApplied || !again {
-				t.Errorf("%d of a read: got %v, again %v, want unknown, again", n, class, again)
-			}
 		}
 	}
 	for _, n := range mysqlstore.KnownReplies() {
@@ -71,8 +68,7 @@ func TestWhatIsNoAnswerHasAClass(t *testing.T) {
 		again bool
 	}{
 		"context ended before the call": {mysqlstore.NotSent(context.Canceled), store.NotApplied, false},
-		"record vanished":               {mysqlstore.ErrVanished, store.NotApplied, true},
-		"read back failed":              {mysqlstore.Applied(context.DeadlineExceeded), store.MaybeApplied, true},
+		"record keeps changing":         {mysqlstore.ErrConflict, store.NotApplied, true},
 		"certificate refused":           {&tls.CertificateVerificationError{Err: errors.New("old")}, store.NotRetryable, false},
 		"unknown authority":             {x509.UnknownAuthorityError{}, store.NotRetryable, false},
 		"server speaks no TLS":          {tls.RecordHeaderError{}, store.NotRetryable, false},

@@ -45,17 +45,15 @@ func javaLayout(skew int64) *layout {
 		schemaFile:    "java",
 		keyColumns:    []string{"application_name", "topic", "tag", "msg_uniq_key"},
 		uniqueColumns: 4,
-		extraColumns:  ", skew_ms",
+		ownColumn:     "skew_ms",
+		swapColumns:   []string{"skew_ms", "mark"},
 		expiryMargin:  "skew_ms",
-		// A released claim must look expired even to a Java consumer whose clock is behind by the whole skew.
-		releasedTTL: "(-1 - " + s + ")",
-		leaseEnd:    "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
+		leaseEnd:      "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
 		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
 			" WHEN 'CONSUMING' THEN IF(mark = '', 'CONSUMING', mark) ELSE 'CORRUPT' END",
-		absent:       "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} <= {now} - horizon_ms, expire_time <= {now})",
-		leaseKnown:   "owner <> " + zeroOwner,
-		latestExpiry: "9223372036854775807", // no limit, because Java consumers do not write keep_ms
+		expiry:      "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} + retention_ms, expire_time)",
+		fingerprint: "0",
 		scanStatuses: map[store.Status][]string{
 			store.StatusRunning:  {rule.Consuming},
 			store.StatusRetrying: {rule.Consuming},
@@ -65,19 +63,33 @@ func javaLayout(skew int64) *layout {
 		sweepConditions: []string{
 			"status = 'CONSUMED'", "status = 'CONSUMING'", "status NOT IN ('CONSUMED', 'CONSUMING')",
 		},
-		setDecided: `mark = CASE
-	WHEN {code} IN ({claimed.code}, {ended.codes}) THEN ''
-	ELSE mark END,
-skew_ms = CASE
-	WHEN {code} = {claimed.code} THEN VALUES(skew_ms)
-	WHEN {code} IN ({ended.codes}) THEN 0
-	ELSE skew_ms END,
-status = CASE
-	WHEN {code} = {claimed.code} THEN 'CONSUMING'
-	WHEN {code} IN ({ended.codes}) THEN 'CONSUMED'
-	ELSE status END,`,
-		setReleased: "skew_ms = -" + s + ", mark = 'RELEASED'",
-		setDead:     "skew_ms = 0, mark = 'PARKED'",
+	}
+}
+
+// addJavaDurations gives a record the lease or retention that it has left, because Java consumers write neither. Its
+// expiry then never counts as lost. A Java consumer may also have completed a claim of ours.
+func addJavaDurations(r *rule.Record, now int64) {
+	const most = int64(1) << 43 // 278 years in milliseconds, which still fits into a Duration
+	r.Expires = min(r.Expires, now+most)
+	switch {
+	case r.Status == rule.Consumed:
+		r.Retention = max(r.Retention, r.Expires-now)
+	case r.Owner.IsZero():
+		r.Lease = r.Expires - now
+	}
+}
+
+// convertForJava changes the values of a record's row to those that Java consumers understand; see javaLayout.
+func (v *columnValues) convertForJava(r *rule.Record, skew int64) {
+	v.mark = "X''"
+	if r.Status == rule.Released || r.Status == rule.Parked {
+		v.status, v.mark = "'CONSUMING'", v.status
+	}
+	if r.Status == rule.Released { // It must look expired even to a Java consumer whose clock is behind.
+		skew = -skew - 1
+	}
+	if isUnfinished(r.Status) {
+		v.skew, v.expireTime = skew, r.Expires-r.AttemptRetention+skew
 	}
 }
 

@@ -77,7 +77,7 @@ func hooks(db *sql.DB, s *mysqlstore.Store) storetest.Hooks {
 	}
 	return storetest.Hooks{
 		Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
-			return set(ctx, k, "status = 'GARBAGE'")
+			return set(ctx, k, "status = 'METADATA'")
 		},
 		Persist: func(ctx context.Context, _ store.Store, k store.Key) error {
 			return set(ctx, k, "expire_time = 9223372036854775807")

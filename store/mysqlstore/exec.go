@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"errors"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
@@ -19,56 +18,60 @@ const (
 	maxDeadlockRetries = 8   // how often a statement is retried after a deadlock
 )
 
-// execBatch tries once to execute the calls. A single call uses its prepared statement, if it has one.
+// execBatch tries once to execute the calls, grouped by operation. Claims go last, so that a claim is not refused a
+// key that another call of the same batch releases.
 func (s *Store) execBatch(ctx context.Context, calls []*call) {
-	if len(calls) == 1 {
-		if stmt := s.prepare(ctx, calls[0]); stmt != nil {
-			s.execPrepared(ctx, stmt, calls[0])
-			s.repairConnections(ctx, calls)
-			return
-		}
+	slices.SortStableFunc(calls, s.compareKeys)
+	of := func(ops ...string) []*call {
+		return batcher.Filter(calls, func(c *call) bool { return slices.Contains(ops, c.op) })
 	}
-	s.execOnConn(ctx, calls)
+	execChunks(ctx, of(opSaveSteps), maxSaves, s.saveSteps)
+	s.readAndWrite(ctx, slices.Concat(
+		execChunks(ctx, of(opRenew), maxRows, s.renew),
+		execChunks(ctx, of(opComplete), maxRows, s.complete),
+		of(opRelease, opDeadLetter, opFencingToken)))
+	s.claim(ctx, of(opClaim))
 	s.repairConnections(ctx, calls)
 }
 
-// execOnConn executes the calls on one connection, grouped by operation. Claims and completes go last, so that
-// a claim is not refused a key that another call of the same batch releases.
-func (s *Store) execOnConn(ctx context.Context, calls []*call) {
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		setErrors(calls, s.noConn(err))
-		return
-	}
-	defer conn.Close()
-	slices.SortStableFunc(calls, s.compareKeys)
-	for ran, fragments := range s.statements.release {
-		releases := batcher.Filter(calls, func(c *call) bool { return c.op == opRelease && c.ran == (ran == 1) })
-		s.execChunks(ctx, conn, releases, func(calls []*call) string { return s.ownedText(fragments, calls) })
-	}
-	s.execChunks(ctx, conn, batcher.Filter(calls, func(c *call) bool { return c.op == opRenew }),
-		func(calls []*call) string { return s.ownedText(s.statements.renew, calls) })
-	for saves := range slices.Chunk(batcher.Filter(calls, func(c *call) bool { return c.op == opSaveSteps }), maxSaves) {
-		s.execOrSplit(ctx, conn, saves, s.saveStepsText)
-	}
-	for _, c := range calls {
-		if c.op == opDeadLetter || c.op == opFencingToken {
-			s.execOrSplit(ctx, conn, []*call{c}, s.singleRowUpdate)
-		}
-	}
-	for _, c := range batcher.Filter(calls, (*call).shortLived) {
-		s.execOrSplit(ctx, conn, []*call{c}, s.upsertText)
-	}
-	s.execChunks(ctx, conn, batcher.Filter(calls, func(c *call) bool {
-		return (c.op == opClaim || c.op == opComplete) && !c.shortLived()
-	}), s.upsertText)
+// renew renews the calls' claims with one statement. It returns all calls if any row was not changed.
+func (s *Store) renew(ctx context.Context, calls []*call) (pending []*call, err error) {
+	return s.update(ctx, &statement{text: []byte(s.ownedText(s.statements.renew, calls))}, calls)
 }
 
-// shortLived reports whether the call is a claim whose record expires within 10 seconds. Such a claim is sent alone:
-// the results of a multi-row statement may need a SELECT, and the record could be gone by then.
-func (c *call) shortLived() bool {
-	const least = 10_000 // milliseconds; a statement times out sooner than this
-	return c.op == opClaim && c.lease+c.attemptRetention < least
+// complete marks the calls' own claims as done with one statement. It returns all calls if any row was not changed.
+func (s *Store) complete(ctx context.Context, calls []*call) (pending []*call, err error) {
+	pending, err = s.update(ctx, s.completeStatement(calls), calls)
+	if err == nil && pending == nil {
+		for _, c := range calls {
+			c.settlement.Result = store.Completed
+		}
+	}
+	return pending, err
+}
+
+// update executes a statement that should change one row for each call. If it changes fewer, update returns all
+// calls, because the server does not say which rows it has changed.
+func (s *Store) update(ctx context.Context, q *statement, calls []*call) (pending []*call, err error) {
+	var changed int64
+	err = s.send(ctx, q, func(on sender) (err error) {
+		changed, err = rowsAffected(on.exec(ctx))
+		return err
+	})
+	if err != nil || changed == int64(len(calls)) {
+		return nil, err
+	}
+	for _, c := range calls {
+		c.maybeApplied = c.maybeApplied || changed > 0
+	}
+	return calls, nil
+}
+
+func rowsAffected(result sql.Result, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }
 
 // compareKeys orders calls by the table's unique key. Statements that lock rows in the same order cannot
@@ -85,92 +88,48 @@ func (s *Store) compareKeys(a, b *call) int {
 	return 0
 }
 
-// singleRowUpdate returns the statement for one dead-letter call or one fencing-token call.
-func (s *Store) singleRowUpdate(calls []*call) string {
-	if calls[0].op == opFencingToken {
-		return s.ownedText(s.statements.fencingToken, calls)
-	}
-	fragments, retention := s.statements.deadLetter, strconv.FormatInt(calls[0].retention, 10)
-	return s.ownedText([]string{fragments[0] + retention + fragments[1] + retention + fragments[2], fragments[3]}, calls)
-}
+// execFunc executes one statement for the calls. It returns the calls that need another statement.
+type execFunc func(ctx context.Context, calls []*call) (pending []*call, err error)
 
-// execChunks executes calls of one operation, with up to maxRows calls in each statement.
-func (s *Store) execChunks(ctx context.Context, conn *sql.Conn, calls []*call, statement func([]*call) string) {
-	for chunk := range slices.Chunk(calls, maxRows) {
-		s.execOrSplit(ctx, conn, chunk, statement)
-	}
-}
-
-// execOrSplit executes the calls in one statement. If a single row may have failed the statement, the calls
-// are retried in halves, or one by one after a lock wait timeout, so that the other calls succeed.
-func (s *Store) execOrSplit(ctx context.Context, conn *sql.Conn, calls []*call, statement func([]*call) string) {
-	err := withoutKeys(s.execStatement(ctx, conn, calls, statement), calls...)
-	switch {
-	case err == nil:
-	case len(calls) == 1:
-		calls[0].setError(err)
-	case isLockTimeout(err) && ctx.Err() == nil:
-		for _, c := range calls {
-			s.execOrSplit(ctx, conn, []*call{c}, statement)
+// execChunks executes the calls with up to size of them in each statement. It returns the calls that need another
+// statement; each of the others has its result or its error.
+//
+// If a single row may have failed a statement, its calls are retried in halves, or one by one after a lock wait
+// timeout, so that the other calls succeed.
+func execChunks(ctx context.Context, calls []*call, size int, exec execFunc) (pending []*call) {
+	for chunk := range slices.Chunk(calls, size) {
+		left, err := exec(ctx, chunk)
+		err = withoutKeys(err, chunk...)
+		switch {
+		case err == nil:
+			pending = append(pending, left...)
+		case len(chunk) == 1:
+			chunk[0].setError(err)
+		case isLockTimeout(err) && ctx.Err() == nil:
+			pending = append(pending, execChunks(ctx, chunk, 1, exec)...)
+		case isRowError(err) && ctx.Err() == nil:
+			pending = append(pending, execChunks(ctx, chunk, (len(chunk)+1)/2, exec)...)
+		default:
+			setErrors(chunk, err)
 		}
-	case isRowError(err) && ctx.Err() == nil:
-		s.execOrSplit(ctx, conn, calls[:len(calls)/2], statement)
-		s.execOrSplit(ctx, conn, calls[len(calls)/2:], statement)
-	default:
-		setErrors(calls, err)
 	}
-}
-
-// lockedLeaseLeft is the remaining lease reported to a caller whose claim timed out waiting for a row lock. It is a
-// guess, because the locked row cannot be read.
-const lockedLeaseLeft = 2 * time.Second
-
-// execStatement executes one statement and sets the results of its calls.
-func (s *Store) execStatement(ctx context.Context, conn *sql.Conn, calls []*call, text func([]*call) string) error {
-	if len(calls) > 1 && calls[0].op == opRelease {
-		_, err := retryDeadlocks(ctx, func() (sql.Result, error) {
-			return nil, s.execAndReadInTx(ctx, conn, calls, text(calls))
-		})
-		return err
-	}
-	result, err := execute(ctx, conn, text(calls))
-	if err != nil {
-		return err
-	}
-	return s.setResults(ctx, conn, result, calls...)
-}
-
-// execAndReadInTx executes a multi-row release and, in the same transaction, selects the rows to see which were
-// released. Otherwise another consumer could claim a row in between, and its release would seem to have failed.
-func (s *Store) execAndReadInTx(ctx context.Context, conn *sql.Conn, calls []*call, text string) error {
-	tx, err := conn.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback() // This does nothing after the commit.
-	if _, err := tx.ExecContext(ctx, text); err != nil {
-		disableChainingIfNeeded(ctx, tx, err)
-		return err
-	}
-	if err := s.readBack(ctx, tx, calls); err != nil {
-		return err
-	}
-	if err := tx.Commit(); err != nil {
-		return errAfterWrite{err}
-	}
-	return nil
+	return pending
 }
 
 // execute executes a statement and retries it after a deadlock.
-func execute(ctx context.Context, conn *sql.Conn, text string) (sql.Result, error) {
-	return retryDeadlocks(ctx, func() (sql.Result, error) { return conn.ExecContext(ctx, text) })
+func execute(ctx context.Context, conn *sql.Conn, text string) (result sql.Result, err error) {
+	err = retryDeadlocks(ctx, func() (err error) {
+		result, err = conn.ExecContext(ctx, text)
+		return err
+	})
+	return result, err
 }
 
-func retryDeadlocks(ctx context.Context, execute func() (sql.Result, error)) (sql.Result, error) {
+func retryDeadlocks(ctx context.Context, execute func() error) error {
 	for try := 0; ; try++ {
-		result, err := execute()
+		err := execute()
 		if !isDeadlock(err) || try == maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
-			return result, err
+			return err
 		}
 	}
 }
@@ -195,12 +154,3 @@ func (s *Store) repairConnections(ctx context.Context, calls []*call) {
 		s.resets.Succeeded()
 	}
 }
-
-// errAfterWrite wraps an error of the SELECT or COMMIT that follows a successful write, which may thus be applied.
-type errAfterWrite struct{ error }
-
-func (e errAfterWrite) Unwrap() error { return e.error }
-
-// errRecordGone means that a record expired or was deleted between a claim's write and the SELECT that fetches the
-// claim's result. The claim is then retried.
-var errRecordGone = errors.New("the record has expired or been removed meanwhile")

@@ -20,17 +20,14 @@ func (s *Store) Where(k store.Key) string {
 // What the tests of classify need.
 var (
 	Classify    = classify
-	ErrVanished = errRecordGone
+	ErrConflict = errConflict
 )
 
 // NoConnection marks the error of getting a connection.
 func NoConnection(err error) error { return noConnection{err} }
 
-// NotSent and Applied are how the store marks errors.
+// NotSent is how the store marks errors.
 func NotSent(err error) error { return neterr.NotSent(err) }
-
-// Applied is NotSent's counterpart, after a statement.
-func Applied(err error) error { return errAfterWrite{err} }
 
 // KnownReplies are the numbers of the errors that the store knows.
 func KnownReplies() (numbers []uint16) {

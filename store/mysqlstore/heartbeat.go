@@ -51,10 +51,10 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 			return b, err
 		}
 	}
-	if err := s.writeHeartbeat(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
+	if err := s.readHeartbeatReply(ctx, tx, own, loss, &b); err != nil {
 		return b, err
 	}
-	if err := s.readHeartbeatReply(ctx, tx, own, loss, &b); err != nil {
+	if err := s.writeHeartbeat(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
 		return b, err
 	}
 	// COMMIT is sent as a statement, because sql.Tx.Commit takes no context.
@@ -73,11 +73,9 @@ func (s *Store) heartbeatRow(application, id string) *call {
 // writeHeartbeat inserts or updates a heartbeat row with the heartbeat's sequence number.
 func (s *Store) writeHeartbeat(ctx context.Context, tx *sql.Tx, c *call, number int64, retention time.Duration) error {
 	fragments := s.statements.heartbeat
-	text := s.appendKeyValues([]byte(fragments[0]), c)
-	text = append(text, ",'PULSE',"+zeroOwner+",0,0,0,0,"...)
-	text = append(appendNumber(text, number), ","+now+","+now+"+"...)
-	text = append(appendNumber(text, retention.Milliseconds()), fragments[1]...)
-	_, err := tx.ExecContext(ctx, string(text))
+	q := statement{text: s.appendKeyValues([]byte(fragments[0]), c)}
+	q.add(fragments[1], number, retention.Milliseconds(), retention.Milliseconds())
+	_, err := tx.ExecContext(ctx, q.String())
 	return err
 }
 

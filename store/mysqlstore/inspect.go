@@ -45,12 +45,14 @@ type index struct {
 
 // satisfies reports whether the existing column can be used in place of the expected one. A longer column can.
 func (c columnInfo) satisfies(want column) bool {
-	if c.nullable || c.unsigned || want.hasDefault && !c.hasDefault {
+	if c.nullable != want.nullable || c.unsigned || want.hasDefault && !c.hasDefault && !c.nullable {
 		return false
 	}
 	switch want.kind {
 	case "int":
 		return c.kind == "int" || c.kind == "bigint"
+	case "enum":
+		return c.declared == want.kind+want.values
 	case "binary":
 		return c.kind == want.kind && c.length == want.length
 	}
@@ -143,7 +145,7 @@ func (c columnInfo) String() string {
 	if !c.nullable {
 		text += " NOT NULL"
 	}
-	if !c.hasDefault {
+	if !c.hasDefault && !c.nullable {
 		return text + " without a default"
 	}
 	return text

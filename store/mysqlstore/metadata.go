@@ -37,8 +37,8 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 	for part := range slices.Chunk(items, maxMetadataRows) {
 		rows := make([]string, len(part))
 		for i, n := range part {
-			rows[i] = fmt.Sprintf("(%s,'NOTE',%s,0,0,0,0,%s,%s,%s+%d)", s.appendKeyValues(nil, s.metadataRow(n.Group, n.Name)),
-				zeroOwner, appendHex(nil, n.Text), nowIfSafeSession, now, n.Retention.Milliseconds())
+			rows[i] = fmt.Sprintf("(%s,'METADATA',X'',%s,%d,%s+%[3]d)", s.appendKeyValues(nil, s.metadataRow(n.Group, n.Name)),
+				appendHex(nil, n.Text), n.Retention.Milliseconds(), nowIfSafeSession)
 		}
 		slices.Sort(rows) // Two statements that lock rows in different orders can deadlock.
 		fragments := s.statements.putMetadata

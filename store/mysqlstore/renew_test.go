@@ -32,6 +32,7 @@ func TestRenewalsOfSeveralClaimsTakeNoTransaction(t *testing.T) {
 		}
 		all := requests(newKeys(3))
 		claimsAll(t, s, all)
+		expiry := number(t, db, "SELECT MIN(expire_time) FROM %s", s.Table())
 		executes(t, db, "UPDATE %s SET expire_time = expire_time - 30000", s.Table())
 		before := begun()
 		held := renewals(all)
@@ -44,8 +45,7 @@ func TestRenewalsOfSeveralClaimsTakeNoTransaction(t *testing.T) {
 		if n := begun() - before; n != 0 {
 			t.Errorf("%d transactions were begun, want none", n)
 		}
-		if n := number(t, db, "SELECT COUNT(*) FROM %s WHERE expire_time - change_time >= lease_ms + horizon_ms",
-			s.Table()); n != 3 {
+		if n := number(t, db, "SELECT COUNT(*) FROM %s WHERE expire_time >= %d", s.Table(), expiry); n != 3 {
 			t.Errorf("%d claims have a lease of their own length again, want 3", n)
 		}
 	})
@@ -58,7 +58,7 @@ func TestOfSeveralRenewalsThoseOfRecordsThatCountAsAbsentAreLost(t *testing.T) {
 		s := migrated(t, db, mysqlstore.Options{})
 		all := requests(newKeys(2))
 		claimsAll(t, s, all)
-		executes(t, db, "UPDATE %s SET expire_time = change_time - 1 WHERE %s", s.Table(), s.Where(all[1].Key))
+		executes(t, db, "UPDATE %s SET expire_time = 1 WHERE %s", s.Table(), s.Where(all[1].Key))
 		held := renewals(all)
 		s.Renew(within(t, ample), held)
 		if held[0].Err != nil || !errors.Is(held[1].Err, store.ErrNotOwner) {

@@ -16,7 +16,7 @@ import (
 )
 
 // splitter is a read/write-splitting proxy for a user without a password. It sends every SELECT and
-// SHOW outside a transaction to the replica, and counts them.
+// SHOW outside a transaction to the replica, except SELECT … FOR UPDATE, and counts them.
 type splitter struct {
 	addr  string
 	reads atomic.Int64
@@ -66,7 +66,7 @@ func (p *splitter) serve(client net.Conn, primaryAddr, replicaAddr string) {
 		case "\x03COMMIT", "\x03ROLLBACK":
 			inTransaction = false
 		case "\x03SELECT", "\x03SHOW":
-			if !inTransaction {
+			if !inTransaction && !strings.HasSuffix(string(command), " FOR UPDATE") {
 				to = replica
 				p.reads.Add(1)
 			}

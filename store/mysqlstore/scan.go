@@ -21,7 +21,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	}
 	var c call
 	s.initCall(&c, "", k, store.Owner{})
-	entries, err := s.entries(ctx, "note", string(s.appendKey(nil, &c)))
+	entries, err := s.entries(ctx, "IFNULL(data, X'')", string(s.appendKey(nil, &c)))
 	switch {
 	case err != nil:
 		return store.Record{}, s.storeError("get", err)
@@ -86,48 +86,22 @@ func (s *Store) entries(ctx context.Context, steps, where string) ([]entry, erro
 
 func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, query string) (entries []entry, err error) {
 	names := make([]string, len(s.layout.keyColumns))
-	var state, steps string
-	var owner []byte
-	var attempts, runs, lease, attemptRetention, retention, fencingToken, expires, leaseLeft, left int64
-	var absent bool
-	targets := sqlrows.Targets(names, &state, &owner, &attempts, &runs, &lease, &attemptRetention, &retention,
-		&fencingToken, &expires, &leaseLeft, &left, &absent, &steps)
+	var stored row
+	var expires int64
+	var steps store.Steps
+	targets := sqlrows.Targets(names, append(stored.targets(), &expires, &steps)...)
 	err = sqlrows.ForEach(ctx, conn, query, targets, func() {
-		r := store.Record{
-			Status: statusOf(state, leaseLeft > 0), Attempt: int(attempts), Runs: int(runs), FencingToken: fencingToken,
-		}
-		copy(r.Owner[:], owner)
-		if r.Status != store.StatusDone { // A Java consumer that completes a key leaves its steps in the row.
-			r.Steps = store.Steps(steps)
-		}
-		switch r.Status {
-		case store.StatusRunning, store.StatusRetrying:
-			r.Lease, r.AttemptRetention = duration(lease), duration(attemptRetention)
-			r.LeaseLeft, r.ExpiresIn = duration(leaseLeft), duration(leaseLeft+attemptRetention)
-		case store.StatusDone, store.StatusDead:
-			r.Retention, r.ExpiresIn = duration(retention), duration(left)
-		case store.StatusCorrupt:
-			r = store.Record{Status: store.StatusCorrupt}
+		record, now := s.recordOf(&stored)
+		r, absent := record.View(now), record.Absent(now)
+		// A Java consumer that completes a key leaves its steps in the row.
+		if r.Status != store.StatusDone && r.Status != store.StatusCorrupt {
+			r.Steps = steps
 		}
 		parts := names[len(names)-4:]
 		r.Key, r.Hashed = s.displayKey(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
 		entries = append(entries, entry{slices.Clone(names[:s.layout.uniqueColumns]), parts[0], expires, absent, r})
 	})
 	return entries, err
-}
-
-func statusOf(state string, info bool) store.Status {
-	switch {
-	case state == rule.Consuming && info:
-		return store.StatusRunning
-	case state == rule.Consuming, state == rule.Released:
-		return store.StatusRetrying
-	case state == rule.Consumed:
-		return store.StatusDone
-	case state == rule.Parked:
-		return store.StatusDead
-	}
-	return store.StatusCorrupt
 }
 
 // displayKey converts a key from its stored form to the form that users see, and reports whether a part is a

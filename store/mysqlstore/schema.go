@@ -118,11 +118,13 @@ type column struct {
 	name       string
 	kind       string // in lower case, such as varbinary
 	length     int64  // in bytes, 0 for numbers
-	hasDefault bool
+	values     string // of an ENUM, such as ('A','B')
+	nullable   bool
+	hasDefault bool // or it is nullable
 	definition string
 }
 
-var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\))? +NOT NULL(.*?),$`)
+var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\)|(\('.*'\)))? +(NOT )?NULL(.*?),$`)
 
 func (l *layout) columns() []column {
 	var columns []column
@@ -130,7 +132,7 @@ func (l *layout) columns() []column {
 		length, _ := strconv.ParseInt(m[3], 10, 64) // Numeric types have no length, which gives 0.
 		columns = append(columns, column{
 			name: m[1], kind: strings.ToLower(m[2]), length: length,
-			hasDefault: strings.Contains(m[4], " DEFAULT "),
+			values: m[4], nullable: m[5] == "", hasDefault: m[5] == "" || strings.Contains(m[6], " DEFAULT "),
 			definition: strings.Join(strings.Fields(strings.TrimSuffix(m[0], ",")), " "),
 		})
 	}

@@ -33,13 +33,14 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 		"too short a column":        {"MODIFY id VARBINARY(100) NOT NULL", "column id is varbinary(100) NOT NULL"},
 		"nullable":                  {"MODIFY expire_time BIGINT NULL", "column expire_time is bigint"},
 		"other type":                {"MODIFY expire_time DOUBLE NOT NULL", "column expire_time is double"},
-		"unsigned":                  {"MODIFY lease_ms BIGINT UNSIGNED NOT NULL", "unsigned NOT NULL"},
-		"too small a number":        {"MODIFY horizon_ms INT NOT NULL", "column horizon_ms is int"},
+		"unsigned":                  {"MODIFY retention_ms BIGINT UNSIGNED NOT NULL", "unsigned NOT NULL"},
+		"too small a number":        {"MODIFY retention_ms INT NOT NULL", "column retention_ms is int"},
 		"text that folds case":      {"MODIFY id VARCHAR(256) CHARACTER SET utf8 NOT NULL", "column id is varchar(256)"},
 		"status as a text":          {"MODIFY status VARCHAR(16) CHARACTER SET utf8 NOT NULL", "column status is varchar"},
 		"too short an owner":        {"MODIFY owner BINARY(8) NOT NULL", "column owner is binary(8)"},
-		"no default":                {"MODIFY fence BIGINT NOT NULL", "column fence is bigint"},
-		"missing column":            {"DROP COLUMN found", "column found is missing"},
+		"not nullable":              {"MODIFY runs INT NOT NULL DEFAULT 0", "column runs is int"},
+		"a status is missing":       {"MODIFY status ENUM('CONSUMING','CONSUMED') NOT NULL", "column status is enum"},
+		"missing column":            {"DROP COLUMN runs", "column runs is missing"},
 		"missing index":             {"DROP INDEX status_expire_time", "no index (status, expire_time)"},
 		"index of another order":    {"DROP INDEX status_expire_time, ADD INDEX (expire_time, status)", "no index"},
 		"no primary key":            {"DROP PRIMARY KEY", "no primary key (key_hash)"},
@@ -51,11 +52,11 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 		"unique prefix of the key":  {"ADD UNIQUE KEY prefix (key_hash(8))", "its unique key prefix could"},
 		"column without a default":  {"ADD COLUMN `my ``note` VARCHAR(20) NOT NULL", "has no default"},
 		"MyISAM":                    {"ENGINE=MyISAM", "the engine is MyISAM"},
-		"several things at once":    {"ENGINE=MyISAM, DROP COLUMN mark_of_nobody, DROP COLUMN decision", "column decision is missing"},
+		"several things at once":    {"ENGINE=MyISAM, DROP COLUMN mark_of_nobody, DROP COLUMN data", "column data is missing"},
 		"harmless: longer":          {"MODIFY id VARBINARY(300) NOT NULL", ""},
 		"harmless: more columns":    {"ADD COLUMN remark VARCHAR(20), ADD COLUMN seen INT NOT NULL DEFAULT 0", ""},
 		"harmless: more indexes":    {"ADD INDEX (application, topic)", ""},
-		"harmless: BIGINT attempts": {"MODIFY attempts BIGINT NOT NULL", ""},
+		"harmless: BIGINT attempts": {"MODIFY attempts BIGINT NULL", ""},
 	}
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -114,7 +115,7 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 		for _, r := range all[:10] {
 			completes(t, s, r.Key, r.Owner, time.Hour, store.Completed)
 		}
-		executes(t, db, "ALTER TABLE %s DROP COLUMN decision, DROP COLUMN found, DROP INDEX status_expire_time,"+
+		executes(t, db, "ALTER TABLE %s DROP COLUMN data, DROP COLUMN runs, DROP INDEX status_expire_time,"+
 			" MODIFY id VARCHAR(256) CHARACTER SET utf8 NULL, DROP PRIMARY KEY, ENGINE=MyISAM", s.Table())
 		plan, err := s.Plan(within(t, ample))
 		if err != nil || len(plan) != 1 {
@@ -150,7 +151,7 @@ func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 		}
 		for round := range 2 {
 			if round == 1 {
-				executes(t, first, "ALTER TABLE %s DROP COLUMN fence, DROP PRIMARY KEY", name)
+				executes(t, first, "ALTER TABLE %s DROP COLUMN fencing_token, DROP PRIMARY KEY", name)
 			}
 			errs := make(chan error)
 			for _, s := range stores {

@@ -11,9 +11,9 @@ import (
 )
 
 // A change to a global variable or to init_connect affects new connections of the pool. With some values a
-// claim would never be committed, or be granted to every caller. Each statement therefore checks its own
-// session, without an extra round trip, and fails before it writes. The Store then resets the sessions and
-// retries the statement.
+// claim would never be committed. Each statement therefore checks its own session, without an extra round trip, and
+// fails before it writes. The Store then resets the sessions and retries the statement. No statement depends on
+// sql_mode or on the order in which the server evaluates assignments.
 
 // nowIfAutocommit is an SQL expression for the current time that fails the statement if autocommit is off. An
 // expression cannot raise an error directly, so it causes a BIGINT overflow (~0 + 1).
@@ -21,7 +21,8 @@ const nowIfAutocommit = "(" + now + " * (~0 + (1 - @@autocommit) > 0))"
 
 // nowIfSafeSession is an SQL expression for the current time that fails the statement if autocommit is off or
 // completion_type is CHAIN. CHAIN starts a new transaction after each commit, so later statements would stay
-// uncommitted. Claims check only autocommit, because this package never ends a transaction while CHAIN is set.
+// uncommitted. Claims and completes check only autocommit, because
+// this package never ends a transaction while CHAIN is set.
 const nowIfSafeSession = "(" + now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0))"
 
 // disableChaining keeps COMMIT and ROLLBACK from starting a new transaction, which nobody would commit.
@@ -36,12 +37,10 @@ func disableChainingIfNeeded(ctx context.Context, tx *sql.Tx, err error) {
 }
 
 // isBadSession reports whether a statement failed because of an unsafe session setting, such as autocommit=0. Our
-// statements signal that with a BIGINT overflow, whose message contains "~". MariaDB in the mode
-// SIMULTANEOUS_ASSIGNMENT instead rejects them for assigning a column twice.
+// statements signal that with a BIGINT overflow, whose message contains "~".
 func isBadSession(err error) bool {
 	serverErr, ok := backport.AsType[*mysql.MySQLError](err)
-	return ok && (serverErr.Number == erAssignedTwice ||
-		serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~"))
+	return ok && serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~")
 }
 
 // resetSessions calls resetSession on every idle connection of the pool, to undo settings such as autocommit=0.
@@ -58,12 +57,9 @@ func (s *Store) resetSessions(ctx context.Context) {
 	}
 }
 
-// resetSession rolls back, turns autocommit on, and turns off completion_type=CHAIN and incompatible SQL modes.
+// resetSession rolls back, turns autocommit on, and turns off completion_type=CHAIN.
 func resetSession(ctx context.Context, conn *sql.Conn) error {
-	for _, statement := range []string{
-		disableChaining, "ROLLBACK", "SET SESSION autocommit = 1",
-		"SET SESSION sql_mode = REPLACE(REPLACE(@@sql_mode, 'SIMULTANEOUS_ASSIGNMENT', ''), 'ORACLE', '')",
-	} {
+	for _, statement := range []string{disableChaining, "ROLLBACK", "SET SESSION autocommit = 1"} {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
 			return err
 		}

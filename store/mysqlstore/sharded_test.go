@@ -254,8 +254,8 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 		proxy.Refuse(true) // answers at once, so that deadlines can be ample
 		n, err := s.Sweep(within(t, ample), "", 10)
 		wantMentions(t, err, "sweep", "shard 1")
-		if n != 1 {
-			t.Errorf("sweep: got %d records, want the one of the shard that is up", n)
+		if n.Removed != 1 {
+			t.Errorf("sweep: got %d records, want the one of the shard that is up", n.Removed)
 		}
 		err = s.Check(within(t, ample))
 		wantMentions(t, err, "check", "shard 1")

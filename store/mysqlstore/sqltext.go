@@ -2,12 +2,13 @@ package mysqlstore
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
 )
 
 // Values are written into the SQL text as numbers and hex literals. These mean the same under every sql_mode,
-// character set and driver option, and cannot inject SQL. They also avoid prepared statements, which would
-// cost two more round trips for each batch.
+// character set and driver option, and cannot inject SQL. Only the usual statements for one row are prepared: for
+// a batch that would cost two more round trips.
 
 func appendHex[B ~[]byte | ~string](text []byte, value B) []byte {
 	text = append(text, "X'"...)
@@ -85,63 +86,114 @@ func (s *Store) appendEach(text []byte, calls []*call, appendOne func([]byte, *c
 	return text
 }
 
-// appendRow appends the VALUES tuple of a claim or a complete. The parameter now is the SQL expression for the
-// current time.
-func (s *Store) appendRow(text []byte, c *call, now string) []byte {
-	text = append(text, '(')
-	text = s.appendKeyValues(text, c)
-	status := ",'CONSUMING',"
-	if c.op != opClaim {
-		status = ",'CONSUMED',"
+// addKey appends a condition that matches only the call's row.
+func (s *Store) addKey(q *statement, c *call) {
+	values := s.keyValues(c)
+	for i, name := range s.layout.keyColumns[:s.layout.uniqueColumns] {
+		q.separate(i, " AND ")
+		q.add("?=?", sqlText(name), []byte(values[i]))
 	}
-	numbers, expires := s.rowValues(c)
-	text = appendHex(append(text, status...), c.owner[:])
-	for _, n := range numbers {
-		text = appendNumber(append(text, ','), n)
-	}
-	text = append(append(append(text, ','), now...), ',')
-	text = append(append(text, now...), '+')
-	text = appendNumber(text, expires)
-	if s.compat() {
-		text = appendNumber(append(text, ','), s.skewOf(c))
-	}
-	return append(text, ')')
 }
 
-// rowValues returns the numeric column values of the row that a call inserts, in the order of sql/upsert.sql, and
-// the milliseconds until the row expires.
-func (s *Store) rowValues(c *call) (numbers [5]int64, expires int64) {
-	switch c.op {
-	case opComplete:
-		return [...]int64{0, 0, 0, c.retention, codeRecreated}, c.retention
-	case opTransact:
-		return [...]int64{1, 0, 0, c.retention, codeCompleted}, c.retention
-	}
-	var found int64
-	if c.noTakeOver {
-		found = codeBusy
-	}
-	return [...]int64{1, c.lease, c.attemptRetention, c.retention, found}, c.lease + s.expiryMargin(c)
+// addOwned appends a condition that matches the call's row only if the row has the call's owner ID.
+func (s *Store) addOwned(q *statement, c *call) {
+	s.addKey(q, c)
+	q.add(" AND owner=?", c.owner[:])
 }
 
-// upsertText returns one INSERT … ON DUPLICATE KEY UPDATE that claims each call's key or marks it done.
-func (s *Store) upsertText(calls []*call) string {
-	fragments := s.statements.upsert
-	text := make([]byte, 0, len(fragments[0])+len(fragments[1])+512*len(calls))
-	text = append(text, fragments[0]...)
-	text = s.appendRow(text, calls[0], firstNow)
-	for _, c := range calls[1:] {
-		text = s.appendRow(append(text, ','), c, now)
+// addForEach appends an expression that has a value of its own for each call's row.
+func (s *Store) addForEach(q *statement, calls []*call, value func(*call) any) {
+	first := value(calls[0])
+	if !slices.ContainsFunc(calls, func(c *call) bool { return value(c) != first }) {
+		q.add("?", first)
+		return
 	}
-	return string(append(text, fragments[1]...))
+	q.add("CASE")
+	for _, c := range calls {
+		q.add(" WHEN owner=? AND ", c.owner[:]) // The owner ID goes first, because it differs most often.
+		s.addKey(q, c)
+		q.add(" THEN ?", value(c))
+	}
+	q.add(" END")
 }
 
-// readBackText returns the query that reads the rows of the calls.
-func (s *Store) readBackText(calls []*call) string {
-	fragments := s.statements.readBack
-	text := make([]byte, 0, len(fragments[0])+len(fragments[1])+80*len(calls))
-	text = s.appendKeys(append(text, fragments[0]...), calls)
-	return string(append(text, fragments[1]...))
+// completeStatement returns sql/complete.sql for the calls.
+func (s *Store) completeStatement(calls []*call) *statement {
+	q, fragments := &statement{prepare: len(calls) == 1}, s.statements.complete
+	for _, fragment := range fragments[:2] {
+		q.add(fragment)
+		s.addForEach(q, calls, func(c *call) any { return c.settlement.Retention.Milliseconds() })
+	}
+	if !s.compat() {
+		q.add(", fingerprint = ")
+		s.addForEach(q, calls, func(c *call) any { return nullIf(int64(c.settlement.Fingerprint), 0) })
+	}
+	q.add(fragments[2])
+	for i, c := range calls {
+		q.separate(i, " OR ")
+		s.addOwned(q, c)
+	}
+	q.add(fragments[3])
+	return q
+}
+
+// writeStatement returns the statement that writes the new records of the calls, which either all have a row or all
+// have none.
+func (s *Store) writeStatement(calls []*call) *statement {
+	if calls[0].row.exists() {
+		return s.swapStatement(calls)
+	}
+	return s.insertStatement(calls)
+}
+
+// insertStatement returns sql/insert.sql for the calls.
+func (s *Store) insertStatement(calls []*call) *statement {
+	q, clock := &statement{prepare: len(calls) == 1}, sqlText(nowIfAutocommit)
+	if calls[0].op == opTransact {
+		clock = nowIfSafeSession
+	}
+	q.add(s.statements.insert[0])
+	for i, c := range calls {
+		v, key := s.valuesOf(&c.record), s.keyValues(c)
+		q.separate(i, ",")
+		q.add("(")
+		for _, part := range key[:len(s.layout.keyColumns)] {
+			q.add("?,", []byte(part))
+		}
+		own := v.fingerprint
+		if s.compat() {
+			own = v.skew
+		}
+		q.add("?,?,?,?,?,?,?+?)", v.status, c.owner[:], v.attempts, v.lease, v.retention, own, clock, v.expireTime)
+		clock = now // One check of the session is enough.
+	}
+	return q
+}
+
+// swapStatement returns sql/swap.sql for the calls.
+func (s *Store) swapStatement(calls []*call) *statement {
+	q := new(statement)
+	q.add(s.statements.swap[0])
+	for i, c := range calls {
+		v, key, old := s.valuesOf(&c.record), s.keyValues(c), &c.row
+		q.separate(i, " UNION ALL ")
+		q.add("SELECT ")
+		for n, name := range s.layout.keyColumns[:s.layout.uniqueColumns] {
+			q.add("? ?, ", []byte(key[n]), sqlText(name))
+		}
+		q.add("? old_state, ? old_owner, ? old_expiry, ? old_fencing_token, ? keep_steps",
+			[]byte(old.state), old.owner, old.expiry, old.fencingToken, int64(len(c.record.Steps)))
+		q.add(", ? new_status, ? new_owner, ? new_attempts, ? new_runs, ? new_lease_ms, ? new_retention_ms",
+			v.status, c.record.Owner[:], v.attempts, v.runs, v.lease, v.retention)
+		q.add(", ? new_fencing_token, ? new_expire_time", v.fencingToken, v.expireTime)
+		if s.compat() {
+			q.add(", ? new_skew_ms, ? new_mark", v.skew, v.mark)
+		} else {
+			q.add(", ? new_fingerprint", v.fingerprint)
+		}
+	}
+	q.add(s.statements.swap[1])
+	return q
 }
 
 // ownedText builds a statement from two SQL fragments and a condition that matches only rows the callers still own.

@@ -44,7 +44,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	}
 	x := &transaction{store: s}
 	s.initCall(&x.record, opSaveSteps, k, t)
-	if _, err := x.begin(ctx, x.setSavepoint); err != nil {
+	if err := x.begin(ctx, x.setSavepoint); err != nil {
 		return s.transactFailed(err, store.NotApplied)
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
@@ -74,12 +74,12 @@ var errStepEnded = fmt.Errorf("mysqlstore: transact: %w: the transaction ended i
 
 // setSavepoint checks the session's settings and sets a savepoint, which exists for as long as the transaction does.
 // Unlike a write to the record, a savepoint does not block renewals.
-func (x *transaction) setSavepoint(ctx context.Context) (v store.ClaimResult, err error) {
+func (x *transaction) setSavepoint(ctx context.Context) error {
 	if _, err := x.tx.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
-		return v, err
+		return err
 	}
-	_, err = x.tx.ExecContext(ctx, "SAVEPOINT dedup_step")
-	return v, err
+	_, err := x.tx.ExecContext(ctx, "SAVEPOINT dedup_step")
+	return err
 }
 
 // saveSteps verifies that the transaction is still open, and then saves the steps. It checks first, because after a
@@ -94,12 +94,28 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 	if err := x.record.steps.Validate(); err != nil {
 		return err
 	}
-	return x.write(ctx, &x.record, x.store.saveStepsText)
+	calls := []*call{&x.record}
+	if err := x.write(ctx, x.store.saveStepsStatement(calls)); err != errConflict {
+		return err
+	}
+	if err := x.store.readBackSteps(ctx, x.tx, calls); err != nil {
+		return err
+	}
+	return x.record.err
 }
 
-// saveStepsText returns one UPDATE that saves the steps of each call. It puts the highest versions first, because
+// saveSteps saves the steps of the calls with one statement, and reads them back unless every row has changed.
+func (s *Store) saveSteps(ctx context.Context, calls []*call) (pending []*call, err error) {
+	unsure, err := s.update(ctx, s.saveStepsStatement(calls), calls)
+	if len(unsure) > 0 {
+		err = s.withPrimary(ctx, func(conn *sql.Conn) error { return s.readBackSteps(ctx, conn, unsure) })
+	}
+	return nil, err
+}
+
+// saveStepsStatement returns one UPDATE that saves the steps of each call. It puts the highest versions first, because
 // two calls may be for the same claim.
-func (s *Store) saveStepsText(calls []*call) string {
+func (s *Store) saveStepsStatement(calls []*call) *statement {
 	slices.SortFunc(calls, func(a, b *call) int { return cmp.Compare(b.steps, a.steps) })
 	fragments := s.statements.saveSteps
 	text := []byte(fragments[0])
@@ -108,10 +124,10 @@ func (s *Store) saveStepsText(calls []*call) string {
 		text = appendHex(append(text, " THEN "...), c.steps)
 	}
 	text = s.appendEach(append(text, fragments[1]...), calls, func(text []byte, c *call) []byte {
-		text = append(s.appendOwned(text, []*call{c}), " AND LEFT(note, 8) <= "...) // the eight digits of the version
-		return appendHex(text, c.steps[:8])
+		text = append(s.appendOwned(text, []*call{c}), " AND IFNULL(LEFT(data, 8), X'') <= "...)
+		return appendHex(text, c.steps[:8]) // the eight digits of the version
 	})
-	return string(append(text, fragments[2]...))
+	return &statement{text: append(text, fragments[2]...)}
 }
 
 // readSteps returns the steps of the call's record, or ErrNotOwner.
@@ -130,7 +146,9 @@ func (s *Store) readBackSteps(ctx context.Context, from sqlrows.Querier, calls [
 		if err != nil && err != store.ErrNotOwner {
 			return err
 		}
-		c.err = requireOwner(saved == c.steps)
+		if saved != c.steps {
+			c.err = store.ErrNotOwner
+		}
 	}
 	return nil
 }

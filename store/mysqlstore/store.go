@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
@@ -19,15 +20,17 @@ import (
 // safe for concurrent use and needs no closing. Before you close its pool, call
 // [Store.Wait] to let calls in the background finish.
 type Store struct {
-	db            *sql.DB
-	options       Options
-	layout        *layout
-	statements    statements
-	batcher       *batcher.Batcher[[sha256.Size]byte, *call]
-	background    batcher.Tasks
-	directSlots   semaphore
-	preparedStmts [3]preparedStmt // for claims, completes and transactions; see preparedFor
-	resets        neterr.ResetLimiter
+	db          *sql.DB
+	options     Options
+	layout      *layout
+	statements  statements
+	batcher     *batcher.Batcher[[sha256.Size]byte, *call]
+	background  batcher.Tasks
+	directSlots semaphore
+	prepared    preparedStatements
+	resets      neterr.ResetLimiter
+
+	batchesWithRecords atomic.Int64 // how many of the latest batches of claims in a row had a key with a record
 }
 
 var (
@@ -90,51 +93,35 @@ func (s *Store) storedKey(k store.Key) (parts store.Key, id [sha256.Size]byte) {
 	return parts, rule.Hash(parts)
 }
 
-// expiryMargin returns the milliseconds from the end of a claim's lease to its expire_time.
-func (s *Store) expiryMargin(c *call) int64 {
-	if s.compat() {
-		return s.skewOf(c)
-	}
-	return c.attemptRetention
-}
-
-// skewOf returns the allowed clock skew of Java consumers in milliseconds for a claim, and 0 for other operations.
-func (s *Store) skewOf(c *call) int64 {
-	if c.op == opClaim {
-		return s.options.Skew.Milliseconds()
-	}
-	return 0
-}
-
-// Claim asks for the right to run each key. Every 128 keys take one statement, and a second
-// one if any of them has a record. The answer is Busy if the record's row stays locked for
+// Claim asks for the right to run each key. Every 128 new keys take one INSERT. If a key has a record,
+// the rows are read, and takeovers share one UPDATE. The answer is Busy if the record's row stays locked for
 // longer than innodb_lock_wait_timeout.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
 	for i := range claims {
 		c, q := &calls[i], &claims[i]
 		s.initValidCall(c, opClaim, q.Key, q.Owner, q.Validate())
-		c.lease, c.attemptRetention, c.linger = q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds(), q.Linger
-		c.noTakeOver = q.NoTakeOver
+		c.claim = *q
 	}
 	calls = s.run(ctx, calls)
 	for i := range claims {
-		claims[i].Result, claims[i].Err = calls[i].claimResult, calls[i].storeError()
+		claims[i].Result, claims[i].Err = resultOf(&calls[i], calls[i].claim.Result)
 	}
 }
 
-// Settle ends each claim. Every 128 completes take one statement, and a second one if any of their claims was
-// lost. Releases take two in a transaction. Each dead letter takes one.
+// Settle ends each claim. Every 128 completes of the callers' own claims take one UPDATE. For other settlements the
+// rows are read first.
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	calls := make([]call, len(settlements))
 	for i := range settlements {
 		c, t := &calls[i], &settlements[i]
 		s.initValidCall(c, t.End.String(), t.Key, t.Owner, t.Validate())
-		c.retention, c.ran = t.Retention.Milliseconds(), t.Ran
+		c.settlement = *t
+		c.settlement.Result = 0
 	}
 	calls = s.run(ctx, calls)
 	for i := range settlements {
-		settlements[i].Result, settlements[i].Err = calls[i].completeResult, calls[i].storeError()
+		settlements[i].Result, settlements[i].Err = resultOf(&calls[i], calls[i].settlement.Result)
 	}
 }
 
@@ -157,5 +144,5 @@ func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (i
 	calls := make([]call, 1)
 	s.initValidCall(&calls[0], opFencingToken, k, t, k.ValidateOwned(t))
 	calls = s.run(ctx, calls)
-	return calls[0].fencingToken, calls[0].storeError()
+	return resultOf(&calls[0], calls[0].record.FencingToken)
 }

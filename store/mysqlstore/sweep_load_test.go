@@ -124,9 +124,9 @@ func expire(t *testing.T, db *sql.DB, s *mysqlstore.Store, rows int) {
 	for from := 0; from < rows; from += step {
 		to := min(from+step, rows)
 		_, err := db.ExecContext(t.Context(), fmt.Sprintf("INSERT INTO %s (key_hash, application, topic, tag, id, status, owner,"+
-			" attempts, lease_ms, horizon_ms, keep_ms, change_time, expire_time)"+
+			" retention_ms, expire_time)"+
 			" SELECT UNHEX(CONCAT(LPAD(HEX(FLOOR(seq * %f)), 8, '0'), SHA1(seq), REPEAT('0', 16))), 'expired', 'orders', 'paid', seq,"+
-			" ELT(1 + seq %% 4, 'CONSUMED', 'CONSUMING', 'PARKED', 'RELEASED'), 'owner', 1, 0, 0, 1000, 1, 1000 + seq"+
+			" ELT(1 + seq %% 4, 'CONSUMED', 'CONSUMING', 'PARKED', 'RELEASED'), 'owner', 1000, 1000 + seq"+
 			" FROM seq_%d_to_%d", s.Table(), float64(1<<32)/float64(rows), from, to-1))
 		if err != nil {
 			t.Fatal(err)

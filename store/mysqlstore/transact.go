@@ -32,22 +32,24 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	}
 	x := &transaction{store: s}
 	s.initCall(&x.record, opTransact, r.Key, r.Owner)
-	x.record.retention = r.Retention.Milliseconds()
-	s.prepare(ctx, &x.record) // Preparing needs a connection, and the pool may have only one.
-	v, err := x.begin(ctx, x.insert)
+	x.record.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // never written
+	x.record.settlement = store.Settlement{
+		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
+	}
+	v, err := x.beginWithRecord(ctx)
 	if err != nil {
 		return store.ClaimResult{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 	}
-	defer x.rollback(ctx) // This does nothing after the commit.
 	if v.State != store.Claimed {
 		return v, nil
 	}
+	defer x.rollback(ctx) // This does nothing after the commit.
 	if err := do(ctx, x.tx, v.Attempt); err != nil {
 		return v, x.abort(ctx, err)
 	}
 	ending, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
-	if err := x.complete(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // commit handles ErrTxDone.
+	if err := x.checkOpen(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // commit handles ErrTxDone.
 		x.rollback(ctx)
 		return v, s.transactFailed(err, store.NotApplied)
 	}
@@ -56,11 +58,10 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 
 // transaction is a user's transaction that also writes the record of a key.
 type transaction struct {
-	store    *Store
-	record   call // the call that inserts the done record, or saves the steps
-	tx       *sql.Tx
-	state    *txState
-	inserted bool // the key had no record, so a done record was inserted at the start
+	store  *Store
+	record call // the call that inserts the done record, or saves the steps
+	tx     *sql.Tx
+	state  *txState
 }
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
@@ -98,119 +99,102 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 	return failure
 }
 
-// begin starts the transaction and calls first in it. Transact first tries to insert a done record, because most
-// keys are new. If the key has a record, begin starts a new transaction for the claim: the failed INSERT holds a
-// shared lock on the row, and two such transactions would deadlock. Deadlocks are retried here, because the
-// handler has not run yet.
-func (x *transaction) begin(ctx context.Context,
-	first func(context.Context) (store.ClaimResult, error)) (v store.ClaimResult, err error) {
-	for try := 0; ; try++ {
+// beginWithRecord starts the transaction and writes the done record in it, if the result is Claimed. Otherwise it
+// leaves no transaction open.
+//
+// It first tries to insert the record, because most keys are new. If the key has a row, it reads the row outside the
+// transaction: the failed INSERT holds a shared lock, so two such transactions would deadlock, and reading a row that
+// was just deleted would lock its gap against new keys while the handler runs.
+func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, error) {
+	s, c := x.store, &x.record
+	for range maxConflicts {
+		s.decide(c)
+		if c.err != nil || c.claim.Result.State != store.Claimed {
+			c.claim.Result.ExpiryRestored = false // Nothing is written.
+			return c.claim.Result, c.err
+		}
+		q := s.writeStatement([]*call{c})
+		s.prepared.get(ctx, s.db, q) // Preparing needs a connection, and the pool may have only one.
+		err := x.begin(ctx, func(ctx context.Context) error { return x.write(ctx, q) })
+		if err == nil {
+			return c.claim.Result, nil
+		}
+		if err == errConflict || errorNumber(err) == erDuplicate {
+			err = x.retry(ctx, func() error { return s.readRows(ctx, []*call{c}) })
+		}
+		switch {
+		case isLockTimeout(err):
+			return lockedResult(), nil
+		case err != nil && ctx.Err() != nil:
+			return store.ClaimResult{}, fmt.Errorf("%w: another transaction may have locked the record;"+
+				" set innodb_lock_wait_timeout below the deadline of this call", err)
+		case err != nil:
+			return store.ClaimResult{}, err
+		}
+	}
+	return store.ClaimResult{}, errConflict
+}
+
+// begin starts the transaction and calls first in it. If first fails, the transaction is rolled back.
+func (x *transaction) begin(ctx context.Context, first func(context.Context) error) error {
+	return x.retry(ctx, func() (err error) {
 		x.state = new(txState)
 		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, txStateKey{}, x.state), nil)
 		if err != nil {
-			return v, x.store.noConn(err)
+			return x.store.noConn(err)
 		}
-		v, err = first(ctx)
-		if err == nil {
-			return v, nil
+		err = first(ctx)
+		if err != nil {
+			disableChainingIfNeeded(ctx, x.tx, err)
+			x.rollback(ctx)
 		}
-		if ctx.Err() != nil && x.record.op == opTransact {
-			err = fmt.Errorf("%w: another transaction may have locked the record; set innodb_lock_wait_timeout below"+
-				" the deadline of this call", err)
-		}
-		disableChainingIfNeeded(ctx, x.tx, err)
-		x.rollback(ctx)
-		if errorNumber(err) == erDuplicate && x.inserted {
-			x.store.prepare(ctx, &call{op: opClaim})
-			x.store.prepare(ctx, &call{op: opComplete})
-			first, x.inserted = x.claim, false
-			continue
-		}
+		return err
+	})
+}
+
+// retry calls do again after a deadlock or an unsafe session setting. Use it only before the handler has run.
+func (x *transaction) retry(ctx context.Context, do func() error) error {
+	for try := 0; ; try++ {
+		err := do()
 		if isBadSession(err) {
 			x.store.resetSessions(ctx)
 		}
 		temporary := isDeadlock(err) || isBadSession(err)
 		if !temporary || try >= maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
-			return v, err
+			return err
 		}
 	}
 }
 
-// insert inserts a done record. It fails with a duplicate-key error if the key already has a record.
-func (x *transaction) insert(ctx context.Context) (v store.ClaimResult, err error) {
-	x.inserted = true
-	_, err = x.execute(ctx, &x.record, func() string {
-		return x.store.statements.upsert[0] + string(x.store.appendRow(nil, &x.record, nowIfSafeSession))
-	})
-	if isLockTimeout(err) {
-		return store.ClaimResult{State: store.Busy, LeaseLeft: lockedLeaseLeft}, nil
+// write executes a statement in the transaction. It returns errConflict if the statement changes no row.
+func (x *transaction) write(ctx context.Context, q *statement) (err error) {
+	var changed int64
+	stmt := x.store.prepared.get(ctx, nil, q)
+	if stmt != nil {
+		changed, err = rowsAffected(x.tx.StmtContext(ctx, stmt).ExecContext(ctx, q.args...))
 	}
-	return store.ClaimResult{State: store.Claimed, Attempt: 1}, err
+	if stmt == nil || x.store.prepared.refused(err) {
+		changed, err = rowsAffected(x.tx.ExecContext(ctx, q.String()))
+	}
+	if err == nil && changed == 0 {
+		return errConflict
+	}
+	return err
 }
 
-// claim claims a key that already has a record, inside the transaction.
-func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
-	if _, err := x.tx.ExecContext(ctx, disableChaining); err != nil {
-		return store.ClaimResult{}, err
-	}
-	claim := x.record
-	claim.op, claim.retention = opClaim, 0
-	claim.lease, claim.attemptRetention = time.Minute.Milliseconds(), time.Minute.Milliseconds() // never committed
-	err := x.write(ctx, &claim, x.store.upsertText)
-	return claim.claimResult, err
-}
-
-// complete verifies that the server has not rolled the transaction back, and then marks the record as done. It
-// checks first, because after a rollback the write would be committed on its own.
-func (x *transaction) complete(ctx context.Context) error {
+// checkOpen verifies that the server has not rolled back the transaction, and with it the done record.
+func (x *transaction) checkOpen(ctx context.Context) error {
 	if x.state.aborted.Load() {
 		return errRolledBack
 	}
-	if x.state.maybeRolledBack() {
-		found, err := x.ownsRow(ctx, x.tx, " FOR UPDATE")
-		if err != nil {
-			return err
-		}
-		if !found {
-			return errRolledBack
-		}
-	}
-	if x.inserted {
+	if !x.state.maybeRolledBack() {
 		return nil
 	}
-	complete := x.record
-	complete.op = opComplete
-	if err := x.write(ctx, &complete, x.store.upsertText); err != nil {
-		return err
-	}
-	if complete.completeResult != store.Completed {
+	found, err := x.hasWritten(ctx, x.tx, " FOR UPDATE")
+	if err == nil && !found {
 		return errRolledBack
 	}
-	return nil
-}
-
-// write executes the call inside the transaction and sets its result.
-func (x *transaction) write(ctx context.Context, c *call, text func([]*call) string) error {
-	result, err := x.execute(ctx, c, func() string { return text([]*call{c}) })
-	if err == nil {
-		err = x.store.setResults(ctx, x.tx, result, c)
-	}
-	if err != nil {
-		c.setError(err)
-	}
-	return c.err
-}
-
-// execute executes the call with its prepared statement if there is one, and otherwise as SQL text.
-func (x *transaction) execute(ctx context.Context, c *call, text func() string) (sql.Result, error) {
-	if stmt := x.store.prepare(ctx, c); stmt != nil {
-		result, err := x.tx.StmtContext(ctx, stmt).ExecContext(ctx, x.store.preparedArgs(c)...)
-		if !isPrepareRefused(err) {
-			return result, err
-		}
-		x.store.disablePreparedIfRefused(c.op, err) // Nothing was executed, so the SQL text can be sent.
-	}
-	return x.tx.ExecContext(ctx, text())
+	return err
 }
 
 // commit commits the transaction. If the reply to COMMIT is lost, it reads the record to learn whether the
@@ -274,23 +258,22 @@ func (x *transaction) rollback(ctx context.Context) {
 // handler's context may have no deadline, so a lost reply would otherwise block until TCP gives up.
 const endTimeout, readBackTimeout = 5 * time.Second, 5 * time.Second
 
-// committed reports whether the record has the owner ID of this transaction, and is done or has its steps. With the
-// locking clause LOCK IN SHARE MODE it first waits for the transaction to end on the server.
+// committed is hasWritten outside the transaction. With the locking clause LOCK IN SHARE MODE it first waits for the
+// transaction to end on the server.
 func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
-	written := " AND status = 'CONSUMED'"
-	if x.record.op == opSaveSteps {
-		written = string(appendHex([]byte(" AND note = "), x.record.steps))
-	}
 	return readFromPrimary(ctx, x.store, func(conn *sql.Conn) (bool, error) {
-		return x.ownsRow(ctx, conn, written+lockingClause)
+		return x.hasWritten(ctx, conn, lockingClause)
 	})
 }
 
-// ownsRow reports whether the record exists with the owner ID of this transaction.
-// The suffix is appended to the WHERE clause of the query.
-func (x *transaction) ownsRow(ctx context.Context, from sqlrows.Querier, suffix string) (bool, error) {
+// hasWritten reports whether the record has the owner ID of this transaction, and is done or has its steps.
+func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lockingClause string) (bool, error) {
+	written := " AND status = 'CONSUMED'"
+	if x.record.op == opSaveSteps {
+		written = string(appendHex([]byte(" AND data = "), x.record.steps))
+	}
 	text := x.store.appendOwned([]byte("SELECT 1 FROM "+x.store.table()+" WHERE "), []*call{&x.record})
-	err := from.QueryRowContext(ctx, string(text)+suffix).Scan(new(int))
+	err := from.QueryRowContext(ctx, string(text)+written+lockingClause).Scan(new(int))
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}

@@ -1,0 +1,153 @@
+package mysqlstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+)
+
+// recordColumns is the SQL for the values that row.targets receives.
+const recordColumns = "{state}, owner, IFNULL(attempts, 1), IFNULL(runs, 0), IFNULL(lease_ms, 0), retention_ms," +
+	" IFNULL(fencing_token, 0), {fingerprint}, {expiry}, {clock}"
+
+// row is a record as a SELECT has returned it. The zero row stands for a key without a row.
+type row struct {
+	state                                                               string
+	owner                                                               []byte
+	attempts, runs, lease, retention, fencingToken, fingerprint, expiry int64
+	now                                                                 int64 // when the SELECT began
+}
+
+func (r *row) targets() []any {
+	return []any{
+		&r.state, &r.owner, &r.attempts, &r.runs, &r.lease, &r.retention, &r.fencingToken, &r.fingerprint, &r.expiry,
+		&r.now,
+	}
+}
+
+func (r *row) exists() bool { return r.now != 0 }
+
+// expirySlack is by how many milliseconds a record may expire too late before its expiry counts as lost. It is longer
+// than any wait for a row lock.
+const expirySlack = 60_000
+
+// recordOf converts a row to the form that package rule decides on, and returns the time to decide at.
+func (s *Store) recordOf(from *row) (r rule.Record, now int64) {
+	r, now = rule.Record{
+		Status: from.state, Attempts: from.attempts, Runs: from.runs, Lease: from.lease,
+		FencingToken: from.fencingToken, Expires: from.expiry,
+	}, from.now
+	copy(r.Owner[:], from.owner)
+	if isUnfinished(r.Status) {
+		r.AttemptRetention = from.retention
+	} else {
+		r.Retention, r.Fingerprint = from.retention, store.Fingerprint(from.fingerprint)
+	}
+	if r.Absent(now) {
+		return r, now
+	}
+	if s.compat() {
+		addJavaDurations(&r, now)
+	} else if !r.Valid() {
+		r.Status = ""
+	}
+	// A row that was written after the SELECT began seems to expire too late. Use the time of that write.
+	if late := r.Expires - now - r.View(now).ExpiresIn.Milliseconds(); r.Valid() && late <= expirySlack {
+		now += late
+	}
+	return r, now
+}
+
+// isUnfinished reports whether a record with this status stores its attempt retention in the column retention_ms.
+func isUnfinished(status string) bool { return status == rule.Consuming || status == rule.Released }
+
+// columnValues holds what is written into a row. A nil value is NULL.
+type columnValues struct {
+	status, mark                                     sqlText
+	attempts, runs, lease, fencingToken, fingerprint any
+	retention, skew, expireTime                      int64
+}
+
+// valuesOf converts a record to the values of its row.
+func (s *Store) valuesOf(r *rule.Record) columnValues {
+	v := columnValues{
+		status: sqlText("'" + r.Status + "'"), retention: r.Retention, expireTime: r.Expires,
+		attempts: nullIf(r.Attempts, 1), runs: nullIf(r.Runs, 0), fencingToken: nullIf(r.FencingToken, 0),
+		fingerprint: nullIf(int64(r.Fingerprint), 0),
+	}
+	if isUnfinished(r.Status) {
+		v.lease, v.retention = r.Lease, r.AttemptRetention
+	}
+	if s.compat() {
+		v.convertForJava(r, s.options.Skew.Milliseconds())
+	}
+	return v
+}
+
+// nullIf returns nil if n has its usual value, because NULL takes no space in a row.
+func nullIf(n, usual int64) any {
+	if n == usual {
+		return nil
+	}
+	return n
+}
+
+// readRows sets the row of each call, from the primary. It holds no lock when it returns.
+//
+// One row is read with FOR UPDATE, which proxies send to the primary, in one round trip. Several rows are read in a
+// transaction instead: a locking read that waits for one row would meanwhile lock the gaps of its missing keys.
+func (s *Store) readRows(ctx context.Context, calls []*call) error {
+	if len(calls) > 1 {
+		return s.readRowsUnlocked(ctx, calls, "")
+	}
+	c, fragments := calls[0], s.statements.read
+	q := statement{prepare: true}
+	q.add(fragments[0])
+	s.addKey(&q, c)
+	q.add(fragments[1] + " FOR UPDATE")
+	return s.send(ctx, &q, func(on sender) error { return s.scanRows(ctx, on, calls) })
+}
+
+// readRowsUnlocked sets the row of each call, from the primary and without waiting for locks. The suffix is appended
+// to the query's condition.
+func (s *Store) readRowsUnlocked(ctx context.Context, calls []*call, suffix string) error {
+	fragments := s.statements.read
+	text := string(s.appendKeys([]byte(fragments[0]), calls)) + fragments[1] + suffix
+	return s.withPrimary(ctx, func(conn *sql.Conn) error { return s.scanRows(ctx, sender{conn: conn, text: text}, calls) })
+}
+
+func (s *Store) scanRows(ctx context.Context, query sender, calls []*call) error {
+	rows, err := query.query(ctx)
+	if err != nil {
+		return err
+	}
+	defer rows.Close() // rows.Err reports the errors that matter.
+	byID := make(map[[sha256.Size]byte]row, len(calls))
+	var key [4]sql.RawBytes
+	var r row
+	for targets := sqlrows.Targets(key[:s.layout.uniqueColumns], r.targets()...); rows.Next(); {
+		if err := rows.Scan(targets...); err != nil {
+			return err
+		}
+		byID[s.idOf(key)] = r
+	}
+	for _, c := range calls {
+		c.row = byID[c.id]
+	}
+	return rows.Err()
+}
+
+// idOf returns the key hash of the row whose unique key columns have the given values.
+func (s *Store) idOf(key [4]sql.RawBytes) (id [sha256.Size]byte) {
+	if !s.compat() {
+		copy(id[:], key[0])
+		return id
+	}
+	return rule.Hash(store.Key{
+		Application: string(key[0]), Topic: string(key[1]), Tag: string(key[2]), ID: string(key[3]),
+	})
+}

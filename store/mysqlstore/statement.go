@@ -1,0 +1,143 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// statement is SQL text with a ? for each argument.
+type statement struct {
+	text    []byte
+	args    []any // nil, int64 or []byte
+	prepare bool  // the text is one of a few that are sent often, so preparing it saves the server time
+}
+
+// sqlText is an argument that is SQL itself.
+type sqlText string
+
+// add appends text, which has a ? for each argument.
+func (q *statement) add(text string, args ...any) {
+	for _, arg := range args {
+		before, after, _ := strings.Cut(text, "?")
+		q.text, text = append(q.text, before...), after
+		if sql, ok := arg.(sqlText); ok {
+			q.text = append(q.text, sql...)
+		} else {
+			q.text, q.args = append(q.text, '?'), append(q.args, arg)
+		}
+	}
+	q.text = append(q.text, text...)
+}
+
+// separate appends the separator of a list before each element but the first.
+func (q *statement) separate(i int, separator string) {
+	if i > 0 {
+		q.text = append(q.text, separator...)
+	}
+}
+
+// String returns the text with the arguments as literals.
+func (q *statement) String() string {
+	text, rest := make([]byte, 0, len(q.text)+24*len(q.args)), string(q.text)
+	for _, arg := range q.args {
+		before, after, _ := strings.Cut(rest, "?")
+		text, rest = append(text, before...), after
+		switch arg := arg.(type) {
+		case int64:
+			text = appendNumber(text, arg)
+		case []byte:
+			text = appendHex(text, arg)
+		case nil:
+			text = append(text, "NULL"...)
+		}
+	}
+	return string(append(text, rest...))
+}
+
+// sender sends one statement: a prepared one with its arguments, or else text on a connection.
+type sender struct {
+	stmt *sql.Stmt
+	args []any
+	conn *sql.Conn
+	text string
+}
+
+func (r sender) exec(ctx context.Context) (sql.Result, error) {
+	if r.stmt != nil {
+		return r.stmt.ExecContext(ctx, r.args...)
+	}
+	return r.conn.ExecContext(ctx, r.text)
+}
+
+func (r sender) query(ctx context.Context) (*sql.Rows, error) {
+	if r.stmt != nil {
+		return r.stmt.QueryContext(ctx, r.args...)
+	}
+	return r.conn.QueryContext(ctx, r.text)
+}
+
+// send calls use with a sender for the statement, and again after a deadlock.
+func (s *Store) send(ctx context.Context, q *statement, use func(sender) error) error {
+	if stmt := s.prepared.get(ctx, s.db, q); stmt != nil {
+		err := retryDeadlocks(ctx, func() error { return use(sender{stmt: stmt, args: q.args}) })
+		if !s.prepared.refused(err) {
+			return err
+		}
+	}
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return s.noConn(err)
+	}
+	defer conn.Close()
+	return retryDeadlocks(ctx, func() error { return use(sender{conn: conn, text: q.String()}) })
+}
+
+// preparedStatements holds the statements that have been prepared.
+type preparedStatements struct {
+	byText      sync.Map    // from the SQL text to its *sql.Stmt
+	preparing   sync.Mutex  // held while a statement is being prepared
+	unsupported atomic.Bool // the server or a proxy refuses to prepare statements
+}
+
+// get returns the prepared form of q, or nil if the caller must send SQL text. It prepares q on first use, unless db
+// is nil.
+func (p *preparedStatements) get(ctx context.Context, db *sql.DB, q *statement) *sql.Stmt {
+	if !q.prepare || p.unsupported.Load() {
+		return nil
+	}
+	text := string(q.text)
+	if stmt, found := p.byText.Load(text); found {
+		return stmt.(*sql.Stmt)
+	}
+	if db == nil || !p.preparing.TryLock() {
+		return nil
+	}
+	defer p.preparing.Unlock()
+	stmt, err := db.PrepareContext(ctx, text)
+	if err != nil { // The SQL text then reports any lasting error.
+		p.refused(err)
+		return nil
+	}
+	p.byText.Store(text, stmt)
+	return stmt
+}
+
+// refused reports whether err means that the server has not prepared a statement, and if so turns preparing off. This
+// can happen late, because database/sql prepares a statement again on each new connection.
+func (p *preparedStatements) refused(err error) bool {
+	if !isPrepareRefused(err) {
+		return false
+	}
+	p.unsupported.Store(true)
+	return true
+}
+
+// isPrepareRefused reports whether the server cannot prepare the statement or has too many prepared
+// statements. Error 1047 (unknown command) does not count if it comes from a Galera node that is not ready.
+func isPrepareRefused(err error) bool {
+	n := errorNumber(err)
+	return n == 1295 || n == erManyPrepared || n == 1047 && !strings.Contains(err.Error(), "WSREP")
+}
