@@ -15,6 +15,9 @@
 #   services.sh status         show what runs; exit 1 unless everything works
 #   services.sh env [strict]   print the export lines for "go test"; strict: a missing server fails
 #   services.sh versions       print the version of each server, such as "MariaDB 10.11"
+#   services.sh alone [SERVER OPTION...]
+#                              for benchmarks: start or restart a separate mariadb, newest_mysql or redis with more
+#                              options, and print its address and version; without SERVER, stop and delete them
 #
 # Set DEDUP_SERVICES_REDIS=redis or =valkey to start or stop only the Redis servers, in their newest version
 # of Redis or Valkey. They run beside the others.
@@ -30,6 +33,8 @@ export LC_ALL=C.UTF-8
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 conf=$root/scripts/services
 data=$root/.services
+alone_data=$data/alone
+server_options=() # more options for the server that "alone" starts
 prometheus=$data/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
@@ -183,13 +188,13 @@ launch() {
   local name=$1
   shift
   say "starting $name"
-  (cd "$data/$name" && exec setsid "$@" </dev/null >out.log 2>&1 9>&-) &
+  (cd "$data/$name" && exec setsid "$@" "${server_options[@]}" </dev/null >out.log 2>&1 9>&-) &
   identity $! >"$data/$name/pid" || true # if the server has already exited, await reports that
 }
 
-# stop NAME... ends these servers side by side, by force after 20 seconds.
+# stop NAME... ends these servers side by side, by force after stop_timeout seconds.
 stop() {
-  local name until=$((SECONDS + 20))
+  local name until=$((SECONDS + ${stop_timeout:-20}))
   for name in "$@"; do
     alive "$name" || continue
     say "stopping $name"
@@ -313,6 +318,24 @@ down() {
   stop namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
 }
 
+alone() {
+  services=(mariadb newest_mysql redis) data=$alone_data server_options=("${@:2}")
+  unset DEDUP_SERVICES_PORT # that block of ports belongs to the main set of servers
+  if [ $# = 0 ]; then
+    stop "${services[@]}"
+    rm -rf "$data"
+    return
+  fi
+  [[ " ${services[*]} " == *" $1 "* ]] || die "alone: got $1, want one of ${services[*]}"
+  mkdir -p "$data/$1"
+  choose_base # before the server stops, so that it keeps its port
+  stop_timeout=$start_timeout stop "$1"
+  start "$1" "$1"
+  await "$1"
+  echo "$(addresses "$1") $(if [ "$1" = redis ]; then redis-server --version; else sql_version "$(ports "$1")"; fi |
+    grep -m 1 -oE '[0-9]+\.[0-9]+\.[0-9]+' | sed -n 1p)"
+}
+
 status() {
   local service failed=0
   known_base
@@ -379,6 +402,7 @@ versions() {
 
 case ${1:-} in
   up | fetch | down | status | versions) "$1" ;;
+  alone) "$@" ;;
   env) print_env "${2:-}" ;;
   *) sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
 esac

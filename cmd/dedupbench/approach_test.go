@@ -68,8 +68,7 @@ func (a approach) prepare(t *testing.T) (workload, servers) {
 	must(t, err)
 	t.Cleanup(func() {
 		v.removeRecords(s)
-		v.redis.Close()
-		v.mysql.Close()
+		v.close()
 	})
 	columns := "n BIGINT AUTO_INCREMENT PRIMARY KEY, id VARCHAR(64)"
 	if a.indexed {
@@ -83,7 +82,7 @@ func (a approach) prepare(t *testing.T) (workload, servers) {
 func connect(t *testing.T, s workload, lease time.Duration) *connection {
 	t.Helper()
 	c := &connection{workload: s, t: t, lease: lease}
-	connector, err := mysqlConnector(s.MySQL, &c.trips)
+	connector, err := mysqlConnector(s, &c.trips)
 	must(t, err)
 	db := sql.OpenDB(mysqlstore.Connector(connector)) // as docs/transactions.md recommends
 	t.Cleanup(func() { db.Close() })
@@ -143,7 +142,7 @@ func withLibrary(c *connection, handle listener.Handler) listener.Callback {
 
 func (c *connection) records() store.Store {
 	if c.Store == inRedis {
-		records, err := openRedis(c.workload, &c.trips)
+		records, err := openRedis(c.t.Context(), c.workload, &c.trips)
 		must(c.t, err)
 		return records
 	}

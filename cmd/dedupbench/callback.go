@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -35,7 +36,7 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 			return each(java.deduplicate(s.Group, rows.withInsert(handle))), nil
 		}, err
 	case s.Candidate == handName:
-		client := redis.NewClient(redisOptions(s, calls))
+		client := closeAfter(ctx, redis.NewClient(redisOptions(s, calls)))
 		return func(s workload, handle listener.Handler) (listener.Callback, error) {
 			return each(setNX(client, s.Prefix, time.Minute, handle)), nil
 		}, nil
@@ -43,6 +44,13 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 	records, err := openStore(ctx, s, calls)
 	return func(s workload, handle listener.Handler) (listener.Callback, error) {
 		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{Linger: s.Linger}}
+		if s.Retention > 0 {
+			o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}
+			if s.Batch > 1 { // the retention must outlast 16 retries of a batch
+				o.Policy.MaxConsumeTime = s.Retention / 20
+			}
+			o.DelayLevels, o.Guard.Logger = []time.Duration{s.retryDelay()}, slog.New(slog.DiscardHandler)
+		}
 		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
 		if err != nil {
 			return nil, err

@@ -3,37 +3,16 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// consume runs the subcommand "consume" and returns the exit code.
-func consume(ctx context.Context, args []string, out, log io.Writer) int {
-	s, err := parse(args, log)
-	if errors.Is(err, flag.ErrHelp) {
-		return 0
-	}
-	if err != nil {
-		fmt.Fprintf(log, "dedupbench consume:\n%v\n", err)
-		return 2
-	}
-	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError + 4})))
-	if err := measure(ctx, s, out, log); err != nil {
-		fmt.Fprintln(log, "dedupbench consume:", err)
-		return 1
-	}
-	return 0
-}
 
 type bench struct {
 	settings

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// settings holds the flags of "dedupbench consume". The embedded workload is the same for all compared consumers.
+// settings holds the flags of a subcommand. The embedded workload is the same for all compared consumers.
 type settings struct {
 	workload
 	Size, Reps        int
@@ -22,6 +22,11 @@ type settings struct {
 	Candidates        []*candidate
 	Against, Profiles string
 	Timeout           time.Duration
+	Time              time.Duration // of a run without a broker
+	Prefill           int
+	AfterPrefill      string
+	Keep              bool
+	Loads             []string // more flags for each load of "dedupbench full"
 }
 
 const (
@@ -34,59 +39,112 @@ const (
 	handName    = "hand"
 	oursName    = "ours"
 	layeredName = "layered" // ours, with Redis in front of MySQL
+	fullSuffix  = "-full"   // behind one of these names: the same consumer on a prefilled store
+
+	risingKeys = "rising"
+	randomKeys = "uuid"
 )
 
-// parse reads the flags and returns all invalid values in one error.
-func parse(args []string, log io.Writer) (settings, error) {
-	var s settings
+// parseLoads returns the settings for each -load, or those of args alone if there is none.
+func parseLoads(command string, args []string, log io.Writer) (loads []settings, err error) {
+	s, err := parse(command, args, log)
+	if err != nil || len(s.Loads) == 0 {
+		return []settings{s}, err
+	}
+	for _, flags := range s.Loads {
+		load, problems := parse(command, slices.Concat(args, strings.Fields(flags)), log)
+		loads, err = append(loads, load), errors.Join(err, problems)
+	}
+	return loads, err
+}
+
+// parse reads the flags of a subcommand and returns all invalid values in one error.
+func parse(command string, args []string, log io.Writer) (settings, error) {
+	s := settings{Reps: 1, Size: 200}
 	var own string
-	f := flag.NewFlagSet("dedupbench consume", flag.ContinueOnError)
+	f := flag.NewFlagSet("dedupbench "+command, flag.ContinueOnError)
 	f.SetOutput(log)
 	f.Usage = func() { help(f) }
-	f.StringVar(&s.NameServer, "namesrv", os.Getenv("DEDUP_TEST_NAMESRV"), "`host:port` of the name server")
 	f.StringVar(&s.Store, "store", inRedis, "`where` to keep records: redis, mysql, sqlite or memory")
 	f.StringVar(&s.Redis, "redis", os.Getenv("DEDUP_TEST_REDIS"), "`host:port` of Redis")
 	f.StringVar(&s.MySQL, "mysql", "", "`host:port` of MySQL or MariaDB, for root without password and the database "+
 		"dedup, or user:password@tcp(host:port)/database (default: DEDUP_TEST_MARIADB)")
 	f.IntVar(&s.Batch, "batch", 1, "`number` of messages in a callback at most")
 	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
-	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates; none comes soon after its first message")
-	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
+	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates")
 	f.DurationVar(&s.Linger, "linger", 0,
 		"`time` that a claim of ours may wait for others (default 200µs; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
-	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in a run")
-	f.IntVar(&s.Size, "size", 200, "`bytes` in a message's body")
-	f.IntVar(&s.Reps, "reps", 5, "`number` of runs of each consumer")
 	f.StringVar(&own, "contenders", "",
-		"`names` of our consumers to run (default plain,hand,ours; hand needs redis or mysql; layered is ours with "+
-			"Redis in front of mysql)")
-	f.Func("contender", "`name=command` of your own consumer; may be repeated", s.add)
-	f.StringVar(&s.Against, "against", "", "git `revision` of this repository; its build of ours takes part, too")
-	f.DurationVar(&s.Timeout, "timeout", 2*time.Minute, "longest `time` of a run")
-	f.StringVar(&s.Profiles, "profiles", "", "existing `folder` for a CPU profile of each consumer's last run")
+		"`names` of the consumers to run: plain, hand (needs redis or mysql), ours, or layered (ours with Redis in "+
+			"front of mysql); in the subcommand full, a name with -full behind it has a prefilled store")
+	if command != steadyCommand {
+		f.IntVar(&s.Reps, "reps", 5, "`number` of runs of each consumer")
+	}
+	if command == consumeCommand {
+		s.brokerFlags(f)
+	} else {
+		s.directFlags(f, command)
+	}
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
 	s.MySQL = cmp.Or(s.MySQL, os.Getenv("DEDUP_TEST_MARIADB"))
-	if own == "" {
+	switch {
+	case own != "":
+	case command == steadyCommand:
+		own = oursName
+	case command == fullCommand:
+		own = "hand,ours,ours-full"
+	case s.Store == inSQLite || s.Store == inMemory:
+		own = "plain,ours"
+	default:
 		own = "plain,hand,ours"
-		if s.Store == inSQLite || s.Store == inMemory {
-			own = "plain,ours"
-		}
 	}
 	for i, name := range strings.Split(own, ",") {
 		s.Candidates = slices.Insert(s.Candidates, i, &candidate{Name: name})
 	}
-	return s, errors.Join(s.problems(f.Args())...)
+	return s, errors.Join(s.problems(command, f.Args())...)
+}
+
+// brokerFlags defines the flags that only "dedupbench consume" has.
+func (s *settings) brokerFlags(f *flag.FlagSet) {
+	f.StringVar(&s.NameServer, "namesrv", os.Getenv("DEDUP_TEST_NAMESRV"), "`host:port` of the name server")
+	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
+	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in a run")
+	f.IntVar(&s.Size, "size", 200, "`bytes` in a message's body")
+	f.Func("contender", "`name=command` of your own consumer; may be repeated", s.add)
+	f.StringVar(&s.Against, "against", "", "git `revision` of this repository; its build of ours takes part, too")
+	f.DurationVar(&s.Timeout, "timeout", 2*time.Minute, "longest `time` of a run")
+	f.StringVar(&s.Profiles, "profiles", "", "existing `folder` for a CPU profile of each consumer's last run")
+}
+
+// directFlags defines the flags of the subcommands that call the consumers directly, without a broker.
+func (s *settings) directFlags(f *flag.FlagSet, command string) {
+	f.StringVar(&s.Keys, "keys", risingKeys, "`kind` of keys: rising (numbers of 20 digits) or uuid (random)")
+	f.BoolVar(&s.Fingerprint, "fingerprint", false, "our records have a fingerprint")
+	if command == steadyCommand {
+		f.DurationVar(&s.Time, "time", 10*time.Minute, "`time` for which messages arrive")
+		f.DurationVar(&s.Retention, "retention", time.Minute, "`time` for which records are kept")
+		return
+	}
+	f.DurationVar(&s.Time, "time", 2*time.Second, "`time` of a run")
+	f.IntVar(&s.Prefill, "prefill", 1_000_000, "`number` of records in the store of a consumer such as ours-full")
+	f.StringVar(&s.AfterPrefill, "after-prefill", "", "shell `command` to run then; it may restart the server")
+	f.StringVar(&s.BinaryLog, "binlog", "", "`format` of the binary log: MIXED or ROW (default: the server's)")
+	f.BoolVar(&s.Keep, "keep", false, "do not remove the prefilled records at the end")
+	f.Func("load", "more `flags` for one load, such as '-batch 32'; may be repeated", func(flags string) error {
+		s.Loads = append(s.Loads, flags)
+		return nil
+	})
 }
 
 func help(f *flag.FlagSet) {
-	fmt.Fprintln(f.Output(), "usage: dedupbench consume [flags]")
+	fmt.Fprintln(f.Output(), "usage:", f.Name(), "[flags]")
 	f.PrintDefaults()
-	fmt.Fprintln(f.Output(), "\ndocs/benchmarks.md describes what the command of a -contender must do.")
+	fmt.Fprintln(f.Output(), "\ndocs/benchmarks.md explains the results, and what a -contender must do.")
 }
 
 func (s *settings) add(text string) error {
@@ -100,22 +158,33 @@ func (s *settings) add(text string) error {
 
 // has reports whether the built-in consumer with this name, such as "plain", is among those to benchmark.
 func (s *settings) has(name string) bool {
-	return slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return c.Command == "" && c.Name == name })
+	return slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return c.Command == "" && c.kind() == name })
 }
 
-func (s *settings) problems(rest []string) (all []error) {
+func (s *settings) problems(command string, rest []string) (all []error) {
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			all = append(all, fmt.Errorf(format, args...))
 		}
 	}
 	check(len(rest) == 0, "%q are not flags", rest)
-	check(s.NameServer != "", "-namesrv is missing; set it or DEDUP_TEST_NAMESRV")
+	if command == consumeCommand {
+		check(s.NameServer != "", "-namesrv is missing; set it or DEDUP_TEST_NAMESRV")
+		check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)
+		check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 90, "-dup is %d, want 0 to 90", s.DuplicatePercent)
+	} else {
+		check(s.Store == inRedis || s.Store == inMySQL, "-store is %q, but %s needs redis or mysql", s.Store, command)
+		check(s.Keys == risingKeys || s.Keys == randomKeys, "-keys is %q, want rising or uuid", s.Keys)
+		check(s.Time > 0 && s.Prefill >= 0, "-time and -prefill are %v and %d, want more than 0", s.Time, s.Prefill)
+		check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 100, "-dup is %d, want 0 to 100", s.DuplicatePercent)
+	}
+	check(slices.Contains([]string{"", "MIXED", "ROW"}, s.BinaryLog), "-binlog is %q, want MIXED or ROW", s.BinaryLog)
+	check(command != steadyCommand || s.Retention >= time.Second, "-retention is %v, want 1s or more", s.Retention)
+	check(command != steadyCommand || len(s.Candidates) == 1 && !s.has(handName), "-contenders: want one of ours")
 	check(s.Store != inRedis || s.Redis != "", "-redis is missing; set it or DEDUP_TEST_REDIS")
 	check(s.Store != inMySQL || s.MySQL != "", "-mysql is missing; set it or DEDUP_TEST_MARIADB")
 	check(slices.Contains([]string{inRedis, inMySQL, inSQLite, inMemory}, s.Store),
 		"-store is %q, want redis, mysql, sqlite or memory", s.Store)
-	check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 90, "-dup is %d, want 0 to 90", s.DuplicatePercent)
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
@@ -123,13 +192,15 @@ func (s *settings) problems(rest []string) (all []error) {
 	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-linger is %v, want up to 100ms", s.Linger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
-	check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
 	for _, c := range s.Candidates {
-		check(c.Command != "" || slices.Contains([]string{plainName, handName, oursName, layeredName}, c.Name),
+		check(c.Command != "" || slices.Contains([]string{plainName, handName, oursName, layeredName}, c.kind()),
 			"-contenders: %q is unknown, want plain, hand, ours or layered", c.Name)
 		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,
 			"-contenders: hand needs -store redis or mysql")
+		check(c.Command != "" || !c.isFull() || command == fullCommand && s.Prefill > 0 && c.kind() != plainName,
+			"-contenders: %s needs the subcommand full, -prefill, and a consumer with records", c.Name)
+		check(c.Name != handName+fullSuffix || s.Store == inMySQL, "-contenders: hand-full needs -store mysql")
 	}
 	return all
 }

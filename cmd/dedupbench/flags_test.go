@@ -13,7 +13,7 @@ func TestEveryBadFlagIsNamedAtOnce(t *testing.T) {
 		"-store=file", "-batch=0", "-callbacks=0", "-dup=91", "-tx", "-work=-1s", "-messages=99", "-size=7",
 		"-contenders=theirs", "-linger=1s",
 	}
-	_, err := parse(append(bad, "rest"), io.Discard)
+	_, err := parse(consumeCommand, append(bad, "rest"), io.Discard)
 	if err == nil {
 		t.Fatal("got no error")
 	}
@@ -31,7 +31,7 @@ func TestEachStoreNeedsItsServerOnlyAndHandAServer(t *testing.T) {
 		missing string
 		field   int
 	}{inRedis: {"-redis is missing", 3}, inMySQL: {"-mysql is missing", 3}, inSQLite: {"", 2}, inMemory: {"", 2}} {
-		s, err := parse([]string{"-namesrv", "h:1", "-store", store, "-contender", "java=java -jar x=y.jar"}, io.Discard)
+		s, err := parse(consumeCommand, []string{"-namesrv", "h:1", "-store", store, "-contender", "java=java -jar x=y.jar"}, io.Discard)
 		if (err != nil) != (want.missing != "") || err != nil && !strings.HasPrefix(err.Error(), want.missing) {
 			t.Errorf("%s: got %v, want %q", store, err, want.missing)
 		}
@@ -44,8 +44,8 @@ func TestEachStoreNeedsItsServerOnlyAndHandAServer(t *testing.T) {
 func TestNoPasswordIsPrinted(t *testing.T) {
 	t.Setenv("DEDUP_TEST_MARIADB", "root:secret@tcp(h:1)/dedup")
 	var help strings.Builder
-	_, _ = parse([]string{"-h"}, &help) // it only prints
-	_, err := openMySQL("root:secret@tcp(h:1/dedup", new(roundTrips), 1)
+	_, _ = parse(consumeCommand, []string{"-h"}, &help) // it only prints
+	_, err := openMySQL(t.Context(), workload{MySQL: "root:secret@tcp(h:1/dedup"}, new(roundTrips), 1)
 	if err == nil || help.Len() == 0 || strings.Contains(help.String()+err.Error(), "secret") {
 		t.Errorf("got %v and help\n%s\nwant an error, and both without the password", err, help.String())
 	}

@@ -15,7 +15,7 @@ import (
 
 // The table and the statements of the Java library, RocketMQDedupListener.
 const (
-	javaTable = "CREATE TABLE t_rocketmq_dedup (" +
+	javaTable = "CREATE TABLE IF NOT EXISTS t_rocketmq_dedup (" +
 		"application_name varchar(255) NOT NULL, topic varchar(255) NOT NULL, tag varchar(16) NOT NULL, " +
 		"msg_uniq_key varchar(255) NOT NULL, status varchar(16) NOT NULL, expire_time bigint(20) NOT NULL, " +
 		"UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key) USING BTREE" +
@@ -35,7 +35,7 @@ type javaSQL struct {
 }
 
 func newJavaSQL(ctx context.Context, s workload, calls *roundTrips) (*javaSQL, error) {
-	db, err := openMySQL(s.MySQL, calls, s.Callbacks)
+	db, err := openMySQL(ctx, s, calls, s.Callbacks)
 	if err != nil {
 		return nil, err
 	}

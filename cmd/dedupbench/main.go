@@ -8,16 +8,25 @@
 // docs/benchmarks.md explains the table and how to measure a consumer of your own.
 // "dedupbench consume -h" lists the flags.
 //
+// Two more subcommands measure the store, and need no broker. "dedupbench full" compares an
+// empty store with a prefilled one. "dedupbench steady" runs for many retention periods.
+//
 // The exit code is 1 if a consumer lost a message or ran one twice, and 2 for wrong flags.
 package main
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 func main() {
@@ -26,14 +35,41 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
+const (
+	consumeCommand = "consume"
+	fullCommand    = "full"
+	steadyCommand  = "steady"
+)
+
 // run executes the subcommand in args and returns the exit code.
 func run(ctx context.Context, args []string, out, log io.Writer) int {
-	switch {
-	case len(args) > 0 && args[0] == "consume":
-		return consume(ctx, args[1:], out, log)
-	case len(args) == 1 && args[0] == workerCommand:
+	if len(args) == 1 && args[0] == workerCommand {
 		return runWorker(ctx, out, log)
 	}
-	fmt.Fprintln(log, "usage: dedupbench consume -h")
-	return 2
+	if len(args) == 0 || !slices.Contains([]string{consumeCommand, fullCommand, steadyCommand}, args[0]) {
+		fmt.Fprintln(log, "usage: dedupbench consume|full|steady -h")
+		return 2
+	}
+	loads, err := parseLoads(args[0], args[1:], log)
+	if errors.Is(err, flag.ErrHelp) {
+		return 0
+	}
+	if err != nil {
+		fmt.Fprintf(log, "dedupbench %s:\n%v\n", args[0], err)
+		return 2
+	}
+	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError + 4})))
+	switch args[0] {
+	case consumeCommand:
+		err = measure(ctx, loads[0], out, log)
+	case fullCommand:
+		err = measureFull(ctx, loads, out, log)
+	case steadyCommand:
+		err = measureSteady(ctx, loads[0], out)
+	}
+	if err != nil {
+		fmt.Fprintf(log, "dedupbench %s: %v\n", args[0], err)
+		return 1
+	}
+	return 0
 }

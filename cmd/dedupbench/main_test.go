@@ -95,6 +95,91 @@ func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
 	}
 }
 
+func TestAFullTableLosesAsManyRecordsAsItGains(t *testing.T) {
+	t.Parallel()
+	var out, log bytes.Buffer
+	code := run(t.Context(), []string{
+		"full", "-store", "mysql", "-mysql", testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "-prefill", "2500",
+		"-time", "200ms", "-rate", "500", "-reps", "1", "-callbacks", "8", "-after-prefill", "true",
+		"-load", "-contenders hand-full,ours,ours-full -binlog ROW",
+	}, &out, &log)
+	rows := tableRows(out.String(), "consumer")
+	if code != 0 {
+		t.Fatalf("got exit code %d, want 0\n%s", code, &log)
+	}
+	for _, c := range []struct {
+		consumer, column string
+		low, high        float64
+	}{
+		{"hand-full", "bytes", 60, 1000}, {"ours-full", "bytes", 40, 1000}, {"ours-full", "removed", 1, 1000},
+		{"ours-full", "× empty", 0.001, 1000}, {"ours", "binary log", 50, 1e9}, {"ours", "MySQL µs", 1, 1e9},
+	} {
+		cell := strings.ReplaceAll(rows[c.consumer][c.column], ",", "")
+		if got, err := strconv.ParseFloat(cell, 64); err != nil || got < c.low || got > c.high {
+			t.Errorf("%s, %s: got %q, want %v to %v in\n%s", c.consumer, c.column, cell, c.low, c.high, &out)
+		}
+	}
+}
+
+// tableRows returns the cells of a Markdown table by the row's cell in the given column, and by the title.
+func tableRows(text, column string) map[string]map[string]string {
+	rows, lines := map[string]map[string]string{}, strings.Split(text, "\n")
+	head := strings.Split(lines[0], "|")
+	for _, line := range lines[1:] {
+		row := map[string]string{}
+		for i, cell := range strings.Split(line, "|") {
+			row[strings.TrimSpace(head[i])] = strings.TrimSpace(cell)
+		}
+		rows[row[column]] = row
+	}
+	return rows
+}
+
+func TestASteadyStateLosesAndRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		store, env, consumer string
+	}{{inRedis, "DEDUP_TEST_REDIS", oursName}, {inMySQL, "DEDUP_TEST_MARIADB", oursName}} {
+		t.Run(c.store, func(t *testing.T) {
+			t.Parallel()
+			var out, log bytes.Buffer
+			code := run(t.Context(), []string{
+				"steady", "-store", c.store, "-" + c.store, testserver.Shared(t, c.env), "-contenders", c.consumer,
+				"-time", "3s", "-retention", "1500ms", "-dup", "20", "-callbacks", "8", "-rate", "2000",
+			}, &out, &log)
+			last := tableRows(out.String(), "time")["3s"]
+			if code != 0 || last == nil || last["MB"] == "–" || !strings.Contains(out.String(), "0 keys were lost") {
+				t.Errorf("got exit code %d and\n%s%s\nwant 0, a row for each period, and the counts", code, &out, &log)
+			}
+		})
+	}
+}
+
+func TestTrafficCountsLostAndRepeatedKeys(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		calls     int // of the handler for each message
+		retention time.Duration
+		want      string
+	}{
+		"skipped":                 {0, time.Hour, "3 keys were lost, and 0 ran again"},
+		"once":                    {1, time.Hour, ""},
+		"twice":                   {2, time.Hour, "0 keys were lost, and 3 ran again"},
+		"again after a retention": {2, time.Nanosecond, ""},
+	} {
+		tr := &traffic{began: time.Now()}
+		tr.Batch, tr.Retention = 3, c.retention
+		batch, _ := tr.nextBatch()
+		for range c.calls {
+			_, _ = each(tr.handle)(t.Context(), batch...) // it cannot fail
+			tr.began = tr.began.Add(-time.Second)         // a second passes
+		}
+		if err := tr.check(); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
 func TestTheRecordsOfARunAreRemoved(t *testing.T) {
 	for _, c := range onServers {
 		t.Run(c.env, func(t *testing.T) {
@@ -127,6 +212,8 @@ func TestBadUseExitsWith2(t *testing.T) {
 	t.Parallel()
 	for want, args := range map[string][]string{
 		"usage:": nil, "-speed": {"consume", "-speed", "1"}, "not for use by hand": {workerCommand},
+		"-keys is": {"steady", "-keys", "odd"}, "-batch is 0": {"full", "-redis", "h:1", "-load", "-batch 0"},
+		"ours-full needs": {"consume", "-contenders", "ours-full"}, "want one of ours": {"steady", "-contenders", "hand"},
 	} {
 		var out, log bytes.Buffer
 		if code := run(t.Context(), args, &out, &log); code != 2 || !strings.Contains(log.String(), want) {

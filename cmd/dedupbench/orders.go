@@ -23,8 +23,8 @@ func openOrders(ctx context.Context, s workload, calls *roundTrips) (o orders, e
 		return o, nil
 	}
 	o.insert = "INSERT INTO " + s.ordersTable() + " (id) VALUES (?)"
-	if o.db, err = openMySQL(s.MySQL, calls, s.Callbacks); err == nil {
-		_, err = o.db.ExecContext(ctx, "CREATE TABLE "+s.ordersTable()+
+	if o.db, err = openMySQL(ctx, s, calls, s.Callbacks); err == nil {
+		_, err = o.db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS "+s.ordersTable()+
 			" (n BIGINT AUTO_INCREMENT PRIMARY KEY, id VARCHAR(64))")
 	}
 	return o, err

@@ -20,11 +20,11 @@ type servers struct {
 
 func openServers(ctx context.Context, s workload, layered bool) (v servers, err error) {
 	if s.Store == inRedis || layered {
-		v.redis = redis.NewClient(&redis.Options{Addr: s.Redis})
+		v.redis = redis.NewClient(&redis.Options{Addr: s.Redis, DB: s.RedisDatabase})
 		err = v.redis.Ping(ctx).Err()
 	}
 	if s.Store == inMySQL && err == nil {
-		if v.mysql, err = openMySQL(s.MySQL, new(roundTrips), 1); err == nil {
+		if v.mysql, err = openMySQL(context.WithoutCancel(ctx), s, new(roundTrips), 1); err == nil {
 			err = v.mysql.PingContext(ctx)
 		}
 	}
@@ -34,11 +34,21 @@ func openServers(ctx context.Context, s workload, layered bool) (v servers, err 
 	return v, err
 }
 
+// close ends the connections. Errors are ignored, because the measurement is over.
+func (v servers) close() {
+	if v.redis != nil {
+		_ = v.redis.Close()
+	}
+	if v.mysql != nil {
+		_ = v.mysql.Close()
+	}
+}
+
 // cpu is the processor time in seconds that each server has used, 0 if that is unknown.
 func (v servers) cpu(ctx context.Context) (redis, mysql float64) {
 	if v.redis != nil {
 		info := v.redis.InfoMap(ctx, "cpu")
-		redis = seconds(info.Item("CPU", "used_cpu_user")) + seconds(info.Item("CPU", "used_cpu_sys"))
+		redis = number(info.Item("CPU", "used_cpu_user")) + number(info.Item("CPU", "used_cpu_sys"))
 	}
 	if v.mysql != nil {
 		mysql = v.mysqlCPU(ctx)
@@ -62,11 +72,11 @@ func (v servers) mysqlCPU(ctx context.Context) float64 {
 	if len(fields) < 13 {
 		return 0
 	}
-	return (seconds(fields[11]) + seconds(fields[12])) / 100
+	return (number(fields[11]) + number(fields[12])) / 100
 }
 
-func seconds(text string) float64 {
-	v, _ := strconv.ParseFloat(text, 64) // 0 means that the time is unknown
+func number(text string) float64 {
+	v, _ := strconv.ParseFloat(text, 64) // 0 means that the value is unknown
 	return v
 }
 

@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -27,9 +29,9 @@ import (
 func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store, error) {
 	switch s.Store {
 	case inRedis:
-		return openRedis(s, calls)
+		return openRedis(ctx, s, calls)
 	case inMySQL:
-		db, err := openMySQL(s.MySQL, calls, 16)
+		db, err := openMySQL(ctx, s, calls, 16)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +42,7 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 		if err := records.Migrate(ctx); err != nil || s.Candidate != layeredName {
 			return records, err
 		}
-		recent, err := openRedis(s, calls)
+		recent, err := openRedis(ctx, s, calls)
 		if err != nil {
 			return nil, err
 		}
@@ -51,10 +53,16 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 	return memstore.New(memstore.Options{})
 }
 
-func openRedis(s workload, calls *roundTrips) (*redisstore.Store, error) {
+func openRedis(ctx context.Context, s workload, calls *roundTrips) (*redisstore.Store, error) {
 	o := redisOptions(s, calls)
 	o.ContextTimeoutEnabled, o.ReadTimeout = true, time.Second
-	return redisstore.New(redis.NewClient(o), redisstore.Options{Prefix: s.Prefix})
+	return redisstore.New(closeAfter(ctx, redis.NewClient(o)), redisstore.Options{Prefix: s.Prefix})
+}
+
+// closeAfter returns the client, and closes it when ctx ends.
+func closeAfter[C io.Closer](ctx context.Context, client C) C {
+	context.AfterFunc(ctx, func() { _ = client.Close() }) // the run is over, so an error changes nothing
+	return client
 }
 
 // redisOptions returns the Redis client options shared by all candidates: one open connection for each callback,
@@ -62,16 +70,20 @@ func openRedis(s workload, calls *roundTrips) (*redisstore.Store, error) {
 func redisOptions(s workload, calls *roundTrips) *redis.Options {
 	return &redis.Options{
 		Addr: s.Redis, PoolSize: s.Callbacks, MinIdleConns: s.Callbacks, Protocol: 2, Dialer: calls.dial,
+		DB: s.RedisDatabase,
 	}
 }
 
-// openMySQL opens a pool with the given number of connections.
-func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
-	connector, err := mysqlConnector(where, calls)
+// openMySQL opens a pool with the given number of connections, until ctx ends.
+func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*sql.DB, error) {
+	connector, err := mysqlConnector(s, calls)
 	if err != nil {
 		return nil, err
 	}
-	db := sql.OpenDB(connector)
+	if s.Transact {
+		connector = mysqlstore.Connector(connector) // as docs/transactions.md recommends
+	}
+	db := closeAfter(ctx, sql.OpenDB(connector))
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	return db, nil
@@ -79,7 +91,8 @@ func openMySQL(where string, calls *roundTrips, size int) (*sql.DB, error) {
 
 // mysqlConnector makes connections that interpolate parameters on the client, as the Java driver does. Preparing
 // each statement would add a round trip.
-func mysqlConnector(where string, calls *roundTrips) (driver.Connector, error) {
+func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
+	where := s.MySQL
 	if !strings.Contains(where, "/") {
 		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1" // mysqlstore requires this timeout
 	}
@@ -87,6 +100,11 @@ func mysqlConnector(where string, calls *roundTrips) (driver.Connector, error) {
 	if err != nil {
 		// The driver's error is not returned, because it can contain the password.
 		return nil, errors.New("-mysql: want host:port, or user:password@tcp(host:port)/database")
+	}
+	if s.BinaryLog != "" {
+		params := map[string]string{"binlog_format": s.BinaryLog}
+		maps.Copy(params, cfg.Params)
+		cfg.Params = params
 	}
 	network, counted := cfg.Net, fmt.Sprintf("counted-%p", calls) // the driver finds a dialer by the network's name
 	mysql.RegisterDialContext(counted, func(ctx context.Context, address string) (net.Conn, error) {

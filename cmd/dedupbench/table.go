@@ -22,39 +22,56 @@ const (
 	trips
 	redisCPU
 	mysqlCPU
+
+	// "dedupbench consume" does not measure the rest.
+	recordBytes
+	pages
+	removed
+	binlogBytes
+	lockWaits
+	deadlocks
 )
 
 var titles = [...]string{
 	"messages/s", "low–high", "× plain", "CPU µs", "added p50 µs", "p99 µs", "trips", "Redis µs", "MySQL µs",
+	"bytes", "pages", "removed", "binary log", "lock waits", "deadlocks",
 }
 
 // table prints medians as Markdown that is readable in a terminal, too.
 func (s *settings) table(out io.Writer) {
-	w := tabwriter.NewWriter(out, 0, 0, 0, ' ', tabwriter.Debug|tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
-	line := func(cells ...string) { fmt.Fprintf(w, "\v %s \t\n", strings.Join(cells, " \t ")) }
+	var rows [][]string
 	row := func(cells []string) {
+		cells = cells[:5+recordBytes]
 		for n := mysqlCPU; n >= redisCPU; n-- { // omit the CPU column of an unused server
 			if !slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return slices.Max(append(c.column(n), 0)) > 0 }) {
 				cells = slices.Delete(cells, 5+n, 6+n)
 			}
 		}
-		line(cells...)
+		rows = append(rows, cells)
 	}
 	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, titles[:]...))
-	row(slices.Repeat([]string{"--:"}, 5+len(titles)))
 	load := []string{
 		strconv.Itoa(s.Batch), strconv.Itoa(s.Callbacks), strconv.Itoa(s.DuplicatePercent) + " %", s.describeLoad(),
 	}
 	for _, c := range s.Candidates {
-		row(slices.Concat(load, []string{c.Name}, c.row(s.plainRates())))
+		row(slices.Concat(load, []string{c.Name}, c.row(s.ratesOf(plainName))))
 	}
-	_ = w.Flush() // a failed write to the output cannot be reported
+	printTable(out, rows)
 	warmup := ""
 	if s.Warmup != "" {
 		warmup = ", each after a warm-up"
 	}
 	fmt.Fprintf(out, "\nMedian of %d runs of %s messages of %d bytes%s.\n",
 		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
+}
+
+// printTable prints rows, of which the first is the head, as aligned Markdown.
+func printTable(out io.Writer, rows [][]string) {
+	w := tabwriter.NewWriter(out, 0, 0, 0, ' ', tabwriter.Debug|tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
+	for _, cells := range slices.Insert(rows, 1, slices.Repeat([]string{"--:"}, len(rows[0]))) {
+		fmt.Fprintf(w, "\v %s \t\n", strings.Join(cells, " \t "))
+	}
+	_ = w.Flush() // a failed write to the output cannot be reported
 }
 
 // describeLoad returns the table cell for the handler's duration, the message rate and the -linger flag.
@@ -72,9 +89,10 @@ func (s *settings) describeLoad() string {
 	return text
 }
 
-func (s *settings) plainRates() (rates []float64) {
+// ratesOf returns the speed in each round of the consumer with this name, or nil if there is no valid one.
+func (s *settings) ratesOf(name string) (rates []float64) {
 	for _, c := range s.Candidates {
-		if c.Name == plainName && !c.Invalid {
+		if c.Name == name && !c.Invalid {
 			return c.column(rate)
 		}
 	}

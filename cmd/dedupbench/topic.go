@@ -45,10 +45,14 @@ func keySequence(n, percent int) (keys []int, distinct int) {
 
 // message builds a benchmark message in the format that docs/benchmarks.md describes.
 func message(topic string, size, number, key int) *primitive.Message {
-	body := slices.Repeat([]byte("x"), size)
-	binary.BigEndian.PutUint32(body, uint32(number))
-	binary.BigEndian.PutUint32(body[4:], uint32(key))
-	return primitive.NewMessage(topic, body).WithKeys([]string{"order-" + strconv.Itoa(key)})
+	return primitive.NewMessage(topic, body(size, number, key)).WithKeys([]string{"order-" + strconv.Itoa(key)})
+}
+
+func body(size, number, key int) []byte {
+	b := slices.Repeat([]byte("x"), size)
+	binary.BigEndian.PutUint32(b, uint32(number))
+	binary.BigEndian.PutUint32(b[4:], uint32(key))
+	return b
 }
 
 // parseBody returns the message number and the key number from a message body.

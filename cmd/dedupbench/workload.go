@@ -19,7 +19,17 @@ type workload struct {
 	Store, Redis, MySQL      string
 	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
 	Candidate, Profile       string
+
+	// Only the subcommands without a broker set the following fields. They have no variables.
+	Keys          string        // risingKeys or randomKeys
+	Fingerprint   bool          // records have a fingerprint
+	Retention     time.Duration // 0 for the default
+	BinaryLog     string        // the binlog_format of the connections; "" for the server's
+	RedisDatabase int
 }
+
+// retryDelay is how long a failed message waits if Retention is set.
+func (s workload) retryDelay() time.Duration { return s.Retention / 120 }
 
 // variables maps each DEDUPBENCH_ environment variable to a field, using a FlagSet only to parse and format the
 // values. Never rename a variable: older builds and users' own benchmark programs read them too.

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+)
+
+// counters reads the running totals of this process and of the servers. Those of a server include its other clients.
+func (v servers) counters(ctx context.Context) (f measurements) {
+	redis, mysql := v.cpu(ctx)
+	f[cpuTime], f[redisCPU], f[mysqlCPU] = micros(processCPU()), redis*1e6, mysql*1e6
+	if v.mysql == nil {
+		return f
+	}
+	f[pages] = v.sum(ctx, "SHOW GLOBAL STATUS WHERE variable_name IN ('Innodb_pages_read', 'Innodb_pages_written')")
+	f[binlogBytes] = v.sum(ctx, "SHOW BINARY LOGS")
+	f[lockWaits] = v.sum(ctx, "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'")
+	f[deadlocks] = v.sum(ctx, selectMetric, "lock_deadlocks")
+	return f
+}
+
+const selectMetric = "SELECT name, count FROM information_schema.innodb_metrics WHERE name = ?"
+
+// sum adds up the second column of a query. It returns 0, which tables show as a dash, if the server refuses the
+// query: for example, because its binary log is off.
+func (v servers) sum(ctx context.Context, query string, args ...any) (total float64) {
+	rows, err := v.mysql.QueryContext(ctx, query, args...)
+	if err != nil {
+		return 0
+	}
+	defer rows.Close()
+	columns, _ := rows.Columns() // after an error, Next returns false
+	var value float64
+	into := []any{new(sql.RawBytes), &value, new(sql.RawBytes)}
+	for rows.Next() && rows.Scan(into[:len(columns)]...) == nil {
+		total += value
+	}
+	if rows.Err() != nil {
+		return 0
+	}
+	return total
+}
+
+// awaitPurge waits, at most for limit, until InnoDB has purged old and deleted rows, which it does in the background.
+func (v servers) awaitPurge(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for v.mysql != nil && v.sum(ctx, selectMetric, "trx_rseg_history_len") > 0 {
+		sleep.For(ctx, 50*time.Millisecond)
+	}
+}
+
+// flush lets MySQL finish the work that it has put off: the purge, and writing the changed pages of the table.
+func (v servers) flush(ctx context.Context, t *traffic) error {
+	if v.mysql == nil || t.Candidate == plainName {
+		return nil
+	}
+	v.awaitPurge(ctx, 2*t.Time)
+	_, err := v.mysql.ExecContext(ctx, "FLUSH TABLES "+t.Table+" FOR EXPORT")
+	_, unlockErr := v.mysql.ExecContext(ctx, "UNLOCK TABLES") // the pool has only one connection
+	return errors.Join(err, unlockErr)
+}
+
+// size returns the bytes of the MySQL table of s, with its reserved pages, or else all the memory that Redis uses.
+func (v servers) size(ctx context.Context, s workload) float64 {
+	if v.mysql == nil {
+		return number(v.redis.InfoMap(ctx, "memory").Item("Memory", "used_memory"))
+	}
+	if _, err := v.mysql.ExecContext(ctx, "ANALYZE TABLE "+s.Table); err != nil {
+		return 0
+	}
+	return v.sum(ctx, "SELECT table_name, data_length + index_length FROM information_schema.tables "+
+		"WHERE table_schema = DATABASE() AND table_name = ?", s.Table)
+}

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	limits "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// fullStore is the prefilled store of one consumer. All its runs, under every load, add to it.
+type fullStore struct {
+	workload
+	next    int           // the number of the next new key
+	bytes   float64       // for each prefilled record
+	sweeper store.Sweeper // nil if no records are to be removed
+	after   string        // the sweeper's position
+}
+
+// prefill writes the records with as many callers as a run has, in batches of 32, so that they fill their pages as
+// those of a consumer do. The connections last until ctx ends.
+func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
+	write, err := f.writer(ctx)
+	if err != nil {
+		return err
+	}
+	const batch = 32
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	before := v.size(ctx, f.workload)
+	var taken atomic.Int64
+	var callers backport.WaitGroup
+	for range f.Callbacks {
+		callers.Go(func() {
+			for ctx.Err() == nil {
+				first := int(taken.Add(batch)) - batch
+				if first >= records {
+					return
+				}
+				if err := write(ctx, first, min(first+batch, records)); err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	f.next, f.bytes = records, (v.size(ctx, f.workload)-before)/float64(records)
+	return context.Cause(ctx)
+}
+
+// writer returns a function that records the keys with the numbers from first up to, but not including, end.
+func (f *fullStore) writer(ctx context.Context) (func(ctx context.Context, first, end int) error, error) {
+	if f.Candidate == handName {
+		java, err := newJavaSQL(ctx, f.workload, new(roundTrips))
+		return func(ctx context.Context, first, end int) error {
+			var args []any
+			for n := first; n < end; n++ {
+				args = append(args, orderGroup, orderTopic, orderTag, f.orderID(n), expiryMillis(24*time.Hour))
+			}
+			rows := strings.Repeat(", (?, ?, ?, ?, 'CONSUMED', ?)", end-first)[1:]
+			return java.exec(ctx, "INSERT INTO t_rocketmq_dedup VALUES"+rows, args...)
+		}, err
+	}
+	records, err := f.open(ctx, f.workload)
+	return func(ctx context.Context, first, end int) error { return f.complete(ctx, records, first, end) }, err
+}
+
+// open connects to our store until ctx ends, and sets f.sweeper if the store has one. It returns nil for Java's table.
+func (f *fullStore) open(ctx context.Context, s workload) (records store.Store, err error) {
+	if s.Candidate != handName {
+		records, err = openStore(ctx, s, new(roundTrips))
+		f.sweeper, _ = store.As[store.Sweeper](records)
+	}
+	return records, err
+}
+
+// complete claims and completes keys as a consumer does. In a store with a sweeper, a quarter of them expire at once.
+// These are stretches of keys all over the table, so that a short run gets its share of all the work of a sweeper's
+// pass: it reads four records for each one that it removes.
+func (f *fullStore) complete(ctx context.Context, records store.Store, first, end int) (err error) {
+	const stretch = 2000
+	var claims []store.Claim
+	var completes []store.Settlement
+	for n := first; n < end; n++ {
+		k := store.Key{Application: orderGroup, Topic: orderTopic, Tag: orderTag, ID: f.orderID(n)}
+		done := store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: limits.Retention}
+		if f.sweeper != nil && n/stretch%4 == 0 {
+			done.Retention = time.Millisecond
+		}
+		if f.Fingerprint {
+			done.Fingerprint = ^store.Fingerprint(n)
+		}
+		completes = append(completes, done)
+		claims = append(claims,
+			store.Claim{Key: k, Owner: done.Owner, Lease: limits.Lease, AttemptRetention: limits.Retention})
+	}
+	records.Claim(ctx, claims)
+	records.Settle(ctx, completes)
+	for i := range claims {
+		if err := errors.Join(claims[i].Err, completes[i].Err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sweep removes one expired record for each key that t adds beyond its first skip keys. It returns their number when
+// stop is closed and it has caught up. A sweep.Loop cannot do this: its pauses are longer than a whole run.
+func (f *fullStore) sweep(ctx context.Context, t *traffic, skip int, stop <-chan struct{}) (removed int, err error) {
+	for stopped := false; f.sweeper != nil && ctx.Err() == nil; {
+		if keys, _ := t.counts(); removed < keys-skip {
+			result, err := f.sweeper.Sweep(ctx, f.after, limits.SweepBatch)
+			if err == nil && result.Next == "" && result.Removed == 0 {
+				err = errors.New("no expired records are left: raise -prefill, or lower -time or -reps")
+			}
+			if err != nil {
+				return 0, fmt.Errorf("sweep: %w", err)
+			}
+			f.after, removed = result.Next, removed+result.Removed
+			continue
+		}
+		if stopped {
+			break
+		}
+		select {
+		case <-stop:
+			stopped = true
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	return removed, ctx.Err()
+}

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
+)
+
+// measureSteady runs one consumer and a sweeper with default options. It prints a row after each retention period,
+// and returns an error if a key was lost or ran again within its retention.
+func measureSteady(ctx context.Context, s settings, out io.Writer) error {
+	s.workload = s.named(s.Candidates[0])
+	v, err := openServers(ctx, s.workload, s.has(layeredName))
+	if err != nil {
+		return err
+	}
+	defer v.close()
+	defer v.removeRecords(s.workload)
+	var background backport.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t, err := newTraffic(ctx, s, 0)
+	if err != nil {
+		return err
+	}
+	records, err := openStore(ctx, s.workload, new(roundTrips))
+	if err != nil {
+		return err
+	}
+	sweeper, _ := store.As[store.Sweeper](records)
+	loop, err := sweep.New(sweeper, sweep.Options{})
+	swept := func() int64 { return 0 }
+	if err == nil { // Redis needs no sweeper
+		swept = func() int64 { return loop.Stats().Removed }
+		background.Go(func() { _ = loop.Run(ctx) }) // Run only fails if it is called twice
+	}
+	t.failureRate = 0.001
+	t.original = func(n int) int { // any of about the keys of the last retention period
+		share := min(1, s.Retention.Seconds()/time.Since(t.began).Seconds())
+		return n - 1 - int(rand.Float64()*share*float64(n))
+	}
+	var sending backport.WaitGroup
+	sending.Go(func() { t.run(ctx, s.Time) })
+	t.printPeriods(ctx, v, swept, out)
+	sending.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if err := t.check(); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "\n%s messages (%s), retention %v: 0 keys were lost, and 0 ran again within retention.\n",
+		formatNumber(float64(t.messages)), s.describeTraffic(), s.Retention)
+	return nil
+}
+
+// printPeriods prints the rate and the store's size after each retention period, until the traffic ends.
+func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int64, out io.Writer) {
+	fmt.Fprintln(out, "| time | messages/s | MB | pages | removed | deadlocks |\n|--:|--:|--:|--:|--:|--:|")
+	ticker := time.NewTicker(t.Retention)
+	defer ticker.Stop()
+	before, keysBefore, messagesBefore, sweptBefore, last := v.counters(ctx), 0, 0, int64(0), time.Now()
+	for end := t.Retention; end <= t.Time; end += t.Retention {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		keys, messages := t.counts()
+		now, counters, sweptNow := time.Now(), v.counters(ctx), swept()
+		m := counters.since(before, keys-keysBefore, messages-messagesBefore, now.Sub(last))
+		fmt.Fprintf(out, "| %v | %s | %s | %s | %s | %.0f |\n", end, formatNumber(m[rate]),
+			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[pages]),
+			formatNumber(float64(sweptNow-sweptBefore)/float64(max(1, keys-keysBefore))), m[deadlocks])
+		before, keysBefore, messagesBefore, sweptBefore, last = counters, keys, messages, sweptNow, now
+	}
+}

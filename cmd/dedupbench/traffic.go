@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+// The names in every key. They have a usual length, because the size of a record can depend on it.
+const (
+	orderGroup = "order-consumer"
+	orderTopic = "TopicOrder"
+	orderTag   = "paid"
+)
+
+// orderID returns the business key with the number n.
+func (s workload) orderID(n int) string {
+	if s.Keys == risingKeys {
+		return fmt.Sprintf("2026%016d", n)
+	}
+	sum := sha256.Sum256([]byte(strconv.Itoa(n)))
+	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
+}
+
+// traffic takes the place of the broker: it makes messages, passes them to a callback, and retries those that fail.
+// Its handler counts lost and repeated keys without asking the store.
+type traffic struct {
+	settings
+	callback    listener.Callback
+	first       int     // the number of its first key
+	failureRate float64 // the share of handler calls that fail
+	began       time.Time
+
+	// original returns which of the n keys so far a duplicate repeats. With nil there are no duplicates.
+	original func(n int) int
+
+	mu       sync.Mutex      // guards the fields below
+	done     []time.Duration // for each key, how long after began it last succeeded; 0 if it has not
+	messages int             // without retries
+	again    int             // successes within the retention of an earlier one
+}
+
+// newTraffic connects the consumer that s names to its store, until ctx ends.
+func newTraffic(ctx context.Context, s settings, first int) (*traffic, error) {
+	t := &traffic{settings: s, first: first, began: time.Now()}
+	protect, err := newCallbackFactory(ctx, s.workload, new(roundTrips))
+	if err == nil {
+		t.callback, err = protect(s.workload, t.handle)
+	}
+	return t, err
+}
+
+// run sends messages for the given time, and returns when each of them is acknowledged or out of retries.
+func (t *traffic) run(ctx context.Context, duration time.Duration) {
+	began := time.Now()
+	_, before := t.counts()
+	var callers backport.WaitGroup
+	for range t.Callbacks {
+		callers.Go(func() {
+			for ctx.Err() == nil && time.Since(began) < duration {
+				batch, earlier := t.nextBatch()
+				if t.Rate > 0 {
+					due := time.Duration(earlier-before) * time.Second / time.Duration(t.Rate)
+					sleep.For(ctx, due-time.Since(began))
+				}
+				t.deliver(ctx, batch, &callers)
+			}
+		})
+	}
+	callers.Wait()
+}
+
+// nextBatch makes the messages for one callback. It also returns the number of earlier messages.
+func (t *traffic) nextBatch() (batch []*primitive.MessageExt, earlier int) {
+	keys := make([]int, t.Batch)
+	t.mu.Lock()
+	for i := range keys {
+		keys[i] = len(t.done)
+		if t.original != nil && keys[i] > 0 && rand.IntN(100) < t.DuplicatePercent {
+			keys[i] = t.original(len(t.done))
+		} else {
+			t.done = append(t.done, 0)
+		}
+	}
+	earlier = t.messages
+	t.messages += len(keys)
+	t.mu.Unlock()
+	for i, key := range keys {
+		m := &primitive.MessageExt{MsgId: strconv.Itoa(earlier + i)}
+		m.Topic, m.Body = orderTopic, body(headerSize, earlier+i, key)
+		m.WithTag(orderTag).WithKeys([]string{t.orderID(t.first + key)})
+		batch = append(batch, m)
+	}
+	return batch, earlier
+}
+
+// deliver passes a batch to the callback. If that fails, it starts a goroutine that delivers the batch again later.
+func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, retries *backport.WaitGroup) {
+	result, err := t.callback(ctx, batch...)
+	if err == nil && result == consumer.ConsumeSuccess || batch[0].ReconsumeTimes == listener.DefaultMaxReconsumeTimes {
+		return
+	}
+	for _, m := range batch {
+		m.ReconsumeTimes++
+	}
+	retries.Go(func() {
+		sleep.For(ctx, t.retryDelay())
+		t.deliver(ctx, batch, retries)
+	})
+}
+
+func (t *traffic) handle(_ context.Context, m *primitive.MessageExt) error {
+	if rand.Float64() < t.failureRate {
+		return errors.New("planned failure")
+	}
+	_, key := parseBody(m.Body)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := max(1, time.Since(t.began))
+	if last := t.done[key]; last > 0 && (t.Retention == 0 || now-last < t.Retention) {
+		t.again++
+	}
+	t.done[key] = now
+	return nil
+}
+
+// counts returns the number of different keys and of messages so far.
+func (t *traffic) counts() (keys, messages int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.done), t.messages
+}
+
+// check returns an error if a key never succeeded, or did so twice within its retention. Call it after run.
+func (t *traffic) check() error {
+	lost := 0
+	for _, at := range t.done {
+		if at == 0 {
+			lost++
+		}
+	}
+	if lost > 0 || t.again > 0 && t.Candidate != plainName {
+		return fmt.Errorf("%d keys were lost, and %d ran again within retention", lost, t.again)
+	}
+	return nil
+}
