@@ -50,9 +50,11 @@ type doneKey struct {
 	owner   store.Owner
 	since   time.Time // when the index recorded the key, or earlier
 	expires time.Time // when the index's record expires, or earlier; zero if not known yet
+
+	fingerprint store.Fingerprint // that of the index's record; known if expires is
 }
 
-// doneWithUnknownExpiry returns a doneKey without an expiry, because a claim's answer Done does not include one.
+// doneWithUnknownExpiry returns a doneKey whose expiry and fingerprint are yet to be read from the index.
 func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{key: k, owner: t} }
 
 func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
@@ -97,7 +99,7 @@ func (r *cache) lookUp(ctx context.Context, queries []store.DoneQuery) (done int
 			}
 			continue
 		}
-		q.ExpiresIn = named[i].ExpiresIn
+		q.ExpiresIn, q.Fingerprint = named[i].ExpiresIn, named[i].Fingerprint
 		if q.ExpiresIn > 0 {
 			done++
 		}
@@ -162,13 +164,13 @@ func (r *cache) flushLoop() {
 		if len(all) == 0 {
 			return
 		}
-		r.fillExpiries(all)
+		r.fillFromIndex(all)
 		r.write(all)
 	}
 }
 
-// fillExpiries asks the database when each key's record expires, where that is not known yet.
-func (r *cache) fillExpiries(all []doneKey) {
+// fillFromIndex asks the database for the expiry and the fingerprint of each key, where they are not known yet.
+func (r *cache) fillFromIndex(all []doneKey) {
 	var queries []store.DoneQuery
 	for _, n := range all {
 		if n.expires.IsZero() {
@@ -185,7 +187,7 @@ func (r *cache) fillExpiries(all []doneKey) {
 	for i := range all {
 		if n := &all[i]; n.expires.IsZero() {
 			n.since, n.expires = began, began.Add(queries[0].ExpiresIn) // 0 after an error: the key is not cached
-			queries = queries[1:]
+			n.fingerprint, queries = queries[0].Fingerprint, queries[1:]
 		}
 	}
 }
@@ -200,6 +202,7 @@ func (r *cache) write(all []doneKey) {
 		if time.Since(n.since) < r.writeDelay-sending && retention >= r.writeDelay {
 			settlements = append(settlements, store.Settlement{
 				Key: cacheKey(n.key), Owner: n.owner, End: store.Complete, Retention: retention,
+				Fingerprint: n.fingerprint,
 			})
 		}
 	}
@@ -231,7 +234,7 @@ func (noCache) Settle(context.Context, []store.Settlement) {}
 
 func (noCache) LookUp(_ context.Context, queries []store.DoneQuery) {
 	for i := range queries {
-		queries[i].ExpiresIn, queries[i].Err = 0, nil
+		queries[i] = store.DoneQuery{Key: queries[i].Key}
 	}
 }
 

@@ -100,7 +100,7 @@ func TestContractOnSQLite(t *testing.T) {
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
 			storetest.Run(t, storetest.Harness{
-				New: func(testing.TB) store.Store { return wholeOf(s) }, NoHeartbeats: true,
+				New: func(testing.TB) store.Store { return wholeOf(s) }, NoHeartbeats: true, NoFingerprints: true,
 				Hooks: hooks(db, "dedup_record", s, r),
 			})
 		})
@@ -118,7 +118,7 @@ func TestContractOnMariaDBAndRedis(t *testing.T) {
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
 			all := wholeOf(s)
-			storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return all }, Hooks: hooks(db, table, s, r)})
+			storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return all }, Hooks: hooks(db, table, s, r)})
 		})
 	}
 }

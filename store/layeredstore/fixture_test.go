@@ -50,8 +50,11 @@ func (x *index) Transact(ctx context.Context, r store.TxRequest,
 		}
 		return v, err
 	}
-	_, err = one.Complete(ctx, r.Key, r.Owner, r.Retention)
-	return v, err
+	ends := []store.Settlement{{
+		Key: r.Key, Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
+	}}
+	x.Settle(ctx, ends)
+	return v, ends[0].Err
 }
 
 // front is a Recent that is far away and may misbehave. Its fields are set before the first

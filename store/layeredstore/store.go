@@ -128,7 +128,9 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 	done := make([]bool, len(claims))
 	for n, i := range indexes {
-		done[i] = queries[n].ExpiresIn > 0
+		if q := &queries[n]; q.ExpiresIn > 0 {
+			done[i], claims[i].Result, claims[i].Err = true, doneResult(q), nil
+		}
 	}
 	rest := make([]store.Claim, 0, len(claims))
 	for i := range claims {
@@ -140,12 +142,15 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 		s.claimAtIndex(ctx, rest)
 	}
 	for i := range claims {
-		if done[i] {
-			claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Done}, nil
-			continue
+		if !done[i] {
+			claims[i], rest = rest[0], rest[1:]
 		}
-		claims[i], rest = rest[0], rest[1:]
 	}
+}
+
+// doneResult turns a lookup that has found a done key into the answer to a claim.
+func doneResult(q *store.DoneQuery) store.ClaimResult {
+	return store.ClaimResult{State: store.Done, Fingerprint: q.Fingerprint}
 }
 
 // claimAtIndex sends claims to the database. Keys that turn out to be done are added to the cache, so that their
@@ -164,8 +169,12 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	began := time.Now()
 	s.index.Settle(ctx, settlements)
 	for i := range settlements {
-		if t := &settlements[i]; t.End == store.Complete && t.Err == nil {
-			s.cache.add(doneKey{t.Key, t.Owner, began, began.Add(t.Retention)})
+		switch t := &settlements[i]; {
+		case t.End != store.Complete || t.Err != nil:
+		case t.Result == store.CompletedByOther: // the index may have kept the other owner's fingerprint
+			s.cache.add(doneWithUnknownExpiry(t.Key, t.Owner))
+		default:
+			s.cache.add(doneKey{t.Key, t.Owner, began, began.Add(t.Retention), t.Fingerprint})
 		}
 	}
 }

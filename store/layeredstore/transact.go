@@ -13,8 +13,9 @@ import (
 // find a done key.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
-	if r.Validate() == nil && (s.doneInCache(ctx, r.Key) || s.doneInIndex(ctx, r)) {
-		return store.ClaimResult{State: store.Done}, nil
+	queries := []store.DoneQuery{{Key: r.Key}}
+	if r.Validate() == nil && (s.doneInCache(ctx, queries) || s.doneInIndex(ctx, r, queries)) {
+		return doneResult(&queries[0]), nil
 	}
 	began, ended := time.Now(), time.Time{}
 	v, err := s.index.Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
@@ -24,29 +25,29 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	switch {
 	case err != nil:
 	case v.State == store.Claimed:
-		s.cache.add(doneKey{r.Key, r.Owner, ended, began.Add(r.Retention)})
+		s.cache.add(doneKey{r.Key, r.Owner, ended, began.Add(r.Retention), r.Fingerprint})
 	case v.State == store.Done:
 		s.cache.add(doneWithUnknownExpiry(r.Key, r.Owner))
 	}
 	return v, err
 }
 
-// doneInCache reports whether the cache has the key as done. It returns false if the database may have lost data
-// recently, because the user's transaction may then be lost too and must run again.
-func (s *Store) doneInCache(ctx context.Context, k store.Key) bool {
-	if !s.cache.sampler.shouldLookUp(&k) || s.cache.loss.within(s.cache.retention) {
+// doneInCache asks the cache the one query, and reports whether its key is done. It returns false if the database may
+// have lost data recently, because the user's transaction may then be lost too and must run again.
+func (s *Store) doneInCache(ctx context.Context, queries []store.DoneQuery) bool {
+	if !s.cache.sampler.shouldLookUp(&queries[0].Key) || s.cache.loss.within(s.cache.retention) {
 		return false
 	}
-	return s.cache.lookUp(ctx, []store.DoneQuery{{Key: k}}) > 0
+	return s.cache.lookUp(ctx, queries) > 0
 }
 
-// doneInIndex reports whether the database has the key as done, but only asks if that is likely. This read outside a
+// doneInIndex does the same with the database, but only asks if the key is likely to be done. This read outside a
 // transaction makes a duplicate cost one SQL statement instead of six.
-func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest) bool {
+func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest, queries []store.DoneQuery) bool {
 	if s.filter != nil && !s.filter.Seen(r.Key) || s.filter == nil && !s.reads.shouldLookUp(&r.Key) {
 		return false
 	}
-	began, queries := time.Now(), []store.DoneQuery{{Key: r.Key}}
+	began := time.Now()
 	s.index.LookUp(ctx, queries)
 	if queries[0].Err != nil {
 		return false
@@ -60,6 +61,6 @@ func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest) bool {
 	if left == 0 {
 		return false
 	}
-	s.cache.add(doneKey{r.Key, r.Owner, began, began.Add(left)})
+	s.cache.add(doneKey{r.Key, r.Owner, began, began.Add(left), queries[0].Fingerprint})
 	return true
 }

@@ -29,12 +29,12 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	now := s.now()
 	for i := range queries {
 		q := &queries[i]
-		q.ExpiresIn, q.Err = 0, check(ctx, "look up", q.Validate())
+		q.ExpiresIn, q.Fingerprint, q.Err = 0, 0, check(ctx, "look up", q.Validate())
 		if q.Err != nil {
 			continue
 		}
 		if r := s.records.byKey[q.Key.Bounded()]; r != nil {
-			q.ExpiresIn = r.DoneFor(now)
+			r.LookUp(q, now)
 		}
 	}
 }

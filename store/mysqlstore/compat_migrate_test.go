@@ -162,7 +162,7 @@ func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 				}
 				h := hooks(db, s)
 				h.Persist = nil // as in TestContractBesideTheOriginal
-				storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
+				storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
 			})
 		}
 	})

@@ -43,7 +43,7 @@ func TestContract(t *testing.T) {
 					}
 					return s
 				}
-				storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: h})
+				storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, Hooks: h})
 			})
 		}
 	})
@@ -65,7 +65,7 @@ func TestContractBesideTheOriginal(t *testing.T) {
 		}
 		h := hooks(db, s)
 		h.Persist = nil // a row cannot lose an expiry, and the original's may be anything
-		storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
+		storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
 	})
 }
 

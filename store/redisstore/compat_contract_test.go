@@ -58,6 +58,7 @@ type unlisted struct {
 // runCompatSuite is storetest.Run but for the stated exceptions. An exception must
 // fail, so that the list tells the truth.
 func runCompatSuite(t *testing.T, h storetest.Harness) {
+	h.NoFingerprints = true
 	for _, c := range storetest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()

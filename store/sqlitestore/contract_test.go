@@ -26,9 +26,10 @@ func TestContract(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{Synchronous: "NORMAL", Table: table})
 	storetest.Run(t, storetest.Harness{
-		NoHeartbeats: true,
-		New:          func(testing.TB) store.Store { return s },
-		Hooks:        hooks(connect(t, path), table),
+		NoFingerprints: true,
+		NoHeartbeats:   true,
+		New:            func(testing.TB) store.Store { return s },
+		Hooks:          hooks(connect(t, path), table),
 	})
 }
 

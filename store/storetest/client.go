@@ -71,40 +71,47 @@ func (c *client) pause() {
 }
 
 func (c *client) claim(o owner) (answer, bool) {
-	return c.do(c.id, call{Claim, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: Claim, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.id))
-		return answer{state: v.State, attempt: v.Attempt}, err
+		return answer{state: v.State, attempt: v.Attempt, fingerprint: v.Fingerprint}, err
 	})
 }
 
 func (c *client) complete(o owner) (answer, bool) {
-	return c.do(c.id, call{Complete, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
-		found, err := c.store.Complete(c.x.ctx, k, o.id, long)
-		return answer{completion: found}, err
+	in := call{op: Complete, key: o.key, owner: o.number}
+	if !c.x.h.NoFingerprints {
+		in.fingerprint = store.Fingerprint(o.number)
+	}
+	return c.do(c.id, in, func(k store.Key) (answer, error) {
+		ends := []store.Settlement{c.x.completion(k.ID, o.id)}
+		ends[0].Fingerprint = in.fingerprint
+		c.flaky.Settle(c.x.ctx, ends)
+		return answer{completion: ends[0].Result}, ends[0].Err
 	})
 }
 
 func (c *client) release(o owner, ran bool) (answer, bool) {
-	return c.do(c.id, call{Release, o.key, o.number, ran, ""}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: Release, key: o.key, owner: o.number, ran: ran}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Release(c.x.ctx, k, o.id, ran)
 	})
 }
 
 func (c *client) renew(o owner) (answer, bool) {
-	return c.do(c.id, call{Renew, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: Renew, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Renew(c.x.ctx, k, o.id)
 	})
 }
 
 func (c *client) saveSteps(o owner) (answer, bool) {
 	steps := store.NewSteps(1+c.random.IntN(3), "")
-	return c.do(c.id, call{SaveSteps, o.key, o.number, false, steps}, func(k store.Key) (answer, error) {
+	in := call{op: SaveSteps, key: o.key, owner: o.number, steps: steps}
+	return c.do(c.id, in, func(k store.Key) (answer, error) {
 		return answer{}, c.flaky.SaveSteps(c.x.ctx, k, o.id, steps)
 	})
 }
 
 func (c *client) loadSteps(o owner) (answer, bool) {
-	return c.do(c.id, call{LoadSteps, o.key, o.number, false, ""}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: LoadSteps, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		steps, err := c.flaky.LoadSteps(c.x.ctx, k, o.id)
 		return answer{steps: steps}, err
 	})

@@ -14,18 +14,20 @@ import (
 // call and answer are the input and output of one operation in a history. Keys and owners are given by number.
 type (
 	call struct {
-		op         string
-		key, owner int
-		ran        bool
-		steps      store.Steps
+		op          string
+		key, owner  int
+		ran         bool
+		steps       store.Steps
+		fingerprint store.Fingerprint // below 64
 	}
 	answer struct {
-		lost       bool // the reply was lost, so the call may or may not have been applied
-		refused    bool // ErrNotOwner
-		state      store.State
-		attempt    int
-		completion store.CompleteResult
-		steps      store.Steps
+		lost        bool // the reply was lost, so the call may or may not have been applied
+		refused     bool // ErrNotOwner
+		state       store.State
+		attempt     int
+		completion  store.CompleteResult
+		steps       store.Steps
+		fingerprint store.Fingerprint
 	}
 )
 
@@ -36,6 +38,8 @@ type modelState struct {
 	attempt int
 	steps   store.Steps // The clients save no data, so comparing these strings compares the versions.
 	done    uint64      // bit set of the owners that have completed the key
+
+	fingerprints uint64 // bit set of the fingerprints that the key was completed with
 }
 
 // historyModel is the store contract for one key as a porcupine model. Nothing expires in it.
@@ -63,11 +67,14 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 	repeat := m.state == "released" && m.owner == c.owner
 	switch {
 	case c.op == Complete:
+		m.fingerprints |= 1 << c.fingerprint
 		return m.complete(c.owner, owned)
 	case c.op == Claim && repeat:
 		return m, exactly(answer{refused: true})
 	case c.op == Claim && m.state == "done":
-		return m, exactly(answer{state: store.Done})
+		return m, func(got answer) bool {
+			return got.lost || got.state == store.Done && m.fingerprints&(1<<got.fingerprint) != 0
+		}
 	case c.op == Claim && m.state == "in flight" && !owned:
 		return m, exactly(answer{state: store.Busy})
 	case c.op == Claim:
@@ -127,6 +134,9 @@ func describe(history []porcupine.Operation) string {
 }
 
 func (c call) String() string {
+	if c.op == Complete {
+		return fmt.Sprintf("%s by owner ID %d (fingerprint %d)", c.op, c.owner, c.fingerprint)
+	}
 	if c.op == Release {
 		return fmt.Sprintf("%s by owner ID %d (ran %v)", c.op, c.owner, c.ran)
 	}
@@ -143,6 +153,8 @@ func (a answer) String() string {
 		return a.completion.String()
 	case a.state == store.Claimed:
 		return fmt.Sprintf("claimed, attempt %d", a.attempt)
+	case a.state == store.Done:
+		return fmt.Sprintf("done, fingerprint %d", a.fingerprint)
 	case a.state != 0:
 		return a.state.String()
 	}

@@ -7,6 +7,7 @@ type need uint16
 
 const (
 	needHeartbeats need = 1 << iota
+	needFingerprints
 	needMonitor
 	needInspector
 	needTransactor
@@ -33,6 +34,7 @@ func (n need) missing(s store.Store, h Harness) string {
 	}{
 		{needHeartbeats | needMonitor, monitors, "store.Monitor"},
 		{needHeartbeats, !h.NoHeartbeats, "heartbeats"},
+		{needFingerprints, !h.NoFingerprints, "fingerprints"},
 		{needInspector, inspects, "store.Inspector"},
 		{needTransactor, transacts, "store.Transactor"},
 		{needStepTransactor, transactsSteps, "store.StepTransactor"},

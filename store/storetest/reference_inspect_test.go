@@ -24,7 +24,7 @@ func (s *reference) Get(ctx context.Context, k store.Key) (r store.Record, err e
 
 func (s *reference) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	s.knowAll(queries, func(q *store.DoneQuery) {
-		q.ExpiresIn = 0
+		q.ExpiresIn, q.Fingerprint = 0, 0
 		if q.Err = s.check(ctx, q.Validate()); q.Err != nil {
 			return
 		}
@@ -32,6 +32,9 @@ func (s *reference) LookUp(ctx context.Context, queries []store.DoneQuery) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		q.ExpiresIn = s.know(rec)
+		if q.ExpiresIn > 0 {
+			q.Fingerprint = rec.fingerprint
+		}
 	})
 }
 
@@ -89,7 +92,7 @@ func show(rec *record) store.Record {
 		}
 		r.Lease, r.AttemptRetention, r.LeaseLeft = rec.lease, rec.horizon, time.Until(rec.until)
 	case done:
-		r.Status = store.StatusDone
+		r.Status, r.Fingerprint = store.StatusDone, rec.fingerprint
 	case parked:
 		r.Status = store.StatusDead
 	default:

@@ -16,6 +16,7 @@ type record struct {
 	retention      time.Duration
 	fence          int64
 	steps          store.Steps
+	fingerprint    store.Fingerprint
 	until          time.Time // of a claim: when the lease ends, or ended
 	expires        time.Time // zero: never, which only the Persist hook brings about
 }
@@ -60,7 +61,7 @@ func claim(rec *record, r store.Claim) (store.ClaimResult, error) {
 	case rec.state == garbage, rec.state == list:
 		return store.ClaimResult{State: store.Corrupt}, nil
 	case rec.state == done:
-		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed}, nil
+		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed, Fingerprint: rec.fingerprint}, nil
 	case rec.state == parked && rec.token.Blocks(r.Owner):
 		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: rearmed}, nil
 	case rec.state == parked:

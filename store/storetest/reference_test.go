@@ -39,6 +39,8 @@ type reference struct {
 	post      func([]posted, store.Metadata) []posted
 	entries   []posted
 
+	keepFingerprint func(*record, store.CompleteResult, store.Fingerprint)
+
 	mu       sync.Mutex // guards what follows
 	records  map[string]*record
 	monitors map[string]int64
@@ -53,7 +55,7 @@ func newReference() *reference {
 		name: store.Key.String, check: check, claim: claim, complete: complete, release: release,
 		park: park, renew: renew, fence: fence, save: save, load: load, saveTx: saveTx,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
-		knowAll: each[store.DoneQuery], know: know,
+		keepFingerprint: keepFingerprint, knowAll: each[store.DoneQuery], know: know,
 		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
 		records: make(map[string]*record), monitors: make(map[string]int64), doubts: make(map[string]time.Time),
 	}
@@ -103,6 +105,7 @@ func (s *reference) Settle(ctx context.Context, settlements []store.Settlement) 
 			switch t.End {
 			case store.Complete:
 				t.Result, err = s.complete(rec, t.Owner, t.Retention)
+				s.keepFingerprint(rec, t.Result, t.Fingerprint)
 			case store.Release:
 				err = s.release(rec, t.Owner, t.Ran)
 			case store.DeadLetter:

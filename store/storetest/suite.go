@@ -35,6 +35,10 @@ type Harness struct {
 	// NoHeartbeats says that the store is a [store.Monitor] whose Heartbeat returns no replies.
 	NoHeartbeats bool
 
+	// NoFingerprints says that the store's records have no place for a [store.Fingerprint], as when they are shared
+	// with the Java original.
+	NoFingerprints bool
+
 	Hooks
 }
 
@@ -71,7 +75,7 @@ func Cases() []Case {
 		claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases,
 		fencingTokenCases, batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases,
 		failureCases, historyCases, getCases, lookUpCases, forgetCases, transactCases, scanCases,
-		queryCases, sweepCases, metadataCases, stepCases,
+		queryCases, sweepCases, metadataCases, stepCases, fingerprintCases,
 	)
 }
 

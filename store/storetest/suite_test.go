@@ -23,7 +23,7 @@ func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {
 		seen[c.Name] = true
 		sentences[c.Rule] = true
 	}
-	for n := 1; n <= 11; n++ {
+	for n := 1; n <= 12; n++ {
 		if !sentences[n] {
 			t.Errorf("rule %d of the contract has no case", n)
 		}
@@ -31,7 +31,7 @@ func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {
 }
 
 func TestMissingAbilitiesAndHooksSkipTheirCases(t *testing.T) {
-	bare := storetest.Harness{FakeTime: true, New: func(testing.TB) store.Store {
+	bare := storetest.Harness{FakeTime: true, NoFingerprints: true, New: func(testing.TB) store.Store {
 		return struct{ store.Store }{newReference()}
 	}}
 	missing := make(map[string]int)
@@ -46,7 +46,7 @@ func TestMissingAbilitiesAndHooksSkipTheirCases(t *testing.T) {
 		}
 	}
 	for _, want := range []string{"store.Monitor", "store.Inspector", "store.Sweeper",
-		"store.StepTransactor",
+		"store.StepTransactor", "fingerprints",
 		"Corrupt hook", "WrongType hook", "HasExpiry hook", "Silent hook"} {
 		if missing[want] == 0 {
 			t.Errorf("no case was skipped for want of %s; skipped: %v", want, missing)

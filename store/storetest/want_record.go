@@ -113,6 +113,7 @@ func (x *tester) compareRecord(step string, got store.Record, want wantRecord, s
 		{"AttemptRetention", got.AttemptRetention, want.AttemptRetention, false},
 		{"Retention", got.Retention, want.Retention, true},
 		{"FencingToken", got.FencingToken, want.FencingToken, !claim},
+		{"Fingerprint", got.Fingerprint, want.Fingerprint, false},
 		{"Steps", got.Steps, want.Steps, false},
 	} {
 		if field.got != field.want && !(field.optional && reflect.ValueOf(field.got).IsZero()) {

@@ -22,7 +22,7 @@ func wrongStores() []wrong {
 	return slices.Concat(wrongClaims, wrongCompletes, wrongReleases, wrongRuns, wrongParks, wrongRenewals, wrongFences,
 		wrongBatches, wrongAnswers, wrongPulses, wrongRecords, wrongKeys, wrongFailures,
 		wrongGets, wrongKnows, wrongForgets, wrongTransacts, wrongScans, wrongSweeps, wrongNotes,
-		wrongSteps)
+		wrongSteps, wrongFingerprints)
 }
 
 func TestWrongStores(t *testing.T) {

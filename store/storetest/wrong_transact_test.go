@@ -32,6 +32,7 @@ func transact(_ *reference, rec *record, r store.TxRequest, do booking) (store.C
 		return v, err
 	}
 	_, err = complete(rec, r.Owner, r.Retention)
+	rec.fingerprint = r.Fingerprint
 	return v, err
 }
 

@@ -19,6 +19,13 @@ func (r *Record) DoneFor(now int64) time.Duration {
 	return time.Duration(min(r.Expires-now, r.Retention)) * time.Millisecond
 }
 
+// LookUp answers a query, if the key is done. Otherwise it leaves the query as it is.
+func (r *Record) LookUp(q *store.DoneQuery, now int64) {
+	if left := r.DoneFor(now); left > 0 {
+		q.ExpiresIn, q.Fingerprint = left, r.Fingerprint
+	}
+}
+
 // View returns the record as Get and Scan show it, without its key. If the record has lost its expiry, View shows the
 // expiry that the next write would set.
 func (r *Record) View(now int64) store.Record {

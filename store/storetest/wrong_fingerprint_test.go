@@ -1,0 +1,83 @@
+package storetest_test
+
+import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+
+func keepFingerprint(rec *record, _ store.CompleteResult, f store.Fingerprint) { rec.fingerprint = f }
+
+// keeping is the change that stores the fingerprint of a complete in another way.
+func keeping(otherwise func(*record, store.CompleteResult, store.Fingerprint)) func(*reference) {
+	return func(s *reference) { s.keepFingerprint = otherwise }
+}
+
+var wrongFingerprints = []wrong{{
+	mistake: "keeps a fingerprint as a floating-point number",
+	change: keeping(func(rec *record, _ store.CompleteResult, f store.Fingerprint) {
+		rec.fingerprint = f&(1<<63) | store.Fingerprint(float64(f&^(1<<63)))
+	}),
+	caught: []string{
+		"a claim on a done key gets all 64 bits of its fingerprint, alone and in a batch",
+		"look-up and get show the fingerprint of a done key",
+	},
+}, {
+	mistake: "keeps no fingerprint",
+	change:  keeping(func(*record, store.CompleteResult, store.Fingerprint) {}),
+	caught: []string{
+		"a scan shows the fingerprint of a done key",
+		"concurrent calls look as if they had happened one after the other",
+	},
+}, {
+	mistake: "keeps the fingerprint only when the owner of the claim completes",
+	change: keeping(func(rec *record, found store.CompleteResult, f store.Fingerprint) {
+		if found == store.Completed {
+			rec.fingerprint = f
+		}
+	}),
+	caught: []string{"every complete stores its fingerprint, and a second one leaves either of the two"},
+}, {
+	mistake: "mixes the fingerprints of two completes",
+	change:  keeping(func(rec *record, _ store.CompleteResult, f store.Fingerprint) { rec.fingerprint |= f }),
+	caught:  []string{"every complete stores its fingerprint, and a second one leaves either of the two"},
+}, {
+	mistake: "keeps a fingerprint longer than its record",
+	change: func(s *reference) {
+		kept := map[store.Key]store.Fingerprint{}
+		s.keepFingerprint = func(rec *record, _ store.CompleteResult, f store.Fingerprint) {
+			if f != 0 {
+				kept[rec.key] = f
+			}
+			rec.fingerprint = kept[rec.key]
+		}
+	},
+	caught: []string{"a fingerprint goes when its record expires or is forgotten"},
+}, {
+	mistake: "leaves an earlier fingerprint in the answer to a look-up",
+	change: func(s *reference) {
+		s.knowAll = func(queries []store.DoneQuery, answer func(*store.DoneQuery)) {
+			for i := range queries {
+				q, before := &queries[i], queries[i].Fingerprint
+				answer(q)
+				if q.ExpiresIn == 0 {
+					q.Fingerprint = before
+				}
+			}
+		}
+	},
+	caught: []string{"an answer that a key is not done has no fingerprint, whatever its element had before"},
+}, {
+	mistake: "stores no fingerprint in a transaction",
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
+		r.Fingerprint = 0
+		return transact(s, rec, r, do)
+	}),
+	caught: []string{"a transaction stores its fingerprint, and gets that of a done key"},
+}, {
+	mistake: "answers a transaction with the fingerprint of its request",
+	change: transacting(func(s *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
+		v, err := transact(s, rec, r, do)
+		if v.State == store.Done {
+			v.Fingerprint = r.Fingerprint
+		}
+		return v, err
+	}),
+	caught: []string{"a transaction stores its fingerprint, and gets that of a done key"},
+}}
