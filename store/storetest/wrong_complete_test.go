@@ -51,9 +51,6 @@ var wrongCompletes = []wrong{{
 		"look-up tells which keys are done and for how long, each in its place",
 		"look-up changes nothing",
 		"look-up calls no expired key done",
-		"the pages of digests have every done key once and no others",
-		"the digests leave out what has expired, expires too soon or has lost its expiry",
-		"the digests go on with what is done later",
 	},
 }, {
 	mistake: "lets copies move the end of done",

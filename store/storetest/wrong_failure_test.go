@@ -81,6 +81,5 @@ var wrongFailures = []wrong{{
 		"a sweep without a limit is refused",
 		"look-up refuses an invalid key alone and leaves no earlier answer beside an error",
 		"a transaction refuses an invalid request",
-		"a query for digests that is out of bounds is refused",
 	},
 }}

@@ -53,7 +53,6 @@ var wrongKeys = []wrong{{
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
 		"look-up tells keys apart byte for byte",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "takes no account of blanks at the end",
@@ -65,7 +64,6 @@ var wrongKeys = []wrong{{
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
 		"look-up tells keys apart byte for byte",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "ends a part at its first NUL",
@@ -79,7 +77,6 @@ var wrongKeys = []wrong{{
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"a scan of one application shows no other's records, and one of all shows all",
 		"look-up tells keys apart byte for byte",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "replaces what is not UTF-8",
@@ -89,7 +86,6 @@ var wrongKeys = []wrong{{
 		"get shows every key byte for byte, and of long parts the digest",
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"look-up tells keys apart byte for byte",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "cuts long parts",
@@ -99,7 +95,6 @@ var wrongKeys = []wrong{{
 		"get shows every key byte for byte, and of long parts the digest",
 		"a scan shows every key byte for byte, and of long parts the digest",
 		"look-up tells keys apart byte for byte",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "lets a short part pass for the digest of a long one",

@@ -52,7 +52,6 @@ var wrongReleases = []wrong{{
 		"a key that was dead-lettered for one message is granted to another, as the next attempt and with no run on record",
 		"a batch of claims counts attempts and runs",
 		"a transaction takes over a key that was released or has expired, as the next attempt",
-		"the pages of digests have every done key once and no others",
 	},
 }, {
 	mistake: "counts a release that did not run as an attempt",
