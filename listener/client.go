@@ -241,5 +241,5 @@ func (c *client) stop(push Stopper) error {
 	if all != nil && !started {
 		return nil
 	}
-	return push.Shutdown()
+	return shutDown(push)
 }

@@ -132,12 +132,19 @@ const offsetPause = 100 * time.Millisecond
 func (l *base) stop(c Stopper) error {
 	defer close(l.gate.stopped)
 	time.Sleep(offsetPause)
-	shutdown := c.Shutdown
+	shutdown := shutDown
 	if managed := l.client.Load(); managed != nil {
-		shutdown = func() error { return managed.stop(c) }
+		shutdown = managed.stop
 	}
-	if err := shutdown(); err != nil {
+	if err := shutdown(c); err != nil {
 		return fmt.Errorf("listener: shutdown of the consumer: %w", err)
 	}
 	return nil
+}
+
+// shutDown stops a push consumer between two of its heartbeats, so that the brokers see it leave for good.
+func shutDown(c Stopper) error {
+	resume := pauseHeartbeats(c)
+	defer resume()
+	return c.Shutdown()
 }
