@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -127,13 +128,23 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, realBroker, 4)
 	v := s.startHangingConsumer()
-	s.join(listener.Options{}, succeed)
+	// A broker that handles a heartbeat after the death lists the victim for two more minutes.
+	var alone atomic.Bool
+	share := func(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+		if alone.Load() {
+			return all
+		}
+		return consumer.AllocateByAveragely(group, id, all, ids)
+	}
+	s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
+		consumer.WithStrategy(share))
 	var keys []string
 	eventually(t, "the victim is in some callbacks", func() bool {
 		keys = append(keys, fmt.Sprintf("order-%d", len(keys)))
 		s.send(keys[len(keys)-1])
 		return len(v.running()) >= 3
 	})
+	alone.Store(true)
 	v.kill()
 	killed := time.Now()
 	eventually(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
@@ -176,6 +187,7 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			s := newEnv(t, realBroker, 4)
+			s.Alone = true
 			if kind == "MariaDB" {
 				s.Table = "test_" + store.NewOwner().String()
 				s.keepRecordsInMySQL(testserver.Shared(t, "DEDUP_TEST_MARIADB"))

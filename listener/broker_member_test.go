@@ -66,6 +66,9 @@ func newMember(
 		consumer.WithMaxReconsumeTimes(cmp.Or(o.MaxReconsumeTimes, -1)),
 		consumer.WithConsumeTimeout(cmp.Or(o.ConsumeTimeout, 15*time.Minute)),
 	}, more...)
+	if p.Alone {
+		options = append(options, consumer.WithStrategy(allQueues))
+	}
 	if !p.ClientConsumer {
 		options = l.ConsumerOptions(nil, options...)
 	}
@@ -80,6 +83,11 @@ func newMember(
 		return m, m.client.Start()
 	}
 	return m, l.Start(m.client)
+}
+
+// allQueues is the rebalance strategy of a member that has no other beside it.
+func allQueues(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+	return all
 }
 
 // instance is the instance name of a member's client.

@@ -92,6 +92,7 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	if poison() < poisonAttempts {
 		t.Errorf("the poison was dead after %d runs, want %d", poison(), poisonAttempts)
 	}
+	s.Alone = true
 	s.join(listener.Options{}, succeed) // for what was left when the last one was killed
 	eventually(t, "every neighbour has run", func() bool {
 		return !slices.ContainsFunc(neighbours, func(id string) bool { return !slices.Contains(ran, id) && s.runs(id) == 0 })

@@ -77,6 +77,7 @@ type deployment struct {
 	Topic, Group      string          // without it
 	Levels            []time.Duration // the broker's delays
 	ClientConsumer    bool            // members use the client's own consumer, not that of their listener
+	Alone             bool            // members take all queues, because a broker may still list one that was killed
 }
 
 // named is the name under which the broker knows a topic or group.

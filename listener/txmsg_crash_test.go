@@ -118,6 +118,7 @@ func TestTxMsgIsPublishedOnceIfItsProcessDies(t *testing.T) {
 			eventually(t, "the process is there", func() bool { return len(v.running()) > 0 })
 			half := v.running()[0]
 			v.kill()
+			c.Alone = true
 			c.ships()
 			c.books(c.book, false)
 			c.shipped("A-1")

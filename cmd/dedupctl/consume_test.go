@@ -187,12 +187,18 @@ func TestKillingUsKillsTheCommandAndAnotherTakesOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newFixture(t, shortLease...)
+			// The survivor's start makes the victim send heartbeats. A broker that handles one after the kill
+			// lists the victim for two more minutes. So there is one queue, which goes to the name that sorts first.
+			s := newFixtureWithQueues(t, 1, shortLease...)
+			named := func(name string) fixture {
+				return s.variant(t, name+".yaml", "rocketmq:", "rocketmq:\n  instance_name: "+s.topic+"-"+name)
+			}
 			s.write(t, "family", family)
 			s.produce(t, "K")
-			p := s.consume(t, `export TRAP=; `+line)
+			p := named("victim").consume(t, `export TRAP=; `+line)
 			ids := s.ids(t, 1)
-			survivor := s.consume(t, `echo "$DEDUP_ATTEMPT" >again`)
+			survivor := named("survivor").consume(t, `echo "$DEDUP_ATTEMPT" >again`)
+			s.explainFailure(t, "again")
 			p.signal(t, syscall.SIGKILL)
 			for _, pid := range ids {
 				gone(t, pid)

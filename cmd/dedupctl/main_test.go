@@ -167,6 +167,11 @@ var shortLease = []string{"LEASE", "8s", "READ", "600ms"}
 // newFixture makes a fixture; changes are pairs of old and new text of its file.
 func newFixture(t *testing.T, changes ...string) fixture {
 	t.Helper()
+	return newFixtureWithQueues(t, 2, changes...)
+}
+
+func newFixtureWithQueues(t *testing.T, queues int, changes ...string) fixture {
+	t.Helper()
 	namesrv := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	own := "ctl-" + store.NewOwner().String()[:12]
 	s := fixture{dir: t.TempDir(), topic: own, prefix: own + ":"}
@@ -175,7 +180,7 @@ func newFixture(t *testing.T, changes ...string) fixture {
 		"READ", "1s", "LEASE", "15s",
 	)...).Replace(fixtureFile)
 	s.file = s.write(t, "consumer.yaml", text)
-	err := rmqadmin.CreateTopic(t.Context(), own, 2, []string{namesrv}, rmqadmin.Options{})
+	err := rmqadmin.CreateTopic(t.Context(), own, queues, []string{namesrv}, rmqadmin.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,6 +222,21 @@ func (s fixture) consume(t *testing.T, line string, flags ...string) *process {
 	p := call(t, nil, append([]string{"consume", "-config", s.file, "-exec", "cd '" + s.dir + "'; " + line}, flags...)...)
 	p.says(t, consuming)
 	return p
+}
+
+// explainFailure has a failed test log the file that it waited for, and what the store and the broker know. Call it
+// after the consumers have started, so that they still run by then.
+func (s fixture) explainFailure(t *testing.T, file string) {
+	t.Cleanup(func() {
+		if !t.Failed() {
+			return
+		}
+		t.Logf("the file %s holds %q", file, s.read(file))
+		for _, line := range []string{"get --id K", "doctor"} {
+			out, err := exec.Command(binary, append(strings.Fields(line), "-c", s.file)...).CombinedOutput()
+			t.Logf("dedupctl %s: %v\n%s", line, err, out)
+		}
+	})
 }
 
 func (s fixture) produce(t *testing.T, key string, flags ...string) string {

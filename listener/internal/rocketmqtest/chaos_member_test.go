@@ -10,6 +10,8 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -55,7 +57,7 @@ func runProcess(settings string) error {
 		return err
 	}
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{p.Endpoint},
-		consumer.WithCredentials(p.Credentials), consumer.WithInstance(p.Instance),
+		consumer.WithCredentials(p.Credentials), consumer.WithInstance(p.Instance), consumer.WithStrategy(p.share),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
 	if err != nil {
 		return err
@@ -73,6 +75,20 @@ func runProcess(settings string) error {
 		event{what: ready, instance: p.Instance}.print(os.Stdout)
 	}()
 	return l.Run(ctx, c)
+}
+
+// tombstone returns the name of a file that exists from the kill of an instance until its next start.
+func (p *process) tombstone(instance string) string { return p.Hold + "-killed-" + instance }
+
+// share divides the queues among the living. A broker that handles a heartbeat after a kill lists the dead
+// process for two more minutes, also beside a new one with the same name.
+func (p *process) share(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+	living := slices.DeleteFunc(slices.Compact(slices.Clone(ids)), func(member string) bool {
+		_, instance, _ := strings.Cut(member, "@")
+		_, err := os.Stat(p.tombstone(instance))
+		return err == nil
+	})
+	return consumer.AllocateByAveragely(group, id, all, living)
 }
 
 // handle fails the first attempt of a message whose body asks for it.

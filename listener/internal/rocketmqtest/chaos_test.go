@@ -193,6 +193,7 @@ func (f *fleet) publish(number int) (id string, queue int) {
 func (f *fleet) join(instance string) {
 	p := f.process
 	p.Instance = f.name + "-" + instance
+	f.must(os.RemoveAll(p.tombstone(p.Instance)))
 	settings, err := json.Marshal(p)
 	f.must(err)
 	c := child{Cmd: exec.CommandContext(f.Context(), os.Args[0])}
@@ -217,6 +218,7 @@ func (f *fleet) leave(instance string) {
 func (f *fleet) kill(instance string) {
 	c := f.running[instance]
 	delete(f.running, instance)
+	f.must(os.WriteFile(f.process.tombstone(f.name+"-"+instance), nil, 0o600))
 	f.must(c.Process.Kill())
 	_ = c.Wait() // It reports the kill.
 	event{what: killed, instance: instance}.print(f.output)

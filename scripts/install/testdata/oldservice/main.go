@@ -49,6 +49,11 @@ func observe(_ context.Context, e dedup.Event) {
 	}
 }
 
+// allQueues leaves no queue to the process that was killed before, which the broker may list for two more minutes.
+func allQueues(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+	return all
+}
+
 func main() {
 	flag.Parse()
 	ctx, nameServers := context.Background(), []string{*nameServer}
@@ -60,7 +65,7 @@ func main() {
 		Guard: dedup.Options{Observer: dedup.ObserverFunc(observe)},
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers)...)
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers, consumer.WithStrategy(allQueues))...)
 	check(err)
 	check(l.Subscribe(c, *name, consumer.MessageSelector{}, charge))
 	go func() {
