@@ -87,6 +87,7 @@ type Redis struct {
 	AllowEviction bool          `yaml:"allow_eviction"` // accept a server that may drop records
 	NoInfo        bool          `yaml:"no_info"`        // never send INFO, for proxies that refuse it
 	NoPipelining  bool          `yaml:"no_pipelining"`  // send every request by itself
+	Compact       int           `yaml:"compact"`        // expected done keys, for compact records; 0: off
 
 	JavaCompatible bool `yaml:"java_compatible"` // share records with the Java library
 }

@@ -124,6 +124,7 @@
 //	store.redis.allow_eviction          false         accept a server that drops records when its memory is full
 //	store.redis.no_info                 false         never send INFO, for proxies that refuse it; hides evictions
 //	store.redis.no_pipelining           false         send each request alone instead of in a pipeline
+//	store.redis.compact                 0             done keys that you expect; above 0 each takes about 27 bytes
 //	store.redis.java_compatible         false         share records with consumers that use the Java library
 //
 //	store.mysql.dsn              none          user:password@tcp(host:port)/database?parameter=value; prefer the

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // recordPrefix matches the prefixes that package redisstore accepts.
@@ -18,6 +20,11 @@ func (c Redis) check(r *report) {
 			"names begin with MSGDEDUP, as in the Java library")
 	case !c.JavaCompatible && !recordPrefix.MatchString(c.Prefix):
 		r.wrong(path+".prefix", shown(c.Prefix), "want 1 to 64 letters, digits and _ . : / -")
+	}
+	r.between(path+".compact", c.Compact, 0, settings.RedisMaxCompact)
+	if c.JavaCompatible && c.Compact > 0 {
+		r.wrong(path+".compact", strconv.Itoa(c.Compact), "leave it out: with store.redis.java_compatible "+
+			"the Java library must be able to read every record")
 	}
 	r.between(path+".db", c.DB, 0, 1<<31-1)
 	c.checkTopology(r)

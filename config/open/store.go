@@ -122,6 +122,7 @@ func newRedis(c config.Redis, minLease time.Duration) (redis.UniversalClient, *r
 		AllowEviction: c.AllowEviction,
 		NoInfo:        c.NoInfo,
 		NoPipelining:  c.NoPipelining,
+		Compact:       c.Compact,
 	})
 	if err != nil {
 		return nil, nil, errors.Join(err, client.Close())

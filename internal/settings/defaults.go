@@ -55,6 +55,7 @@ const (
 	MySQLRetries      = 3
 	MySQLSkew         = 10 * time.Second
 	RedisPrefix       = "dedup:"
+	RedisMaxCompact   = 2_000_000_000 // done keys
 	RedisReadTimeout  = time.Second
 	SQLiteBusyTimeout = 5 * time.Second
 	CacheRetention    = 15 * time.Minute // of the cache in a layered store

@@ -39,6 +39,12 @@ type call struct {
 	lookUp bool  // the fast command only reads (PTTL and GETEX), so every Redis version supports it
 	ttl    int64 // the reply to PTTL, in milliseconds
 
+	// These fields are for compact records.
+	retention    int64   // of a complete that writes a digest, in milliseconds; the full record gets a shorter one
+	marker       *marker // the marker that says where the digest may be
+	attached     []*call // the calls on the digest, which the first try sends just before this call
+	attachedSent bool
+
 	sent *script // the variant of the script that the last try sent, or nil
 
 	reply        []int64
@@ -76,7 +82,7 @@ func doEach[T any](
 		}
 		calls = append(calls, c)
 	}
-	s.do(ctx, calls)
+	s.doWithDigests(ctx, calls)
 	s.restoreRetention(ctx, calls)
 	for i := range all {
 		take(&list[i], &all[i])
@@ -94,6 +100,9 @@ func (s *Store) run(ctx context.Context, c *call) ([]int64, error) {
 // do executes the calls, normally in one round trip. A claim or release is sent later if an earlier claim of the
 // same key and owner is still unanswered, so that it cannot overtake that claim.
 func (s *Store) do(ctx context.Context, calls []*call) {
+	if len(calls) == 0 {
+		return
+	}
 	var waiting []*call
 	if s.abandoned.count.Load() > 0 {
 		calls, waiting = s.abandoned.partition(calls)

@@ -42,9 +42,43 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 
 func (*textCmd) NoRetry() bool { return true }
 
+// chain is a command together with the commands of the attached calls, which are sent just before it.
+type chain struct {
+	redis.Cmder
+	before []redis.Cmder
+}
+
+// appendCommands appends the Redis commands that cmd stands for.
+func appendCommands(all []redis.Cmder, cmd redis.Cmder) []redis.Cmder {
+	switch cmd := cmd.(type) {
+	case *chain:
+		return appendCommands(append(all, cmd.before...), cmd.Cmder)
+	case *getWithTTL:
+		all = append(all, noRetry{cmd.ttl})
+	}
+	return append(all, cmd)
+}
+
+// isCompound reports whether cmd stands for several Redis commands.
+func isCompound(cmd redis.Cmder) bool {
+	switch cmd.(type) {
+	case *chain, *getWithTTL:
+		return true
+	}
+	return false
+}
+
 // command returns the Redis command for the next try of a call: a plain command such as SET if the call has one,
 // otherwise its Lua script. The verb is "evalsha" or "eval".
 func (s *Store) command(ctx context.Context, c *call, verb string) redis.Cmder {
+	if c.attached != nil && !c.attachedSent {
+		c.attachedSent = true
+		all := &chain{Cmder: s.command(ctx, c, verb)}
+		for _, a := range c.attached {
+			all.before = append(all.before, s.command(ctx, a, verb))
+		}
+		return all
+	}
 	if c.fast != nil {
 		return c.fast
 	}

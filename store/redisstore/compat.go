@@ -15,13 +15,16 @@ import (
 // Leave o.Prefix empty: the names are the original's. Read "Beside the Java original"
 // in the package comment first; it lists the limits.
 func NewJavaCompatible(client redis.UniversalClient, o Options) (*Store, error) {
-	var errPrefix error
+	var errPrefix, errCompact error
+	if o.Compact != 0 {
+		errCompact = errors.New("redisstore: Options.Compact is set, leave it 0: the original cannot read compact records")
+	}
 	if o.Prefix != "" {
 		errPrefix = fmt.Errorf("redisstore: Options.Prefix is %q, leave it empty: the names are the original's", o.Prefix)
 	}
 	o.Prefix = compatPrefix
 	s, err := New(client, o)
-	if err := errors.Join(err, errPrefix); err != nil {
+	if err := errors.Join(err, errPrefix, errCompact); err != nil {
 		return nil, err
 	}
 	s.compat = true

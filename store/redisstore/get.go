@@ -12,7 +12,7 @@ import (
 
 // Get reads the record of k, in one round trip. A record that has lost its expiry is shown with its full
 // duration left. Claims of the Java original have no owner ID and no attempts, and its done records may have
-// no owner ID.
+// no owner ID. A compact record has no Retention, and after 30 seconds no owner ID.
 func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	if err := k.Validate(); err != nil {
 		return store.Record{}, fmt.Errorf("redisstore: get: %w", err)
@@ -31,7 +31,8 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 // get reads the record of k with its steps, from the master. The result is as for parseRecord.
 func (s *Store) get(ctx context.Context, op string, k store.Key) (store.Record, error) {
 	c := &call{op: op, script: getScript, name: s.name(k), wantsSteps: true}
-	r, err := parseRecord(s.run(ctx, c))
+	s.doWithDigests(ctx, []*call{c})
+	r, err := parseRecord(c.result())
 	r.Steps = c.steps
 	return r, err
 }
@@ -57,14 +58,23 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 		return err
 	case answer[0] == 2:
 		return store.ErrInFlight
-	case answer[0] == 0 && !c.maybeApplied && !clientRepeats(): // Otherwise an earlier try may have removed it.
+	}
+	hadDigest, err := s.forgetDigests(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case answer[0] == 0 && !hadDigest && !c.maybeApplied && !clientRepeats(): // An earlier try may have removed it.
 		return store.ErrNoRecord
 	}
 	return nil
 }
 
-// getReplyLen is how many numbers lua/get.lua returns.
-const getReplyLen = 12
+// The length of the reply of lua/get.lua, and the positions of two of its numbers.
+const (
+	getReplyLen  = 12
+	getRetention = 7
+	getExpiresIn = 11
+)
 
 // parseRecord turns the reply of lua/get.lua into a Record without its key. If there is no record, the result
 // is the zero Record.

@@ -54,23 +54,6 @@ func (d *getWithTTL) Result() (string, error) {
 	return d.textCmd.Result()
 }
 
-func isGetWithTTL(cmd redis.Cmder) bool {
-	_, ok := cmd.(*getWithTTL)
-	return ok
-}
-
-// insertTTLCommands expands each getWithTTL in a pipeline into its two commands, PTTL and GETEX.
-func insertTTLCommands(cmds []redis.Cmder) []redis.Cmder {
-	all := make([]redis.Cmder, 0, 2*len(cmds))
-	for _, cmd := range cmds {
-		if d, ok := cmd.(*getWithTTL); ok {
-			all = append(all, noRetry{d.ttl})
-		}
-		all = append(all, cmd)
-	}
-	return all
-}
-
 // interpretLookUp turns a record's value into the reply of lua/get.lua, with only the fields that LookUp
 // reads. A record that is not done is reported as absent.
 func interpretLookUp(c *call, previous string, found bool) []int64 {
@@ -96,6 +79,6 @@ func replyDoneFor(left, retention int64) []int64 {
 	if left < 0 || left > retention {
 		left = retention
 	}
-	answer[0], answer[getReplyLen-1] = int64(store.StatusDone), left
+	answer[0], answer[getExpiresIn] = int64(store.StatusDone), left
 	return answer
 }

@@ -39,6 +39,12 @@ type Options struct {
 	// default concurrent calls are sent together, which costs less. Renewals and
 	// batches are always sent together.
 	NoPipelining bool
+
+	// Compact turns on compact records, which keep a done key in about 27 bytes instead of 200 but cannot
+	// list it. Set it to the number of done keys that you expect under Prefix: messages a second times the
+	// retention in seconds. A third or three times the true number works, too. You can set, change and
+	// remove it while consumers run; see "Compact records" in the package comment. Default 0: off.
+	Compact int
 }
 
 // ClientOptions returns the client options with which a Store is fastest, for the server
@@ -71,6 +77,10 @@ func (o Options) validate() error {
 	}
 	if o.MinLease < time.Millisecond {
 		errs = append(errs, fmt.Errorf("Options.MinLease is %v, want 1 ms or more, or 0 for 30 s", o.MinLease))
+	}
+	if o.Compact < 0 || o.Compact > settings.RedisMaxCompact {
+		errs = append(errs, fmt.Errorf("Options.Compact is %d, want the expected number of done keys, at most %d,"+
+			" or 0 for off", o.Compact, settings.RedisMaxCompact))
 	}
 	return errors.Join(errs...)
 }

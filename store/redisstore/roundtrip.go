@@ -40,12 +40,16 @@ func (s *Store) sendPipeline(ctx context.Context, calls []*call, verb string) {
 	}
 }
 
-// execute sends cmds with [Store.send], after inserting the TTL command that each getWithTTL needs.
+// execute sends cmds with [Store.send], after expanding those that stand for several commands.
 func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) error {
-	if slices.ContainsFunc(cmds, isGetWithTTL) {
-		cmds = insertTTLCommands(cmds)
+	if !slices.ContainsFunc(cmds, isCompound) {
+		return s.send(ctx, s.client, cmds...)
 	}
-	return s.send(ctx, s.client, cmds...)
+	all := make([]redis.Cmder, 0, 2*len(cmds))
+	for _, cmd := range cmds {
+		all = appendCommands(all, cmd)
+	}
+	return s.send(ctx, s.client, all...)
 }
 
 // process hands the commands to go-redis. Each command holds its own reply or error afterwards.
@@ -97,6 +101,12 @@ func (c *call) giveUp(err error) { c.err, c.fast, c.needsScript = err, nil, fals
 // readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
 // the Lua script, because only the script handles a value that the first try may have written.
 func (s *Store) readReply(c *call, cmd redis.Cmder) {
+	if all, ok := cmd.(*chain); ok {
+		for i, a := range c.attached {
+			s.readReply(a, all.before[i])
+		}
+		cmd = all.Cmder
+	}
 	c.needsScript = false
 	if c.wantsSteps {
 		c.reply, c.steps, c.err = numbersAndSteps(cmd.(noRetry).Cmder.(*redis.SliceCmd))

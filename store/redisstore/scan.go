@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -111,6 +112,7 @@ func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) [
 		}
 	}
 	s.do(ctx, calls)
+	s.finishReads(ctx, batcher.Filter(calls, func(c *call) bool { return !c.replied(replyNoRecord) }))
 	return calls
 }
 

@@ -40,6 +40,15 @@ var (
 	slotScript             = compile(lua("slot"), 0, 0)
 )
 
+// These scripts are for compact records.
+var (
+	markerScript       = compileAllowingOOM(lua("marker"), 2, 3)
+	putDigestScript    = compileAllowingOOM(lua("bucket")+lua("put_digest"), 3, 1)
+	getDigestScript    = compile(lua("bucket")+"return found", 0, 1)
+	forgetDigestScript = compile(lua("bucket")+"redis.call('HDEL', KEYS[1], ARGV[1])\nreturn found", 0, 1)
+	dropClaimScript    = compile(lua("drop_claim"), 0, 1)
+)
+
 // newScript builds a script and its variants. The Lua code in prelude runs before the record is
 // read; the variant for Java consumers runs compatPrelude at that point instead.
 func newScript(flags, prelude, compatPrelude, body string, numArgs, replyLen int) *script {
@@ -48,6 +57,12 @@ func newScript(flags, prelude, compatPrelude, body string, numArgs, replyLen int
 	if flags != "" {
 		s.plain = newScript("", prelude, compatPrelude, body, numArgs, replyLen)
 	}
+	return s
+}
+
+func compileAllowingOOM(source string, numArgs, replyLen int) *script {
+	s := compile(allowOOM+source, numArgs, replyLen)
+	s.plain = compile(source, numArgs, replyLen)
 	return s
 }
 

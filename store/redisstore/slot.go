@@ -24,6 +24,12 @@ func slot(s string) int {
 	return int(crc % slotCount)
 }
 
+// slotOfName returns the slot of a record's Redis key name, which always has a hash tag.
+func slotOfName(name string) int {
+	tag, _ := hashTag(name)
+	return slot(tag)
+}
+
 // hashTag returns the hash tag of a Redis key name: the text between the first { and the next }. It reports
 // false if there is no such text or the text is empty.
 func hashTag(name string) (tag string, ok bool) {

@@ -29,6 +29,11 @@ type Store struct {
 
 	hasSlotMap atomic.Bool // the cluster client has read the slot map at least once
 
+	layout  layout                                         // in which the Store writes compact records, or noLayout
+	recent  time.Duration                                  // recentLife, except in tests
+	headers *headerCache                                   // nil with noLayout
+	markers [slotCount / slotStride]atomic.Pointer[marker] // see markerFor
+
 	resets     neterr.ResetLimiter
 	callPool   sync.Pool // holds zeroed *[]call buffers
 	batchers   serverBatchers
@@ -56,6 +61,10 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 		return nil, fmt.Errorf("redisstore: %w", err)
 	}
 	s := &Store{client: client, options: o, settings: l.fitted(o.MinLease)}
+	s.layout, s.recent = layoutFor(o.Compact), recentLife
+	if s.layout != noLayout {
+		s.headers = new(headerCache)
+	}
 	s.callPool.New = func() any { return new([]call) }
 	s.batchers.fallback, s.batchers.byServer = s.newBatcher(), map[string]*cmdBatcher{}
 	return s, nil
@@ -150,6 +159,9 @@ func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement)
 			c.fingerprint = t.Fingerprint
 		}
 		ms := t.Retention.Milliseconds()
+		if s.layout != noLayout && t.Retention > s.recent && t.Retention <= maxPackedRetention {
+			c.retention, ms = ms, s.recent.Milliseconds()
+		}
 		var text [bufferSize]byte
 		name := s.appendName(text[:0], t.Key)
 		value := c.setTarget(name, appendDone(name, t.Owner, ms, c.fingerprint))

@@ -1,0 +1,179 @@
+package redisstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// layout says how compact records are spread: over 2^layout buckets in each cluster slot. lua/bucket.lua describes a
+// bucket.
+type layout int
+
+const (
+	noLayout layout = -1
+
+	bucketLoad = 96 // the most digests that a bucket holds on average; Redis packs up to 512 fields by default
+	digestSize = 12 // bytes
+
+	maxPackedRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.
+)
+
+// layoutFor returns the smallest layout for that many records.
+func layoutFor(records int) layout {
+	l := noLayout
+	for room := int64(0); room < int64(records); room = bucketLoad * slotCount << l {
+		l++
+	}
+	return l
+}
+
+// bucketCall returns a call of a script on the digest of the record of c, and the number of the digest's bucket. The
+// bucket is in the record's slot, so both are reached in one round trip and are replicated in order.
+func (s *Store) bucketCall(c *call, script *script, l layout) (_ *call, bucket uint32) {
+	var text [bufferSize]byte
+	sum := sha256.Sum256(append(text[:0], c.name[len(s.options.Prefix):]...))
+	slot, index := slotOfName(c.name), binary.BigEndian.Uint32(sum[digestSize:])%(1<<l)
+	name := append(append(text[:0], s.options.Prefix...), "done:{"...)
+	name = append(append(name, slotNumbers()[slot]...), '}')
+	name = strconv.AppendUint(name, uint64(1<<l+index), 10) // The highest bit tells the layout.
+	all := string(append(name, sum[:digestSize]...))
+	b := &call{op: c.op, script: script, name: all[:len(name)], owner: all[len(name):], marker: c.marker}
+	return b, index*slotCount + uint32(slot)
+}
+
+// attachReads attaches to c one call for each layout that may hold its digest, except the layout skip.
+func (s *Store) attachReads(ctx context.Context, c *call, skip layout) {
+	c.attached = nil
+	for l := range s.layoutsOf(c.marker) {
+		if l == skip {
+			continue
+		}
+		read, bucket := s.bucketCall(c, getDigestScript, l)
+		cmd := newBucketCmd(ctx, read.name, read.owner)
+		if l == s.layout && c.script == claimScript {
+			cmd.headers, cmd.bucket = s.headers, bucket
+		}
+		read.lookUp, read.fast, read.interpret = true, cmd, interpretDigest
+		c.attached = append(c.attached, read)
+	}
+}
+
+// layoutsOf yields the layouts in m and the Store's own, which counts even if the marker was lost.
+func (s *Store) layoutsOf(m *marker) func(yield func(layout) bool) {
+	return func(yield func(layout) bool) {
+		for l := layout(0); l <= s.layout || m.layouts>>l != 0; l++ {
+			if (l == s.layout || m.layouts>>l&1 != 0) && !yield(l) {
+				return
+			}
+		}
+	}
+}
+
+// bucketCmd reads a digest and the header of its bucket, with HMGET.
+type bucketCmd struct {
+	redis.SliceCmd
+	args [4]any
+
+	headers *headerCache // receives the header; may be nil
+	bucket  uint32
+}
+
+func newBucketCmd(ctx context.Context, name, digest string) *bucketCmd {
+	cmd := &bucketCmd{args: [...]any{"hmget", name, "h", digest}}
+	cmd.SliceCmd = *redis.NewSliceCmd(ctx, cmd.args[:]...)
+	return cmd
+}
+
+func (*bucketCmd) NoRetry() bool { return true }
+
+// Result returns the value of the digest, or [redis.Nil].
+func (b *bucketCmd) Result() (string, error) {
+	values, err := b.SliceCmd.Result()
+	if err != nil {
+		return "", err
+	}
+	if b.headers != nil {
+		header, _ := elementOrZero(values, 0).(string)
+		b.headers.put(b.bucket, header)
+	}
+	if value, ok := elementOrZero(values, 1).(string); ok {
+		return value, nil
+	}
+	return "", redis.Nil
+}
+
+// interpretDigest gives the reply of lua/bucket.lua, unless the digest may have expired. Only the server decides that.
+func interpretDigest(c *call, value string, found bool) []int64 {
+	if !found {
+		return replyNoDigest
+	}
+	var fields [12]byte
+	copy(fields[:], value)
+	left := 1000*int64(binary.BigEndian.Uint32(fields[:])) - c.marker.serverTime(time.Now())
+	if left <= 0 {
+		return nil
+	}
+	return withFingerprint([]int64{left}, store.Fingerprint(binary.BigEndian.Uint64(fields[4:])))
+}
+
+var replyNoDigest = []int64{0}
+
+// putDigestCall returns the call that writes the digest for the complete c. If a claim has seen that the bucket lives
+// long enough and was swept lately, the call is one HSETNX.
+func (s *Store) putDigestCall(ctx context.Context, c *call, now time.Time) *call {
+	put, bucket := s.bucketCall(c, putDigestScript, s.layout)
+	put.args = [3]int64{c.retention, int64(c.fingerprint >> 32), int64(uint32(c.fingerprint))}
+	at := c.marker.serverTime(now)
+	expiry := (at + c.retention + 999) / 1000
+	if h := s.headers.get(bucket); expiry > int64(h.ends) || at-1000*int64(h.swept) >= c.retention/4 {
+		return put
+	}
+	value := binary.BigEndian.AppendUint32(make([]byte, 0, 12), uint32(expiry))
+	if c.fingerprint != 0 {
+		value = binary.BigEndian.AppendUint64(value, uint64(c.fingerprint))
+	}
+	put.fast, put.interpret = newTextCmd(ctx, "hsetnx", put.name, put.owner, value), interpretPutDigest
+	return put
+}
+
+// interpretPutDigest gives the reply of lua/put_digest.lua if HSETNX has added the digest.
+func interpretPutDigest(_ *call, added string, _ bool) []int64 {
+	if added == "1" {
+		return replyNoDigest
+	}
+	return nil
+}
+
+// headerCache keeps bucket headers from a claim until its complete. A missing header only costs a script.
+type headerCache struct {
+	mu      sync.Mutex // guards entries
+	entries [1 << 16]header
+}
+
+type header struct{ bucket, swept, ends uint32 }
+
+func (h *headerCache) put(bucket uint32, value string) {
+	var fields [8]byte
+	copy(fields[:], value)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.entries[uint16(bucket)] = header{bucket, binary.BigEndian.Uint32(fields[:]), binary.BigEndian.Uint32(fields[4:])}
+}
+
+// get returns the header of the bucket, or the zero header.
+func (h *headerCache) get(bucket uint32) header {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if found := h.entries[uint16(bucket)]; found.bucket == bucket {
+		return found
+	}
+	return header{}
+}

@@ -1,0 +1,106 @@
+package redisstore
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// A marker is a Redis key that lists the layouts in which compact records may exist. Every Store reads it, whatever
+// its options, and looks for digests in all those layouts. A Store enters its layout before it writes a digest.
+//
+// A Store need not read the marker for every call. A done key keeps its full record for recentLife after its digest
+// was written, so a marker or bucket that was read less than markerLife ago lacks no digest that matters yet.
+const (
+	recentLife = 30 * time.Second
+	markerLife = 10 * time.Second
+
+	markerSlack = time.Minute // is added to a layout's time in the marker, so that the marker is seldom written
+)
+
+// marker is what a Store has read from a marker. It is never changed.
+type marker struct {
+	layouts uint32    // one bit for each layout in use
+	until   int64     // when the Store's own layout leaves the marker, in the server's Unix milliseconds
+	clock   int64     // the server's time, in Unix milliseconds; 0 if layouts is 0
+	asked   time.Time // when the request was sent
+}
+
+// fresh reports whether m may be used. It asks the wall clock as well, because the monotonic clock stops while a
+// machine is suspended.
+func (m *marker) fresh(now time.Time) bool {
+	return m != nil && now.Sub(m.asked) < markerLife && now.Unix()-m.asked.Unix() <= int64(markerLife/time.Second)
+}
+
+// serverTime returns an upper bound for the server's time, in Unix milliseconds.
+func (m *marker) serverTime(now time.Time) int64 {
+	return m.clock + now.Sub(m.asked).Milliseconds() + 2 // Both terms were rounded down.
+}
+
+// markerFor returns where the Store keeps the marker for the named record. A cluster has a marker for every 64
+// slots, so that a record seldom depends on another master than its own.
+func (s *Store) markerFor(name string) (cached *atomic.Pointer[marker], firstSlot int) {
+	if !s.settings.cluster {
+		return &s.markers[0], 0
+	}
+	i := slotOfName(name) / slotStride
+	return &s.markers[i], i * slotStride
+}
+
+// loadMarkers sets the marker of each call, and reads those from Redis that usable rejects, in one round trip. If a
+// call is about to write a digest, it also enters the Store's layout. It returns the reads that have failed.
+func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*call) bool) (failed map[*call]*call) {
+	var reads []*call
+	bySlot, byCall := map[int]*call{}, map[*call]*call{}
+	for _, c := range calls {
+		cached, firstSlot := s.markerFor(c.name)
+		c.marker = cached.Load()
+		if usable(c) {
+			continue
+		}
+		if bySlot[firstSlot] == nil {
+			bySlot[firstSlot] = s.markerCall(ctx, firstSlot)
+			reads = append(reads, bySlot[firstSlot])
+		}
+		read := bySlot[firstSlot]
+		byCall[c] = read
+		if c.retention > 0 {
+			read.args[1] = max(read.args[1], c.retention+markerSlack.Milliseconds())
+		}
+	}
+	if len(reads) == 0 {
+		return nil
+	}
+	asked := time.Now()
+	s.do(ctx, reads)
+	for c, read := range byCall {
+		c.marker = nil
+		if answer, err := read.result(); err == nil {
+			cached, _ := s.markerFor(c.name)
+			c.marker = &marker{clock: answer[0], layouts: uint32(answer[1]), until: answer[2], asked: asked}
+			cached.Store(c.marker)
+			delete(byCall, c)
+		}
+	}
+	return byCall
+}
+
+// markerCall returns the call that reads a marker. Without compact records, that is one GET.
+func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
+	c := &call{op: "read marker", script: markerScript, name: s.options.Prefix + "compact", args: [3]int64{int64(s.layout)}}
+	if s.settings.cluster {
+		c.name += ":{" + slotNumbers()[firstSlot] + "}"
+	}
+	if s.layout == noLayout {
+		c.lookUp, c.fast, c.interpret = true, newTextCmd(ctx, "get", c.name), interpretMarker
+	}
+	return c
+}
+
+// interpretMarker gives the reply of lua/marker.lua if there is no marker.
+func interpretMarker(_ *call, _ string, found bool) []int64 {
+	if found {
+		return nil
+	}
+	return []int64{0, 0, 0}
+}
