@@ -1,7 +1,6 @@
 package sqlitestore
 
 import (
-	"crypto/sha256"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +28,6 @@ const (
 // change is a write to one record. Its decide function edits the record in memory and saves the result for the caller.
 type change struct {
 	key    store.Key // bounded
-	hash   [sha256.Size]byte
 	decide func(row *rule.Record, now int64) (changed bool)
 }
 

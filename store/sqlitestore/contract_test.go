@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math"
 	"net/url"
 	"path/filepath"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -26,10 +26,9 @@ func TestContract(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{Synchronous: "NORMAL", Table: table})
 	storetest.Run(t, storetest.Harness{
-		NoFingerprints: true,
-		NoHeartbeats:   true,
-		New:            func(testing.TB) store.Store { return s },
-		Hooks:          hooks(connect(t, path), table),
+		NoHeartbeats: true,
+		New:          func(testing.TB) store.Store { return s },
+		Hooks:        hooks(connect(t, path), table),
 	})
 }
 
@@ -37,8 +36,7 @@ func TestContract(t *testing.T) {
 func hooks(db *sql.DB, table string) storetest.Hooks {
 	change := func(set string, value any) func(context.Context, store.Store, store.Key) error {
 		return func(ctx context.Context, _ store.Store, k store.Key) error {
-			h := rule.Hash(k.Bounded())
-			_, err := db.ExecContext(ctx, `UPDATE `+table+` SET `+set+` = ? WHERE key_hash = ?`, value, h[:])
+			_, err := db.ExecContext(ctx, `UPDATE `+table+` SET `+set+` = ? WHERE `+keyIs(k), value)
 			return err
 		}
 	}
@@ -48,8 +46,7 @@ func hooks(db *sql.DB, table string) storetest.Hooks {
 		Persist:   change("expire_time", int64(math.MaxInt64)),
 		HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (bool, error) {
 			var expires int64
-			h := rule.Hash(k.Bounded())
-			err := db.QueryRowContext(ctx, `SELECT expire_time FROM `+table+` WHERE key_hash = ?`, h[:]).Scan(&expires)
+			err := db.QueryRowContext(ctx, `SELECT expire_time FROM `+table+` WHERE `+keyIs(k)).Scan(&expires)
 			if errors.Is(err, sql.ErrNoRows) {
 				return false, nil
 			}
@@ -57,6 +54,11 @@ func hooks(db *sql.DB, table string) storetest.Hooks {
 		},
 		Silent: silent,
 	}
+}
+
+func keyIs(k store.Key) string {
+	k = k.Bounded()
+	return fmt.Sprintf("(application, topic, tag, id) = (x'%x', x'%x', x'%x', x'%x')", k.Application, k.Topic, k.Tag, k.ID)
 }
 
 // silent is a store on a file that another connection has locked.

@@ -31,7 +31,7 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	for i := range queries {
 		q := &queries[i]
-		q.ExpiresIn, q.Err = 0, wrapInvalid("look up", q.Validate())
+		q.ExpiresIn, q.Fingerprint, q.Err = 0, 0, wrapInvalid("look up", q.Validate())
 		if q.Err != nil {
 			continue
 		}
@@ -40,14 +40,13 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 			q.Err = storeError("look up", classify(err), err)
 			continue
 		}
-		q.ExpiresIn = row.DoneFor(now)
+		row.LookUp(q, now)
 	}
 }
 
 // readRecord returns a key's record (zero if none) and the current time. The key must come from [store.Key.Bounded].
 func (s *Store) readRecord(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
-	h := rule.Hash(bounded)
-	row, _, err = readRow(s.db.QueryRowContext(ctx, s.withTable(findQuery), h[:]))
+	row, _, err = readRow(s.db.QueryRowContext(ctx, s.withTable(findQuery), appendKeys(nil, bounded)...))
 	return row, time.Now().UnixMilli(), err
 }
 

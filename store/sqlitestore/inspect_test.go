@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
+func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -34,23 +34,20 @@ func TestSweepRemovesTheLongestExpiredFirstWhateverTheyAre(t *testing.T) {
 		}
 	}
 	statusCount := []string{"CONSUMING", "RELEASED", "CONSUMED", "PARKED", "?", ""}
-	for i := range total { // the first has expired last
-		execute(t, db, `UPDATE dedup_record SET expire_time = ?, status = ? WHERE id = ?`,
-			total-i, statusCount[i%len(statusCount)], []byte(strconv.Itoa(i)))
+	for i, status := range statusCount {
+		execute(t, db, `UPDATE dedup_record SET expire_time = 1, status = ? WHERE CAST(id AS INTEGER) % 6 = ?`, status, i)
 	}
 	claim(t, s, "alive", store.Claimed)
-	if n, err := s.Sweep(t.Context(), "", 7); n.Removed != 7 || err != nil {
-		t.Errorf("got %+v, %v, want 7", n, err)
-	}
-	var oldest int
-	if err := db.QueryRow(`SELECT min(expire_time) FROM dedup_record`).Scan(&oldest); err != nil || oldest != 8 {
-		t.Errorf("got %d as the oldest, %v, want 8: the 7 before it are gone", oldest, err)
-	}
-	if n, err := s.Sweep(t.Context(), "", math.MaxInt); n.Removed != total-7 || err != nil {
-		t.Errorf("got %+v, %v, want the other %d", n, err, total-7)
-	}
-	if n, err := s.Sweep(t.Context(), "", 10); n.Removed != 0 || err != nil {
-		t.Errorf("got %+v, %v, want nothing more", n, err)
+	after := ""
+	for _, step := range []struct{ limit, examined, removed int }{
+		{7, 7, 7}, {math.MaxInt, sqlitestore.SweepBatch, sqlitestore.SweepBatch},
+		{math.MaxInt, sqlitestore.SweepBatch, sqlitestore.SweepBatch}, {10, 4, 3},
+	} {
+		got, err := s.Sweep(t.Context(), after, step.limit)
+		if err != nil || got.Examined != step.examined || got.Removed != step.removed || (got.Next == "") != (step.limit == 10) {
+			t.Errorf("got %+v, %v, want %+v", got, err, step)
+		}
+		after = got.Next
 	}
 	claim(t, s, "alive", store.Busy)
 }

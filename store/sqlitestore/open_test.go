@@ -111,10 +111,10 @@ func TestAnUnusablePathIsRefused(t *testing.T) {
 func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after, want string }{
-		"another table":       {before: `CREATE TABLE dedup_record (id INTEGER PRIMARY KEY, status TEXT)`, want: "key_hash is missing, want BLOB"},
+		"another table":       {before: `CREATE TABLE dedup_record (id INTEGER PRIMARY KEY, status TEXT)`, want: "application is missing, want BLOB"},
 		"no column for steps": {before: strings.Replace(sqlitestore.Schema, "  steps ", "  other ", 1), want: "steps is missing, want BLOB"},
 		"a view":              {before: `CREATE VIEW dedup_record AS SELECT 1`, want: `"dedup_record" is already the name of a view, want table`},
-		"a table for index":   {before: `CREATE TABLE dedup_record_expiry (x)`, want: `"dedup_record_expiry" is already the name of a table, want index`},
+		"a table for index":   {before: `CREATE TABLE dedup_record_unfinished (x)`, want: `"dedup_record_unfinished" is already the name of a table, want index`},
 		"a lost column":       {after: `ALTER TABLE dedup_record DROP COLUMN fence`, want: "fence is missing, want INTEGER"},
 		"another type":        {after: `ALTER TABLE dedup_record DROP COLUMN fence; ALTER TABLE dedup_record ADD COLUMN fence TEXT`, want: "fence is TEXT"},
 		"upper case":          {before: `CREATE TABLE DEDUP_RECORD (id)`, want: "has the wrong columns"},
@@ -127,6 +127,18 @@ func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 		execute(t, connect(t, path), c.before+c.after)
 		t.Run(name, func(t *testing.T) { refused(t, path, c.want, "give Options.Table another name") })
 	}
+}
+
+func TestTheEarlierLayoutIsRefusedUntilItsTableIsRenamed(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "dedup.db")
+	db := connect(t, path)
+	execute(t, db, `CREATE TABLE dedup_record (key_hash BLOB NOT NULL PRIMARY KEY, status TEXT, expire_time INTEGER);
+		CREATE INDEX dedup_record_expiry ON dedup_record (status, expire_time);
+		CREATE TABLE dedup_record_schema (version INTEGER NOT NULL); INSERT INTO dedup_record_schema VALUES (1)`)
+	refused(t, path, "the layout of an earlier version", `rename "dedup_record"`)
+	execute(t, db, `ALTER TABLE dedup_record RENAME TO earlier`)
+	claim(t, open(t, path, sqlitestore.Options{}), "1", store.Claimed)
 }
 
 func TestATableOfALaterVersionIsRefused(t *testing.T) {
@@ -142,10 +154,10 @@ func TestWhatOthersAddToTheTableDoesNotMatter(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	open(t, path, sqlitestore.Options{})
 	db := connect(t, path)
-	execute(t, db, `ALTER TABLE dedup_record ADD COLUMN note TEXT; DROP INDEX dedup_record_expiry; CREATE TABLE orders (id)`)
+	execute(t, db, `ALTER TABLE dedup_record ADD COLUMN note TEXT; DROP INDEX dedup_record_unfinished; CREATE TABLE orders (id)`)
 	claim(t, open(t, path, sqlitestore.Options{}), "1", store.Claimed)
 	var indexes int
-	if err := db.QueryRow(`SELECT count(*) FROM pragma_index_list('dedup_record') WHERE name = 'dedup_record_expiry'`).
+	if err := db.QueryRow(`SELECT count(*) FROM pragma_index_list('dedup_record') WHERE name = 'dedup_record_unfinished'`).
 		Scan(&indexes); err != nil || indexes != 1 {
 		t.Errorf("got %d indexes, %v; want the missing one back", indexes, err)
 	}

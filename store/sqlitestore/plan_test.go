@@ -13,6 +13,7 @@ func TestNoStatementLooksAtTheWholeTable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	open(t, path, sqlitestore.Options{})
 	db := connect(t, path)
+	const wholeRange = "(application,topic,tag,id)>(?,?,?,?) AND (application,topic,tag,id)<(?,?,?,?)"
 	for name, query := range sqlitestore.Queries {
 		rows, err := db.Query(`EXPLAIN QUERY PLAN `+query, make([]any, strings.Count(query, "?"))...)
 		if err != nil {
@@ -26,8 +27,8 @@ func TestNoStatementLooksAtTheWholeTable(t *testing.T) {
 				t.Fatal(err)
 			}
 			steps++
-			if strings.Contains(detail, "SCAN dedup_record") && !strings.Contains(detail, "USING") ||
-				strings.Contains(detail, "USE TEMP B-TREE FOR ORDER BY") {
+			if !strings.Contains(detail, "AND id=?)") && !strings.Contains(detail, wholeRange) ||
+				strings.Contains(detail, "_unfinished") != (name == "scan of unfinished") {
 				t.Errorf("%s: %s", name, detail)
 			}
 		}

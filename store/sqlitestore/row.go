@@ -12,13 +12,13 @@ import (
 
 // rowColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound. The column
 // steps comes after them, except in a scan.
-const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time`
+const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, fingerprint`
 
 // values holds the scanned columns of a row. SQLite can return any type in any column.
-type values [10]any
+type values [11]any
 
 // The positions of two columns in values.
-const expiresColumn, stepsColumn = 8, 9
+const fingerprintColumn, stepsColumn = 9, 10
 
 // row converts the scanned columns to a record. If a value is of the wrong type or out of range, the record gets an
 // empty status, which means corrupt. A record without a valid expiry never expires.
@@ -44,9 +44,11 @@ func (v *values) row() rule.Record {
 		}
 		*number.to = n
 	}
+	fingerprint, isNumber := v[fingerprintColumn].(int64)
+	r.Fingerprint = store.Fingerprint(fingerprint)
 	steps, _ := v[stepsColumn].([]byte) // The query casts the column to BLOB, so this fails only for NULL.
 	r.Status, r.Steps = status, store.Steps(steps)
-	if !ok || !r.Valid() {
+	if !ok || !isNumber || !r.Valid() {
 		r.Status = ""
 	}
 	return r
@@ -67,16 +69,13 @@ func readRow(row *sql.Row) (r rule.Record, exists bool, err error) {
 	return v.row(), true, nil
 }
 
-// arguments returns the SQL arguments that save a record: for the UPDATE if its row exists, else for the INSERT.
-func arguments(s *change, r *rule.Record, exists bool) []any {
+// arguments returns the SQL arguments that save a record, for the INSERT or the UPDATE.
+func arguments(bounded store.Key, r *rule.Record) []any {
 	var steps any
 	if r.Steps != "" {
 		steps = []byte(r.Steps)
 	}
 	args := append(make([]any, 0, len(columns)), r.Status, r.Owner[:], r.Attempts, r.Runs,
-		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, steps, s.hash[:])
-	if exists {
-		return args
-	}
-	return append(args, []byte(s.key.Application), []byte(s.key.Topic), []byte(s.key.Tag), []byte(s.key.ID))
+		r.Lease, r.AttemptRetention, r.Retention, r.FencingToken, r.Expires, int64(r.Fingerprint), steps)
+	return appendKeys(args, bounded)
 }

@@ -21,7 +21,7 @@ func TestARowOfWrongValuesIsCorruptAndIsRepairedByAComplete(t *testing.T) {
 		"status = 'consumed'", "status = x'00'", "status = 7", "status = ''", "owner = 'text'", "owner = x'00'",
 		"attempts = -1", "attempts = 'many'", "attempts = 1.5", "attempts = 9223372036854775807", "runs = -1", "lease_ms = 0",
 		"lease_ms = 9223372036854775807", "horizon_ms = -1", "keep_ms = x'01'", "fence = -1", "fence = 'x'",
-		"expire_time = 'never'", "expire_time = 1e300", "status = 'CONSUMED', keep_ms = 0",
+		"expire_time = 'never'", "expire_time = 1e300", "status = 'CONSUMED', keep_ms = 0", "fingerprint = 'x'",
 	} {
 		r := claim(t, s, set, store.Claimed)
 		execute(t, db, `UPDATE dedup_record SET `+set+` WHERE id = ?`, []byte(set))
@@ -52,7 +52,7 @@ func FuzzRow(f *testing.F) {
 	) {
 		const now = int64(1) << 40
 		most := store.MaxDuration.Milliseconds()
-		row := sqlitestore.Decode([10]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires})
+		row := sqlitestore.Decode([11]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires, int64(0)})
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
 			row.Expires != expires || row.FencingToken != fence) {
 			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)

@@ -19,10 +19,10 @@ const schemaVersion = 1
 
 // columns lists the names and types of the columns that the record table must have.
 var columns = []struct{ name, kind string }{
-	{"key_hash", "BLOB"}, {"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
+	{"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
 	{"status", "TEXT"}, {"owner", "BLOB"}, {"attempts", "INTEGER"}, {"runs", "INTEGER"},
 	{"lease_ms", "INTEGER"}, {"horizon_ms", "INTEGER"}, {"keep_ms", "INTEGER"}, {"fence", "INTEGER"},
-	{"expire_time", "INTEGER"}, {"steps", "BLOB"},
+	{"expire_time", "INTEGER"}, {"fingerprint", "INTEGER"}, {"steps", "BLOB"},
 }
 
 // ensureSchema checks the tables that exist and creates the missing ones. The caller runs it in one write
@@ -37,6 +37,7 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 			return fmt.Errorf("%q is already the name of a %s, want %s; %s", name, kind, want, remedy(table))
 		}
 	}
+	delete(kinds, strings.ToLower(table)+"_schema") // It stays behind when somebody drops the table of records.
 	if len(kinds) > 0 {
 		if err := checkColumns(ctx, c, table); err != nil {
 			return err
@@ -49,12 +50,12 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 }
 
 // schemaObjects lists the tables and the index that the store needs, by the suffix added to the table name.
-var schemaObjects = map[string]string{"": "table", "_schema": "table", "_expiry": "index"}
+var schemaObjects = map[string]string{"": "table", "_schema": "table", "_unfinished": "index"}
 
 // objectTypes returns which of the store's tables and indexes exist, as a map from lower-case name to SQLite type.
 func objectTypes(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
 	const query = `SELECT lower(name), type FROM sqlite_schema
-		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_expiry'))`
+		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_unfinished'))`
 	kinds := map[string]string{}
 	var name, kind string
 	return kinds, sqlrows.ForEach(ctx, c, query, []any{&name, &kind}, func() { kinds[name] = kind }, table)
@@ -77,14 +78,18 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	if err != nil {
 		return err
 	}
+	if found[primaryKey] == "key_hash" {
+		return fmt.Errorf("table %q has the layout of an earlier version, whose records this version cannot read;"+
+			" if their keys may run again, %s", table, remedy(table))
+	}
 	var wrong []string
 	for _, want := range columns {
 		if got := found[want.name]; got != want.kind {
 			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, cmp.Or(got, "missing"), want.kind))
 		}
 	}
-	if key := found[primaryKey]; key != "key_hash" {
-		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want key_hash", cmp.Or(key, "missing")))
+	if key := found[primaryKey]; key != keyColumns {
+		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want %s", cmp.Or(key, "missing"), keyColumns))
 	}
 	if len(wrong) > 0 {
 		return fmt.Errorf("table %q has the wrong columns: %s; %s", table, strings.Join(wrong, ", "), remedy(table))

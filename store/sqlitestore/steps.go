@@ -66,7 +66,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 		return errStepEnded
 	}
 	if err == nil {
-		err = (&transaction{s, tx, changeOf(k, nil), t}).saveSteps(ctx, steps)
+		err = (&transaction{s, tx, k.Bounded(), t}).saveSteps(ctx, steps)
 	}
 	if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) {
 		return fmt.Errorf("sqlitestore: %s: %w", op, err)

@@ -121,8 +121,7 @@ func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 }
 
 func changeOf(k store.Key, decide func(*rule.Record, int64) bool) change {
-	k = k.Bounded()
-	return change{key: k, hash: rule.Hash(k), decide: decide}
+	return change{key: k.Bounded(), decide: decide}
 }
 
 // wrapInvalid adds the driver's and the operation's name to a validation error. It returns nil for nil.

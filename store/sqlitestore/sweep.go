@@ -1,94 +1,62 @@
 package sqlitestore
 
 import (
-	"cmp"
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// sweepBatch is how many rows Sweep removes in one transaction. It is small, so that claims can run in between.
-const sweepBatch = 500
+// sweepBatch is the most rows that Sweep examines in one call. It is small, so that claims can run in between.
+const sweepBatch = 1000
 
-// Sweep removes up to limit expired records, in transactions of a few hundred.
-func (s *Store) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
-	n, err := s.removeExpired(ctx, limit)
-	result := store.SweepResult{Examined: n, Removed: n}
-	if n == limit {
-		result.Next = "more"
-	}
-	return result, err
-}
+const (
+	nthKeyQuery = `SELECT ` + keyColumns + ` FROM dedup_record WHERE ` + keyInRange +
+		` ORDER BY ` + keyColumns + ` LIMIT 1 OFFSET ?`
+	countQuery         = `SELECT count(*) FROM dedup_record WHERE ` + keyInRange
+	deleteExpiredQuery = `DELETE FROM dedup_record WHERE ` + keyInRange + ` AND expire_time <= ?`
+)
 
-func (s *Store) removeExpired(ctx context.Context, limit int) (int, error) {
+// Sweep examines up to limit records in the order of their keys, but at most 1,000, and removes the expired ones in
+// one transaction.
+func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	if limit < 1 {
-		return 0, wrapInvalid("sweep", fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit))
+		err := fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit)
+		return store.SweepResult{}, wrapInvalid("sweep", err)
 	}
-	removed := 0
-	for removed < limit {
-		n, most := new(int), min(sweepBatch, limit-removed)
-		err := s.queue.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
-			*n, err = w.sweep(s.options.Table, now, most)
-			return *n > 0, err
-		}})
-		if err != nil {
-			return removed, err
-		}
-		removed += *n
-		if *n < most {
-			break
-		}
-	}
-	return removed, nil
-}
-
-// statusesQuery lists the distinct values of the column status, with one index lookup for each value.
-const statusesQuery = `
-	WITH RECURSIVE words(word) AS (
-		SELECT min(status) FROM dedup_record
-		UNION ALL
-		SELECT (SELECT min(status) FROM dedup_record WHERE status > word) FROM words WHERE word IS NOT NULL
-	)
-	SELECT word FROM words WHERE word IS NOT NULL`
-
-// expiredQuery lists the expired rows of one status, the oldest first, from the expiry index.
-const expiredQuery = `
-	SELECT key_hash, expire_time FROM dedup_record
-	WHERE status = ? AND expire_time <= ? ORDER BY expire_time LIMIT ?`
-
-type expiredRow struct {
-	hash []byte
-	time int64
-}
-
-// sweep deletes up to limit expired rows of any status, the oldest first.
-func (w *writer) sweep(table string, now int64, limit int) (int, error) {
-	ctx := context.Background()
-	var status any
-	var statuses []any
-	err := sqlrows.ForEach(ctx, w.conn, withTable(statusesQuery, table), []any{&status},
-		func() { statuses = append(statuses, status) })
+	start, _ := parsePosition(after) // An unknown position means the start.
+	result := new(store.SweepResult) // may still be written after this call has returned
+	err := s.queue.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
+		*result, err = w.sweep(s.options.Table, start, min(limit, sweepBatch), now)
+		return result.Removed > 0, err
+	}})
 	if err != nil {
-		return 0, err
+		return store.SweepResult{}, err
 	}
-	var row expiredRow
-	var all []expiredRow
-	for _, status := range statuses {
-		err := sqlrows.ForEach(ctx, w.conn, withTable(expiredQuery, table), []any{&row.hash, &row.time},
-			func() { all = append(all, row) }, status, now, limit)
-		if err != nil {
-			return 0, err
-		}
+	return *result, nil
+}
+
+// sweep deletes the expired rows among the limit rows that follow a key.
+func (w *writer) sweep(table string, after store.Key, limit int, now int64) (store.SweepResult, error) {
+	ctx, last := context.Background(), afterAllKeys
+	rest := appendKeys(nil, after, last)
+	err := w.conn.QueryRowContext(ctx, withTable(nthKeyQuery, table), append(rest, limit-1)...).Scan(keyTargets(&last)...)
+	result := store.SweepResult{Examined: limit, Next: formatPosition(last)}
+	if errors.Is(err, sql.ErrNoRows) { // fewer rows are left, so the pass ends
+		result.Next = ""
+		err = w.conn.QueryRowContext(ctx, withTable(countQuery, table), rest...).Scan(&result.Examined)
 	}
-	slices.SortFunc(all, func(a, b expiredRow) int { return cmp.Compare(a.time, b.time) })
-	all = all[:min(limit, len(all))]
-	for _, e := range all {
-		if _, err := w.deleteRow.Exec(e.hash); err != nil {
-			return 0, err
-		}
+	if err != nil {
+		return store.SweepResult{}, err
 	}
-	return len(all), nil
+	args := append(appendKeys(nil, after, last), now)
+	deleted, err := w.conn.ExecContext(ctx, withTable(deleteExpiredQuery, table), args...)
+	if err != nil {
+		return store.SweepResult{}, err
+	}
+	n, err := deleted.RowsAffected()
+	result.Removed = int(n)
+	return result, err
 }

@@ -24,7 +24,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
 	defer tx.Rollback() // does nothing after the commit
-	x := &transaction{s, tx, changeOf(r.Key, nil), r.Owner}
+	x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
 	v, err := x.claim(ctx)
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -32,7 +32,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if err := do(ctx, tx, v.Attempt); err != nil {
 		return v, err
 	}
-	if err := x.complete(ctx, r.Retention); err != nil {
+	if err := x.complete(ctx, r); err != nil {
 		return v, err
 	}
 	return v, x.commit(ctx)
@@ -46,7 +46,7 @@ func (s *Store) beginLocked(ctx context.Context) (*sql.Tx, error) {
 		return nil, err
 	}
 	err = s.retryWhileBusy(ctx, func() error {
-		_, err := tx.ExecContext(ctx, s.withTable(`DELETE FROM dedup_record WHERE key_hash = x''`))
+		_, err := tx.ExecContext(ctx, s.withTable(`DELETE FROM dedup_record WHERE application = x''`))
 		return err
 	})
 	if err != nil {
@@ -58,10 +58,10 @@ func (s *Store) beginLocked(ctx context.Context) (*sql.Tx, error) {
 
 // transaction is a transaction that has both the user's statements and the record of one key.
 type transaction struct {
-	store  *Store
-	tx     *sql.Tx
-	change change // the key and its hash
-	owner  store.Owner
+	store *Store
+	tx    *sql.Tx
+	key   store.Key // bounded
+	owner store.Owner
 }
 
 // claim claims the key inside the transaction.
@@ -88,13 +88,14 @@ var errRolledBack = errors.New("SQLite has rolled the transaction back after an 
 
 // complete marks the record as done. It fails if the claim written earlier in this transaction is gone, which means
 // that SQLite has rolled the transaction back, including the handler's writes.
-func (x *transaction) complete(ctx context.Context, retention time.Duration) error {
+func (x *transaction) complete(ctx context.Context, r store.TxRequest) error {
 	row, found, err := x.read(ctx)
 	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.owner) {
 		return storeError("transact", store.NotApplied, errRolledBack)
 	}
 	if err == nil {
-		row.Settle(&store.Settlement{Owner: x.owner, End: store.Complete, Retention: retention}, time.Now().UnixMilli())
+		end := store.Settlement{Owner: x.owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint}
+		row.Settle(&end, time.Now().UnixMilli())
 		err = x.write(ctx, &row, found)
 	}
 	if err != nil {
@@ -113,7 +114,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	if class == store.MaybeApplied {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 		defer cancel()
-		row, _, errRead := x.store.readRecord(ctx, x.change.key)
+		row, _, errRead := x.store.readRecord(ctx, x.key)
 		switch {
 		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.owner:
 			return nil
@@ -126,7 +127,7 @@ func (x *transaction) commit(ctx context.Context) error {
 
 // read returns the key's record, or a zero record if there is none.
 func (x *transaction) read(ctx context.Context) (row rule.Record, found bool, err error) {
-	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), x.change.hash[:]))
+	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), appendKeys(nil, x.key)...))
 }
 
 func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) error {
@@ -134,6 +135,6 @@ func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) e
 	if found {
 		query = updateQuery
 	}
-	_, err := x.tx.ExecContext(ctx, x.store.withTable(query), arguments(&x.change, row, found)...)
+	_, err := x.tx.ExecContext(ctx, x.store.withTable(query), arguments(x.key, row)...)
 	return err
 }

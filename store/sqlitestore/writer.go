@@ -2,7 +2,6 @@ package sqlitestore
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -26,11 +25,11 @@ type writer struct {
 
 const (
 	// The driver copies the name of each column for every query. A name of one letter needs no allocation.
-	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) AS s FROM dedup_record WHERE key_hash = ?`
-	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, steps, key_hash, application, topic, tag, id)
+	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) AS s FROM dedup_record WHERE ` + keyEquals
+	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, steps, ` + keyColumns + `)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
-		WHERE key_hash = ?`
+	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+		WHERE ` + keyEquals
 )
 
 // newWriter prepares the statements. The writer takes over the connection, and closes it if preparing fails.
@@ -43,7 +42,7 @@ func newWriter(ctx context.Context, c *sql.Conn, table string) (*writer, error) 
 		&w.selectRow:    findQuery,
 		&w.insert:       insertQuery,
 		&w.update:       updateQuery,
-		&w.deleteRow:    `DELETE FROM dedup_record WHERE key_hash = ?`,
+		&w.deleteRow:    `DELETE FROM dedup_record WHERE ` + keyEquals,
 	} {
 		stmt, err := c.PrepareContext(ctx, withTable(text, table))
 		if err != nil {
@@ -111,7 +110,7 @@ func (w *writer) apply(calls []*call) (store.ErrorClass, error) {
 // lock, so a later transaction never gets an earlier time.
 func (w *writer) execute(calls []*call) (changed bool, err error) {
 	now := time.Now().UnixMilli()
-	loaded := make(map[[sha256.Size]byte]*loadedRow, len(calls))
+	loaded := make(map[store.Key]*loadedRow, len(calls))
 	var order []*loadedRow // the rows in the order of their first use
 	for _, c := range calls {
 		if c.alone != nil {
@@ -119,12 +118,12 @@ func (w *writer) execute(calls []*call) (changed bool, err error) {
 		}
 		for i := range c.changes {
 			s := &c.changes[i]
-			f := loaded[s.hash]
+			f := loaded[s.key]
 			if f == nil {
 				if f, err = w.find(s); err != nil {
 					return false, err
 				}
-				loaded[s.hash] = f
+				loaded[s.key] = f
 				order = append(order, f)
 			}
 			f.changed = s.decide(&f.row, now) || f.changed
@@ -150,7 +149,7 @@ type loadedRow struct {
 }
 
 func (w *writer) find(s *change) (*loadedRow, error) {
-	row, exists, err := readRow(w.selectRow.QueryRow(s.hash[:]))
+	row, exists, err := readRow(w.selectRow.QueryRow(appendKeys(nil, s.key)...))
 	return &loadedRow{change: s, row: row, exists: exists}, err
 }
 
@@ -158,11 +157,11 @@ func (w *writer) find(s *change) (*loadedRow, error) {
 func (w *writer) write(f *loadedRow) (err error) {
 	switch {
 	case f.row == rule.Record{}:
-		_, err = w.deleteRow.Exec(f.change.hash[:])
+		_, err = w.deleteRow.Exec(appendKeys(nil, f.change.key)...)
 	case f.exists:
-		_, err = w.update.Exec(arguments(f.change, &f.row, true)...)
+		_, err = w.update.Exec(arguments(f.change.key, &f.row)...)
 	default:
-		_, err = w.insert.Exec(arguments(f.change, &f.row, false)...)
+		_, err = w.insert.Exec(arguments(f.change.key, &f.row)...)
 	}
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
