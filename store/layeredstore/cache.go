@@ -17,6 +17,7 @@ const (
 	maxBypass     = time.Second            // the longest that the cache is bypassed
 
 	maxWriteDelay = time.Second           // a done key reaches the cache within this time, or never
+	maxRounding   = time.Second           // a cache may round an expiry up by this much, as compact Redis records do
 	writeLinger   = 10 * time.Millisecond // how long writes to the cache are collected into one batch
 	maxQueued     = 4096                  // further writes are dropped while this many are queued
 )
@@ -197,8 +198,9 @@ func (r *cache) fillFromIndex(all []doneKey) {
 func (r *cache) write(all []doneKey) {
 	settlements, sending := make([]store.Settlement, 0, len(all)), r.writeDelay/4
 	for _, n := range all {
-		// Use half of the record's remaining time, so that even a delayed cache entry expires before the record.
-		retention := min(r.retention, time.Until(n.expires)/2)
+		// Use half of the record's remaining time, so that even a delayed or rounded entry expires before the record.
+		left := time.Until(n.expires)
+		retention := min(r.retention, left/2, left-sending-maxRounding)
 		if time.Since(n.since) < r.writeDelay-sending && retention >= r.writeDelay {
 			settlements = append(settlements, store.Settlement{
 				Key: cacheKey(n.key), Owner: n.owner, End: store.Complete, Retention: retention,

@@ -100,8 +100,8 @@ func TestContractOnSQLite(t *testing.T) {
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
 			storetest.Run(t, storetest.Harness{
-				New: func(testing.TB) store.Store { return wholeOf(s) }, NoHeartbeats: true, NoFingerprints: true,
-				Hooks: hooks(db, "dedup_record", s, r),
+				New: func(testing.TB) store.Store { return wholeOf(s) }, NoHeartbeats: true,
+				Hooks: hooks(db, "dedup_record", rowInSQLite, s, r),
 			})
 		})
 	}
@@ -118,7 +118,7 @@ func TestContractOnMariaDBAndRedis(t *testing.T) {
 			s := layered(t, x, r, layeredstore.Options{})
 			s.Hurry(hurry)
 			all := wholeOf(s)
-			storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return all }, Hooks: hooks(db, table, s, r)})
+			storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return all }, Hooks: hooks(db, table, rowInMySQL, s, r)})
 		})
 	}
 }
@@ -179,12 +179,19 @@ func onRedis(t testing.TB) cacheStore {
 	return s
 }
 
+// rowInSQLite and rowInMySQL return the condition that selects the row of a bounded key.
+func rowInSQLite(k store.Key) string {
+	return fmt.Sprintf("(application, topic, tag, id) = (X'%x', X'%x', X'%x', X'%x')", k.Application, k.Topic, k.Tag, k.ID)
+}
+
+func rowInMySQL(k store.Key) string { return fmt.Sprintf("key_hash = X'%x'", rule.Hash(k)) }
+
 // hooks reach into the table of the index. What they change, recent must have forgotten: it
 // would answer for the record until it has.
-func hooks(db *sql.DB, table string, s *layeredstore.Store, r cacheStore) storetest.Hooks {
+func hooks(db *sql.DB, table string, row func(store.Key) string, s *layeredstore.Store, r cacheStore) storetest.Hooks {
 	change := func(set string) func(context.Context, store.Store, store.Key) error {
 		return func(ctx context.Context, _ store.Store, k store.Key) error {
-			_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE key_hash = X'%x'", table, set, rule.Hash(k.Bounded())))
+			_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE %s", table, set, row(k.Bounded())))
 			if err := errors.Join(err, s.Wait(ctx)); err != nil {
 				return err
 			}
@@ -201,8 +208,8 @@ func hooks(db *sql.DB, table string, s *layeredstore.Store, r cacheStore) storet
 		Persist: change(fmt.Sprintf("expire_time = %d", int64(math.MaxInt64))),
 		HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (bool, error) {
 			var n int
-			err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT COUNT(*) FROM %s WHERE expire_time < %d AND key_hash = X'%x'",
-				table, int64(math.MaxInt64), rule.Hash(k.Bounded()))).Scan(&n)
+			err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT COUNT(*) FROM %s WHERE expire_time < %d AND %s",
+				table, int64(math.MaxInt64), row(k.Bounded()))).Scan(&n)
 			return n == 1, err
 		},
 	}

@@ -318,3 +318,80 @@ func TestNewReportsAllMistakes(t *testing.T) {
 		t.Error("New takes nil for recent")
 	}
 }
+
+func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
+	t.Parallel()
+	const recorded, other = 1<<63 + 1, 2
+	complete := func(s store.Store, k store.Key, f store.Fingerprint) error {
+		return single.Of(s).CompleteWith(context.Background(), k, store.NewOwner(), keepTime, f)
+	}
+	transact := func(s store.Store, k store.Key, f store.Fingerprint) (store.ClaimResult, error) {
+		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime, Fingerprint: f}
+		return s.(store.Transactor).Transact(context.Background(), r, func(context.Context, *sql.Tx, int) error { return nil })
+	}
+	transacted := func(s store.Store, k store.Key, f store.Fingerprint) error {
+		_, err := transact(s, k, f)
+		return err
+	}
+	claimed := func(s store.Store, k store.Key, _ store.Fingerprint) error {
+		_, err := single.Of(s).Claim(context.Background(), request(k))
+		return err
+	}
+	for name, c := range map[string]struct {
+		doneBefore bool
+		options    layeredstore.Options
+		learn      func(store.Store, store.Key, store.Fingerprint) error
+	}{
+		"a complete":                    {learn: complete},
+		"a second complete":             {learn: complete, doneBefore: true},
+		"a claim":                       {learn: claimed, doneBefore: true},
+		"a transaction":                 {learn: transacted},
+		"the read before a transaction": {learn: transacted, doneBefore: true},
+		"a transaction on a done key":   {learn: transacted, doneBefore: true, options: layeredstore.Options{Filter: new(seen)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x, k, sent := &index{Store: memory(t)}, newKey(), store.Fingerprint(recorded)
+				s := layered(t, x, opaque{memory(t)}, c.options)
+				var err error
+				if c.doneBefore {
+					sent, err = other, complete(x, k, recorded)
+				}
+				if err := errors.Join(err, c.learn(s, k, sent), s.Wait(t.Context())); err != nil {
+					t.Fatal(err)
+				}
+				byClaim, errClaim := single.Of(s).Claim(t.Context(), request(k))
+				byTx, errTx := transact(s, k, other)
+				want := store.ClaimResult{State: store.Done, Fingerprint: recorded}
+				if err := errors.Join(errClaim, errTx); err != nil || byClaim != want || byTx != want || s.Stats().Known != 2 {
+					t.Errorf("got %+v, %+v, %v and %+v; want %+v twice from the cache", byClaim, byTx, err, s.Stats(), want)
+				}
+			})
+		})
+	}
+}
+
+// rounding is a cache that takes a write as late as it may, and keeps it a second longer than asked.
+type rounding struct{ cacheStore }
+
+func (r rounding) Settle(ctx context.Context, settlements []store.Settlement) {
+	time.Sleep(249 * time.Millisecond)
+	for i := range settlements {
+		settlements[i].Retention += time.Second
+	}
+	r.cacheStore.Settle(ctx, settlements)
+}
+
+func TestACacheThatRoundsUpEndsBeforeTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := layered(t, &index{Store: memory(t)}, rounding{memory(t)}, layeredstore.Options{})
+		for retention := time.Second; retention < 4*time.Second; retention += 100 * time.Millisecond {
+			k := newKey()
+			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(retention)
+			answers(t, s, k, store.Claimed)
+		}
+	})
+}

@@ -35,7 +35,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // doneInCache asks the cache the one query, and reports whether its key is done. It returns false if the database may
 // have lost data recently, because the user's transaction may then be lost too and must run again.
 func (s *Store) doneInCache(ctx context.Context, queries []store.DoneQuery) bool {
-	if !s.cache.sampler.shouldLookUp(&queries[0].Key) || s.cache.loss.within(s.cache.retention) {
+	if !s.cache.sampler.shouldLookUp(&queries[0].Key) || s.cache.loss.within(s.cache.retention+maxRounding) {
 		return false
 	}
 	return s.cache.lookUp(ctx, queries) > 0

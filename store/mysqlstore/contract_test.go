@@ -43,7 +43,7 @@ func TestContract(t *testing.T) {
 					}
 					return s
 				}
-				storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, Hooks: h})
+				storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: h})
 			})
 		}
 	})

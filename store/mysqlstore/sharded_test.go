@@ -64,7 +64,7 @@ func TestContractOverShards(t *testing.T) {
 	if err := s.Check(within(t, ample)); err != nil {
 		t.Error(err)
 	}
-	storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, Hooks: storetest.Hooks{
+	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: storetest.Hooks{
 		Corrupt: func(ctx context.Context, s store.Store, k store.Key) error { return reach[pick(k)].Corrupt(ctx, s, k) },
 		Persist: func(ctx context.Context, s store.Store, k store.Key) error { return reach[pick(k)].Persist(ctx, s, k) },
 		HasExpiry: func(ctx context.Context, s store.Store, k store.Key) (bool, error) {
