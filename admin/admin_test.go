@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -489,6 +490,23 @@ type slow struct{ *memstore.Store }
 func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	defer time.Sleep(100 * time.Millisecond)
 	return s.Store.Get(ctx, k)
+}
+
+func TestAMissingAndASlowSweeperAreReported(t *testing.T) {
+	warns := func(f admin.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		time.Sleep(time.Minute)
+		if got := s.Examine(s.Context(), time.Minute); !slices.ContainsFunc(got, warns) {
+			s.Errorf("got %+v for a consumer without a sweeper, want a warning", got)
+		}
+	})
+	for lag, want := range map[float64]bool{60: false, 1000: true} {
+		s := admin.Stats{Gauges: map[string]float64{"sweep_lag_seconds": lag}}
+		if got := s.Findings(); slices.ContainsFunc(got, warns) != want {
+			t.Errorf("got %+v for a lag of %v s, want a warning: %v", got, lag, want)
+		}
+	}
 }
 
 func TestLatencyIsJudgedByTheLease(t *testing.T) {

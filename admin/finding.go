@@ -24,7 +24,18 @@ func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
 	if err != nil {
 		return []Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
 	}
-	return slices.Concat([]Finding{a.latency(ctx, lease)}, s.Findings(), a.resets(ctx))
+	return slices.Concat([]Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
+}
+
+// missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
+func (a *Admin) missingSweeper(s Stats) []Finding {
+	_, needed := store.As[store.Sweeper](a.store)
+	if _, found := s.Gauges["sweep_lag_seconds"]; found || !needed || len(s.Consumers) == 0 {
+		return nil
+	}
+	return []Finding{diag.Found("sweeper", "no consumer reports one").If(true, diag.Warning,
+		"expired records fill the disk, unless another process removes them",
+		"set store.sweep.enabled: true; in Go code use l.Run, or add a running sweep.Loop to Options.Gaugers")}
 }
 
 // resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
@@ -78,6 +89,11 @@ func (s *Stats) Findings() []Finding {
 	if blocked, ok := s.Gauges["queue_blocked_seconds"]; ok {
 		all = append(all, diag.Found("order", "the slowest queue has been at one message for %.0f s", blocked).
 			If(blocked > maxBlockedSeconds, diag.Warning, "the messages behind it wait", "dedupctl stuck"))
+	}
+	if lag, ok := s.Gauges["sweep_lag_seconds"]; ok {
+		all = append(all, diag.Found("sweeper", "%.0f s behind its plan", lag).
+			If(lag > settings.SweepLagAlarm.Seconds(), diag.Warning, "expired records fill the disk",
+				"see DedupSweeperBehind in docs/monitoring.md"))
 	}
 	for _, g := range zeroGauges {
 		if v, ok := s.Gauges[g.name]; ok {

@@ -180,7 +180,7 @@ func Default() Config {
 			},
 			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},
 			Sweep: Sweep{
-				Enabled: true, Every: settings.SweepEvery, Batch: settings.SweepBatch, Share: settings.SweepShare,
+				Enabled: true, Every: settings.SweepEvery, Batch: settings.SweepBatch,
 			},
 		},
 		DrainTimeout:     settings.DrainTimeout,

@@ -127,8 +127,6 @@ func convert(from, to reflect.Value) (any, error) {
 		}
 	case reflect.Int:
 		return toInt(raw)
-	case reflect.Float64:
-		return toFloat(raw)
 	case reflect.Bool:
 		return toBool(raw)
 	case reflect.Slice:
@@ -177,13 +175,6 @@ func toInt(raw any) (any, error) {
 		return n, nil
 	}
 	return nil, &mismatch{shown(raw), "want a whole number"}
-}
-
-func toFloat(raw any) (any, error) {
-	if n, err := strconv.ParseFloat(fmt.Sprint(raw), 64); err == nil {
-		return n, nil
-	}
-	return nil, &mismatch{shown(raw), "want a number such as 0.1"}
 }
 
 func toBool(raw any) (any, error) {

@@ -161,9 +161,8 @@
 //	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
 //
 //	store.sweep.enabled  true  delete expired records; with mysql and sqlite
-//	store.sweep.every    1m    pause after all expired records are deleted, up to 24h
-//	store.sweep.batch    500   records deleted at once, 1 to 10000
-//	store.sweep.share    0.1   largest share of the time spent on deleting, 0.001 to 1
+//	store.sweep.every    10s   shortest time for a pass through all records, up to 24h
+//	store.sweep.batch    5000  records examined in one step, 1 to 10000
 //
 //	defaults.lease              30s          how long a key stays blocked when its consumer dies
 //	defaults.max_consume_time   10m          time limit for one run of the handler

@@ -25,7 +25,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 		"MYSQL_RETRIES": "0", "MYSQL_JAVA_COMPATIBLE": "true", "MYSQL_SKEW": "1m", "MYSQL_TLS_ENABLED": "true",
 		"MYSQL_TLS_INSECURE": "true", "SQLITE_FILE": "records.db", "SQLITE_TABLE": "seen",
 		"SQLITE_SYNCHRONOUS": "normal", "SQLITE_BUSY_TIMEOUT": "1s", "SWEEP_ENABLED": "false", "SWEEP_EVERY": "2m",
-		"SWEEP_BATCH": "50", "SWEEP_SHARE": "0.25", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
+		"SWEEP_BATCH": "50", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
 	} {
 		t.Setenv("DEDUP_STORE_"+name, value)
 	}
@@ -47,7 +47,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 			File: filepath.Join(filepath.Dir(file), "records.db"), Table: "seen", Synchronous: "normal",
 			BusyTimeout: time.Second,
 		},
-		Sweep: config.Sweep{Enabled: false, Every: 2 * time.Minute, Batch: 50, Share: 0.25},
+		Sweep: config.Sweep{Enabled: false, Every: 2 * time.Minute, Batch: 50},
 	}
 	if fmt.Sprint(c.Store) != fmt.Sprint(want) || c.Store.MySQL.Password.Reveal() != "hunter2" {
 		t.Errorf("got\n%+v\nwant\n%+v", c.Store, want)

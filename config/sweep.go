@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
@@ -11,16 +10,12 @@ import (
 // sweep.Options.
 type Sweep struct {
 	Enabled bool          `yaml:"enabled"`
-	Every   time.Duration `yaml:"every"` // pause when nothing more has expired
-	Batch   int           `yaml:"batch"` // records deleted at once
-	Share   float64       `yaml:"share"` // largest share of the time spent on deleting
+	Every   time.Duration `yaml:"every"` // shortest time for a pass through all records
+	Batch   int           `yaml:"batch"` // records examined in one step
 }
 
 func (s Sweep) check(r *report) {
 	const path = "store.sweep"
 	r.within(path+".every", s.Every, time.Millisecond, settings.MaxSweepEvery)
 	r.between(path+".batch", s.Batch, 1, settings.MaxSweepBatch)
-	if !(s.Share >= settings.MinSweepShare && s.Share <= 1) { // refuses NaN, too
-		r.wrong(path+".share", fmt.Sprint(s.Share), "want %v to 1", settings.MinSweepShare)
-	}
 }

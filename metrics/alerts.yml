@@ -127,6 +127,14 @@ groups:
           summary: Expired records are not removed
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupsweeperfails
 
+      - alert: DedupSweeperBehind
+        expr: max by (consumer_group) (dedup_sweep_lag_seconds) > 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Expired records are removed too slowly, or not at all
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupsweeperbehind
+
       - alert: DedupReconcilerStalled
         expr: >-
           max by (consumer_group) (dedup_reconcile_oldest_seconds) > 900

@@ -251,7 +251,7 @@ func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
 	t.Parallel()
 	c := configured()
 	c.DrainTimeout, c.Store.Watch = time.Minute, false
-	c.Store.Sweep = config.Sweep{Every: time.Hour, Batch: 7, Share: 1}
+	c.Store.Sweep = config.Sweep{Every: time.Hour, Batch: 7}
 	o, err := open.ListenerOptions(c, open.Options{})
 	must(t, err)
 	if !o.NoWatch || !o.NoSweep || o.DrainTimeout != time.Minute || o.Sweep.Every != time.Hour || o.Sweep.Batch != 7 {

@@ -63,13 +63,14 @@ const (
 
 // Defaults and bounds of the sweeper.
 const (
-	SweepBatch = 500
-	SweepEvery = time.Minute
-	SweepShare = 0.1
+	SweepBatch = 5000
+	SweepEvery = 10 * time.Second
 
 	MaxSweepBatch = 10_000
 	MaxSweepEvery = 24 * time.Hour
-	MinSweepShare = 0.001
+
+	// SweepLagAlarm is the lag at which the log, dedupctl doctor and the alert DedupSweeperBehind warn.
+	SweepLagAlarm = 15 * time.Minute
 )
 
 // Defaults of the changes that operators make with package admin, dedupctl or the console.

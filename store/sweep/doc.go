@@ -1,8 +1,11 @@
-// Package sweep removes expired records in the background, a few at a time. Use this when
-// you keep records in MySQL, MariaDB or SQLite: they do not remove expired ones by
-// themselves.
+// Package sweep removes expired records in the background. Use this when you keep records in MySQL, MariaDB or
+// SQLite: they do not remove expired ones by themselves. Skipping this only costs disk space, because expired records
+// count as absent.
 //
-// Start with [New] and run [Loop.Run] beside the consumer, in every process: only one of
-// them sweeps at a time, and another takes over when it ends. Skipping this only costs
-// disk space, because expired records count as absent.
+// Start with [New] and run [Loop.Run] beside the consumer, in every process. Only one of them sweeps at a time. It
+// saves its progress in the store, and another goes on from there when it ends, fails or hangs.
+//
+// The loop walks through all records in passes and sets its own pace: it spreads a pass over the time in which a
+// seventh of the records expire or are added. So it reads about seven records for each that it removes, whatever the
+// retention and the message rate are. When nothing expires, it slows down to 1,000 records a second.
 package sweep

@@ -16,61 +16,122 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-func TestFailuresAreRepeatedMoreAndMoreSeldomAndDoNotEndTheLoop(t *testing.T) {
-	down := errors.New("connection refused")
-	b := &table{backlog: 3, err: down}
-	var log bytes.Buffer
-	o := sweep.Options{Every: 10 * time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	bubble(t, b, o, func(t *testing.T, l *sweep.Loop) {
-		time.Sleep(5 * time.Minute)
-		for i, got := range b.rests() {
-			want := min(time.Second<<min(i, 10), 10*time.Second)
-			if got < want/2 || got >= want+want/2 {
-				t.Errorf("repeat %d came after %v, want about %v", i+1, got, want)
-			}
-		}
-		if got := l.Stats(); got.Failures != b.asked() || got.Failures < 10 || !errors.Is(got.Err, down) || got.Passes != 0 {
-			t.Errorf("got %+v, want a failure for each of %d steps", got, b.asked())
-		}
-		b.fail(nil)
-		time.Sleep(time.Minute)
-		if got := l.Stats(); got.Failures != 0 || got.Err != nil || got.Removed != 3 || got.Passes == 0 {
-			t.Errorf("got %+v after the outage, want the backlog removed", got)
-		}
-	})
-	wantLines(t, log.String(), "level=WARN msg=\"sweep: expired records are not removed", "removed again\" failures=")
+func logTo(log *bytes.Buffer) sweep.Options {
+	return sweep.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}
 }
 
-func TestAnErrorIsLoggedOnceUntilItChanges(t *testing.T) {
-	b := &table{err: errors.New("first")}
-	var log bytes.Buffer
-	o := sweep.Options{Every: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	bubble(t, b, o, func(t *testing.T, _ *sweep.Loop) {
+func TestFailuresAreRepeatedMoreAndMoreSeldomAndDoNotEndTheLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		b, down := newTable(t, 1, time.Minute, false), errors.New("connection refused")
+		b.err = down
+		l, stop := start(t, b, logTo(&log))
+		time.Sleep(5 * time.Minute)
+		got := l.Stats()
+		if got.Failures < 20 || got.Failures > 70 || !errors.Is(got.Err, down) || got.Lag != 5*time.Minute {
+			t.Errorf("got %+v, want a failure about every 10 s and a lag of 5m", got)
+		}
+		b.change(func() {
+			b.err = &store.Error{Driver: "mysqlstore", Op: "sweep", Class: store.NotRetryable, Err: errors.New("denied")}
+		})
 		time.Sleep(time.Minute)
-		b.fail(&store.Error{Driver: "mysqlstore", Op: "sweep", Class: store.NotRetryable, Err: errors.New("access denied")})
+		b.change(func() { b.err = nil })
 		time.Sleep(time.Minute)
-		b.fail(errors.New("first"))
-		time.Sleep(time.Minute)
+		if got := l.Stats(); got.Failures != 0 || got.Err != nil || got.Removed < 300 || got.Lag > time.Second {
+			t.Errorf("got %+v after the outage, want the backlog removed", got)
+		}
+		stop()
+		wantLines(t, log.String(), `WARN msg="sweep: expired records are not removed`, "ERROR", `again" failures=`)
 	})
-	wantLines(t, log.String(), "level=WARN", "level=ERROR", "level=WARN")
-	if want := "access denied"; !strings.Contains(log.String(), want) {
-		t.Errorf("got %s, want it to tell %q", log.String(), want)
+}
+
+func TestAStepThatTakesTooLongIsAFailureButOneThatIsCutShortIsNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newTable(t, 1, day, false)
+		b.takes = time.Hour
+		l, stop := start(t, b, logTo(new(bytes.Buffer)))
+		time.Sleep(15 * time.Second)
+		stop()
+		if got := l.Stats(); !errors.Is(got.Err, context.DeadlineExceeded) || got.Failures != 1 || b.steps != 2 {
+			t.Errorf("got %+v after %d steps, want one missed deadline in two", got, b.steps)
+		}
+	})
+}
+
+func TestEveryProcessShowsThatTheSweeperIsTooSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		b := newTable(t, 6000, time.Minute, false)
+		b.takes = time.Second // for 5000 records
+		sweeping, _ := start(t, b, logTo(new(bytes.Buffer)))
+		watching, stop := start(t, b, logTo(&log))
+		neverRun, _ := sweep.New(b, sweep.Options{})
+		time.Sleep(time.Hour)
+		stop()
+		for i, l := range []*sweep.Loop{sweeping, watching, neverRun} {
+			if got := l.Stats(); got.Lag < 50*time.Minute || got.Err != nil || i > 0 && got.Removed > 0 {
+				t.Errorf("loop %d: got %+v, want a lag of nearly an hour", i, got)
+			}
+		}
+		wantLines(t, log.String(), `WARN msg="sweep: expired records are removed too slowly`)
+	})
+}
+
+// broken is the table as one process sees it whose sweeps or saves do not work.
+type broken struct {
+	*table
+	sweep   func() error
+	saveErr error
+}
+
+func (b broken) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
+	if err := b.sweep(); err != nil {
+		return store.SweepResult{}, err
+	}
+	return b.table.Sweep(ctx, after, limit)
+}
+
+func (b broken) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	if b.saveErr != nil {
+		return b.saveErr
+	}
+	return b.table.PutMetadata(ctx, entries)
+}
+
+func TestAnotherProcessTakesOverFromOneThat(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"fails": 0, "hangs": 2 * time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newTable(t, 100, time.Second, false)
+				first, _ := start(t, broken{table: b, sweep: func() error {
+					time.Sleep(delay)
+					return errors.New("no route to host")
+				}}, logTo(new(bytes.Buffer)))
+				second, _ := start(t, b, sweep.Options{})
+				time.Sleep(time.Minute)
+				if got := second.Stats(); got.Removed == 0 || got.Lag > time.Second {
+					t.Errorf("got %+v from the second, want it to sweep", got)
+				}
+				time.Sleep(2 * time.Minute)
+				if got := first.Stats(); got.Err != nil || got.Lag > time.Minute {
+					t.Errorf("got %+v from the first, want it to stand by", got)
+				}
+			})
+		})
 	}
 }
 
-func TestAStepThatTakesTooLongIsAFailureAndRestsForItsShare(t *testing.T) {
-	b := &table{takes: time.Hour, backlog: 1}
-	o := sweep.Options{Timeout: 20 * time.Second, Logger: slog.New(slog.DiscardHandler)}
-	bubble(t, b, o, func(t *testing.T, l *sweep.Loop) {
-		time.Sleep(20 * time.Second)
-		synctest.Wait()
-		if got := l.Stats(); !errors.Is(got.Err, context.DeadlineExceeded) || got.Failures != 1 {
-			t.Errorf("got %+v, want a missed deadline", got)
+func TestAFullDatabaseIsSweptAlthoughItRefusesTheProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		b := broken{newTable(t, 100, time.Second, false), func() error { return nil }, errors.New("table is full")}
+		l, stop := start(t, b, logTo(&log))
+		time.Sleep(time.Minute)
+		stop()
+		if got := l.Stats(); got.Removed < 4000 {
+			t.Errorf("got %+v, want most of 6000 records removed", got)
 		}
-		time.Sleep(180*time.Second + time.Millisecond)
-		if got := b.rests(); len(got) != 1 || got[0].Round(time.Millisecond) != 200*time.Second {
-			t.Errorf("steps of 20 s began %v apart, want 200 s with a share of a tenth", got)
-		}
+		wantLines(t, log.String(), "the progress is not saved")
 	})
 }
 

@@ -11,30 +11,44 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// minPause is the shortest pause between two steps. It makes Options.Batch a limit for the speed.
+const minPause = 10 * time.Millisecond
+
 // Loop removes the expired records of one store. Its methods are safe for concurrent
 // use.
 type Loop struct {
 	sweeper store.Sweeper
+	shared  store.Monitor // keeps the progress; nil if the store has no metadata
+	id      string
 	options Options
 
 	running atomic.Bool
-	after   string // where the next step starts
 
-	mu    sync.Mutex // guards stats
+	// Only Run uses these fields.
+	standby  bool // another loop is sweeping
+	behind   bool // the warning about the lag was logged
+	syncedAt time.Time
+	syncErr  error
+
+	mu    sync.Mutex // guards the fields below; only Run changes them
+	pass  pass
 	stats Stats
 }
 
 // Stats tell what a loop has done since it was made.
 type Stats struct {
-	Removed  int64     // expired records
-	Passes   int64     // how often all expired records were removed, or another process was sweeping
-	LastPass time.Time // when the latest pass ended, zero before the first
-	Failures int       // failed steps since the last success
-	Err      error     // of the latest step, nil if it succeeded
+	Removed  int64 // expired records
+	Passes   int64 // how often this loop has reached the end of the records
+	Failures int   // failed steps since the last success
+	Err      error // of the latest step, nil if it succeeded
+
+	// Lag is how far the current pass is behind its plan, whichever process sweeps. It grows while sweeping is too
+	// slow, fails or hangs, and before Run is called.
+	Lag time.Duration
 }
 
 // New returns a loop; call Run to start it. The error lists every option that is out of
-// bounds.
+// bounds. If s is not also a [store.Monitor], the progress is not saved, and every process sweeps.
 func New(s store.Sweeper, o Options) (*Loop, error) {
 	o = o.withDefaults()
 	err := o.validate()
@@ -44,11 +58,12 @@ func New(s store.Sweeper, o Options) (*Loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Loop{sweeper: s, options: o}, nil
+	shared, _ := s.(store.Monitor)
+	return &Loop{sweeper: s, shared: shared, id: store.NewOwner().String(), options: o, pass: pass{began: time.Now()}}, nil
 }
 
 // Run sweeps until ctx ends, then returns nil; a step in progress is cancelled. A failed
-// step is repeated after a second, then after twice as long each time, up to Every. Run
+// step is repeated after a second, then after twice as long each time, up to 10 s. Run
 // returns an error if the loop is running already.
 func (l *Loop) Run(ctx context.Context) error {
 	if !l.running.CompareAndSwap(false, true) {
@@ -56,8 +71,11 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 	defer l.running.Store(false)
 	for ctx.Err() == nil {
-		sleep.For(ctx, l.step(ctx))
+		pause := l.stepIfDue(ctx)
+		l.logLagChange(ctx)
+		sleep.For(ctx, pause)
 	}
+	l.handOver(ctx)
 	return nil
 }
 
@@ -65,19 +83,43 @@ func (l *Loop) Run(ctx context.Context) error {
 func (l *Loop) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stats
+	s := l.stats
+	s.Lag = max(0, time.Since(l.pass.due(l.options)))
+	return s
 }
 
-// step removes one batch of expired records and returns how long to sleep before the next step.
-func (l *Loop) step(ctx context.Context) time.Duration {
-	call, cancel := context.WithTimeout(ctx, l.options.Timeout)
-	defer cancel()
-	began := time.Now()
-	result, err := l.sweeper.Sweep(call, l.after, l.options.Batch)
-	if err == nil || result.Next != "" {
-		l.after = result.Next
+// stepIfDue makes the next step if it is this loop's turn and the step is due. It returns how long to sleep.
+func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
+	if l.shared != nil && time.Since(l.syncedAt) >= syncEvery {
+		l.sync(ctx)
 	}
-	took := time.Since(began)
-	due := time.Duration(float64(took) * (1/l.options.Share - 1))
-	return max(due, l.recordStep(ctx, result.Removed, err))
+	if l.standby {
+		l.record(ctx, 0, nil) // Failures of this loop no longer matter.
+		return syncEvery
+	}
+	if wait := time.Until(l.pass.due(l.options)); wait > 0 && !l.pass.foundBacklog() {
+		return min(wait, syncEvery)
+	}
+	removed, err := l.step(ctx)
+	if failures := l.record(ctx, removed, err); failures > 0 {
+		return sleep.Jitter(min(syncEvery, firstRetryDelay<<min(failures-1, 20)))
+	}
+	return minPause
+}
+
+// step examines one batch of records and returns how many it removed.
+func (l *Loop) step(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
+	defer cancel()
+	result, err := l.sweeper.Sweep(ctx, l.pass.After, l.options.Batch)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil || result.Next != "" { // Otherwise the same records are examined again.
+		l.pass.add(result)
+	}
+	if err == nil && result.Next == "" {
+		l.pass = l.pass.next(l.options)
+		l.stats.Passes++
+	}
+	return result.Removed, err
 }

@@ -5,44 +5,37 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // firstRetryDelay is the delay after the first failed step. It doubles with each further failure.
 const firstRetryDelay = time.Second
 
-// recordStep updates the stats with the outcome of a step, logs changes of the error, and returns the delay before
-// the next step.
-func (l *Loop) recordStep(ctx context.Context, n int, err error) time.Duration {
+// record counts the outcome of a step, logs changes of the error, and returns the number of failures in a row.
+func (l *Loop) record(ctx context.Context, removed int, err error) int {
 	l.mu.Lock()
 	was := l.stats
-	delay := l.updateStats(ctx, n, err)
+	l.stats.Removed += int64(removed)
+	if err == nil {
+		l.stats.Err, l.stats.Failures = nil, 0
+	} else if ctx.Err() == nil { // If the loop is stopping, the error is not the store's fault.
+		l.stats.Err, l.stats.Failures = err, was.Failures+1
+	}
 	now := l.stats
 	l.mu.Unlock()
 	l.logErrorChange(ctx, was, now)
-	return delay
+	return now.Failures
 }
 
-// updateStats counts a step and returns the delay before the next one. The caller holds mu.
-func (l *Loop) updateStats(ctx context.Context, n int, err error) time.Duration {
-	s := &l.stats
-	s.Removed += int64(n)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return 0 // the loop is stopping, so the error is not the store's fault
-	case err != nil:
-		s.Err = err
-		s.Failures++
-		return sleep.Jitter(min(l.options.Every, firstRetryDelay<<min(s.Failures-1, 20)))
+// logLagChange logs a warning when the lag rises above the threshold of the alert.
+func (l *Loop) logLagChange(ctx context.Context) {
+	lag, was := l.Stats().Lag, l.behind
+	l.behind = lag > settings.SweepLagAlarm
+	if l.behind && !was {
+		l.options.Logger.LogAttrs(ctx, slog.LevelWarn, "sweep: expired records are removed too slowly and take up"+
+			" disk space; see DedupSweeperBehind in docs/monitoring.md", slog.Duration("lag", lag))
 	}
-	s.Err, s.Failures = nil, 0
-	if l.after != "" {
-		return 0
-	}
-	s.Passes++
-	s.LastPass = time.Now()
-	return sleep.Jitter(l.options.Every)
 }
 
 // logErrorChange logs when sweeping fails with a new error, and when it works again.
@@ -66,6 +59,7 @@ func (l *Loop) Gauges() []store.Gauge {
 	s := l.Stats()
 	return []store.Gauge{
 		{Name: "sweep_removed_total", Help: "Expired records that were removed.", Value: float64(s.Removed)},
+		{Name: "sweep_lag_seconds", Help: "How far the sweeper is behind its plan.", Value: s.Lag.Seconds()},
 		{Name: "sweep_failures", Help: "Failed steps of the sweeper since its last success.", Value: float64(s.Failures)},
 	}
 }

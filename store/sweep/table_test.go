@@ -4,108 +4,124 @@ package sweep_test
 
 import (
 	"context"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// table is a store with a backlog of expired records, of which a step removes a
-// batch in the given time.
+// table simulates a database with any number of records. It keeps no records, only how many have been written and
+// removed. Keys rise with time, or are random; then the table has parts that each get an equal share of the records.
 type table struct {
-	takes time.Duration
+	store.Monitor // keeps the progress
 
-	mu      sync.Mutex // guards all below
-	backlog int
-	err     error
-	steps   []time.Time // when each began
-	limits  []int
+	retention time.Duration
+	takes     time.Duration // for each step
+	began     time.Time
+	written   func(since time.Duration) float64 // how many records were written in that time after the beginning
+
+	mu                sync.Mutex // guards all below
+	gone              []int      // removed records of each part
+	examined, removed int
+	steps             int
+	err               error
 }
 
-func (b *table) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
-	n, err := b.remove(ctx, limit)
-	if n == limit {
-		return store.SweepResult{Examined: n, Removed: n, Next: "more"}, err
+// newTable returns a table that gets so many records a second. Call it inside a bubble.
+func newTable(t *testing.T, rate float64, retention time.Duration, random bool) *table {
+	t.Helper()
+	metadata, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return store.SweepResult{Examined: n, Removed: n}, err
+	b := &table{Monitor: metadata, retention: retention, began: time.Now(), gone: make([]int, 1)}
+	b.written = func(since time.Duration) float64 { return rate * since.Seconds() }
+	if random {
+		b.gone = make([]int, 50)
+	}
+	return b
 }
 
-func (b *table) remove(ctx context.Context, limit int) (int, error) {
+// inPart returns how many records each part had got some time ago.
+func (b *table) inPart(ago time.Duration) int {
+	return int(b.written(max(0, time.Since(b.began)-ago))) / len(b.gone)
+}
+
+// partSize is more than the records that a part ever gets. A position is the part times this, plus a record's number.
+const partSize = 1 << 40
+
+func (b *table) Sweep(ctx context.Context, after string, limit int) (r store.SweepResult, err error) {
 	b.mu.Lock()
-	b.steps, b.limits = append(b.steps, time.Now()), append(b.limits, limit)
+	b.steps++
+	takes := b.takes
 	b.mu.Unlock()
-	if b.takes > 0 {
+	if takes > 0 {
 		select {
-		case <-time.After(b.takes):
+		case <-time.After(takes):
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return r, ctx.Err()
 		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.err != nil {
-		return 0, b.err
+		return r, b.err
 	}
-	n := min(limit, b.backlog)
-	b.backlog -= n
-	return n, nil
-}
-
-func (b *table) fail(err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.err = err
-}
-
-func (b *table) grow(n int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.backlog += n
-}
-
-// rests are the times between the beginnings of steps.
-func (b *table) rests() []time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var rests []time.Duration
-	for i := 1; i < len(b.steps); i++ {
-		rests = append(rests, b.steps[i].Sub(b.steps[i-1]))
+	at, _ := strconv.Atoi(after)
+	for part, from := at/partSize, at%partSize; part < len(b.gone) && r.Next == ""; part, from = part+1, 0 {
+		from = max(from, b.gone[part])
+		to := min(b.inPart(0), from+limit-r.Examined)
+		r.Examined += to - from
+		if expired := min(to, b.inPart(b.retention)); from == b.gone[part] && expired > from {
+			r.Removed += expired - from
+			b.gone[part] = expired
+		}
+		if r.Examined == limit {
+			r.Next = strconv.Itoa(part*partSize + to)
+		}
 	}
-	return rests
+	b.examined += r.Examined
+	b.removed += r.Removed
+	return r, nil
 }
 
-func (b *table) asked() int {
+// change calls f while no step looks at the table.
+func (b *table) change(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.steps)
+	f()
 }
 
-func newLoop(t *testing.T, b *table, o sweep.Options) *sweep.Loop {
+// counts returns how many records were examined and removed, and how many expired ones are left.
+func (b *table) counts() (examined, removed, left int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.examined, b.removed, len(b.gone)*b.inPart(b.retention) - b.removed
+}
+
+// start runs a loop until stop is called or the test ends, and wants it to end at that very moment.
+func start(t *testing.T, s store.Sweeper, o sweep.Options) (l *sweep.Loop, stop func()) {
 	t.Helper()
-	l, err := sweep.New(b, o)
+	l, err := sweep.New(s, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l
-}
-
-// bubble runs test beside the loop, under fake time, and wants the loop to end
-// at the very moment that its context does.
-func bubble(t *testing.T, b *table, o sweep.Options, test func(t *testing.T, l *sweep.Loop)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		l := newLoop(t, b, o)
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- l.Run(ctx) }()
-		test(t, l)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- l.Run(ctx) }()
+	synctest.Wait()
+	stop = sync.OnceFunc(func() {
 		cancel()
 		at := time.Now()
 		if err := <-ended; err != nil || !time.Now().Equal(at) {
 			t.Errorf("Run returned %v %v after its context had ended, want nil at once", err, time.Since(at))
 		}
 	})
+	t.Cleanup(stop)
+	return l, stop
 }

@@ -24,7 +24,7 @@ func Shared(
 	o := consumer.Options{
 		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,
 		DrainTimeout: c.DrainTimeout, NoWatch: !c.Store.Watch, NoSweep: !c.Store.Sweep.Enabled,
-		Sweep: sweep.Options{Every: c.Store.Sweep.Every, Batch: c.Store.Sweep.Batch, Share: c.Store.Sweep.Share},
+		Sweep: sweep.Options{Every: c.Store.Sweep.Every, Batch: c.Store.Sweep.Batch},
 	}
 	// Each topic gets a complete policy, in which 0 turns these two off. The default policy must not fill them in.
 	o.Policy.MaxAttempts, o.Policy.BusyWait = 0, 0

@@ -14,6 +14,7 @@ tests:
       - {series: 'dedup_longest_run_seconds{consumer_group="billing"}', values: 2+0x60}
       - {series: 'dedup_filter_fill_ratio{consumer_group="billing"}', values: 0.7+0.01x15 0.6+0x45}
       - {series: 'dedup_sweep_failures{consumer_group="billing"}', values: 0+0x9 2 0+0x50}
+      - {series: 'dedup_sweep_lag_seconds{consumer_group="billing"}', values: 0+60x20 0+0x39}
       - {series: 'dedup_reconcile_failures_total{consumer_group="billing"}', values: 0+0x9 1+0x20 0+0x30}
       - {series: 'dedup_unprotected_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
@@ -124,6 +125,12 @@ tests:
       - {series: 'dedup_sweep_failures{consumer_group="billing"}', values: 1+1x60}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupSweeperFails"}', value: 1}]}
+
+  - interval: 1m
+    input_series:
+      - {series: 'dedup_sweep_lag_seconds{consumer_group="billing"}', values: 0+60x60}
+    promql_expr_test:
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupSweeperBehind"}', value: 1}]}
 
   - interval: 1m
     input_series:

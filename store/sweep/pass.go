@@ -1,0 +1,73 @@
+package sweep
+
+import (
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	// passesPerRetention is how often a record is examined in its life. More passes leave fewer expired records in
+	// the store, and cost more reads.
+	passesPerRetention = 7
+
+	// slowestPace is the longest time that a pass plans for one record, so that a quiet store is still watched.
+	slowestPace = time.Millisecond
+
+	// removalCost is how many examined records cost the database as much as one removed record. With rising keys the
+	// expired records lie side by side, and this weight spreads their removal over more of the pass.
+	removalCost = 10
+)
+
+// counts are the records of one pass.
+type counts struct{ Examined, Removed int64 }
+
+func (c counts) cost() float64 { return float64(c.Examined + removalCost*c.Removed) }
+
+func (c counts) kept() int64 { return c.Examined - c.Removed }
+
+// pass is the progress and the plan of one walk through all records.
+type pass struct {
+	After  string        // where the next step starts
+	Done   counts        // so far
+	Last   counts        // of the pass before, which this one is expected to resemble
+	Period time.Duration // the planned duration; zero for the first pass, which does not pause
+	began  time.Time
+}
+
+// add counts the result of a step.
+func (p *pass) add(r store.SweepResult) {
+	p.Done.Examined += int64(r.Examined)
+	p.Done.Removed += int64(r.Removed)
+	p.After = r.Next
+}
+
+// due returns when the next step should start. Work beyond the expected amount is due at the end of the period, so a
+// pass also ends while records are added.
+func (p *pass) due(o Options) time.Time {
+	if p.Period == 0 {
+		return p.began
+	}
+	progress := min(1, (p.Done.cost()+float64(o.Batch))/p.Last.cost())
+	return p.began.Add(time.Duration(progress * float64(max(p.Period, o.Every))))
+}
+
+// foundBacklog reports whether far more records have expired than the plan expected.
+func (p *pass) foundBacklog() bool {
+	return p.Done.Removed > 2*p.Last.Removed && p.Done.Removed > p.Done.Examined/5
+}
+
+// next plans the pass that follows this one. Added records count like removed ones, because they show the rate of a
+// store that is still filling.
+func (p *pass) next(o Options) pass {
+	took, kept := time.Since(p.began), float64(p.Done.kept())
+	period := float64(max(2*took, time.Minute)) // The first pass cannot tell a rate.
+	if p.Period > 0 {
+		planned := max(p.Period, o.Every)
+		changed := max(p.Done.Removed, p.Done.Examined-p.Last.kept(), 1)
+		period = float64(max(took, planned)) * kept / passesPerRetention / float64(changed)
+		period = min(period, float64(max(2*planned, time.Minute))) // One quiet night must not slow down the next day.
+	}
+	period = min(period, kept*float64(slowestPace))
+	return pass{Last: p.Done, Period: max(time.Duration(period), 1), began: time.Now()}
+}
