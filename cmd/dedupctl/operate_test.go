@@ -124,8 +124,8 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 
 	for _, server := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_MYSQL", "DEDUP_TEST_NEWEST_MYSQL"} {
 		f, _, table, run := inMySQL(t, server)
-		run("DROP INDEX status_expire_time ON " + table)
-		fixture{file: f}.answers(t, "doctor", `problem +mysql: .*no index`, "ADD KEY", `ok +clock`, `ok +persistence`, "neither semi")
+		run("ALTER TABLE " + table + " DROP PRIMARY KEY")
+		fixture{file: f}.answers(t, "doctor", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`, `ok +persistence`, "neither semi")
 	}
 }
 

@@ -184,7 +184,10 @@ func rowInSQLite(k store.Key) string {
 	return fmt.Sprintf("(application, topic, tag, id) = (X'%x', X'%x', X'%x', X'%x')", k.Application, k.Topic, k.Tag, k.ID)
 }
 
-func rowInMySQL(k store.Key) string { return fmt.Sprintf("key_hash = X'%x'", rule.Hash(k)) }
+func rowInMySQL(k store.Key) string {
+	scope := rule.Hash(store.Key{Application: k.Application, Topic: k.Topic})
+	return fmt.Sprintf("(scope, tag, id) = (X'%x', X'%x', X'%x')", scope[:8], k.Tag, k.ID)
+}
 
 // hooks reach into the table of the index. What they change, recent must have forgotten: it
 // would answer for the record until it has.

@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -28,10 +27,10 @@ var opComplete, opRelease, opDeadLetter = store.Complete.String(), store.Release
 
 // call is one operation on one record, such as a claim or a renewal, together with its result.
 type call struct {
-	op    string
-	id    [sha256.Size]byte // the hash of parts
-	parts store.Key         // the key as the table stores it, with long parts hashed
-	owner store.Owner
+	op      string
+	parts   store.Key // the key, with long parts hashed
+	columns rowKey
+	owner   store.Owner
 
 	claim      store.Claim      // for a claim or a transaction: the request and its result
 	settlement store.Settlement // for the end of a claim or a transaction: the request and its result
@@ -46,11 +45,15 @@ type call struct {
 	earlierErr   error // the error of the last try that was retried, or nil
 }
 
-func (c *call) key() [sha256.Size]byte { return c.id }
+// rowKey holds the values of a row's key columns, in the order of layout.keyColumns. Our own table uses three.
+type rowKey [4]string
+
+func (c *call) key() rowKey { return c.columns }
 
 func (s *Store) initCall(c *call, op string, k store.Key, t store.Owner) {
 	c.op, c.owner = op, t
-	c.parts, c.id = s.storedKey(k)
+	c.parts = s.boundedKey(k)
+	c.columns = s.columnsOf(c.parts)
 }
 
 // initValidCall initializes a call if its arguments are valid. Otherwise it stores the validation error in the

@@ -42,13 +42,12 @@ func javaLayout(skew int64) *layout {
 	javaOwned := "owner = " + zeroOwner
 	s := strconv.FormatInt(skew, 10)
 	return &layout{
-		schemaFile:    "java",
-		keyColumns:    []string{"application_name", "topic", "tag", "msg_uniq_key"},
-		uniqueColumns: 4,
-		ownColumn:     "skew_ms",
-		swapColumns:   []string{"skew_ms", "mark"},
-		expiryMargin:  "skew_ms",
-		leaseEnd:      "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
+		schemaFile:   "java",
+		keyColumns:   []string{"application_name", "topic", "tag", "msg_uniq_key"},
+		ownColumn:    "skew_ms",
+		swapColumns:  []string{"skew_ms", "mark"},
+		expiryMargin: "skew_ms",
+		leaseEnd:     "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
 		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
 			" WHEN 'CONSUMING' THEN IF(mark = '', 'CONSUMING', mark) ELSE 'CORRUPT' END",

@@ -54,7 +54,7 @@ func (s *Store) write(ctx context.Context, calls []*call, size int) (pending []*
 	var writes, later []*call
 	for _, c := range calls {
 		switch {
-		case len(writes) > 0 && writes[len(writes)-1].id == c.id: // This call must see what that one writes.
+		case len(writes) > 0 && writes[len(writes)-1].columns == c.columns: // This call must see what that one writes.
 			later = append(later, c)
 		case s.decide(c):
 			writes = append(writes, c)

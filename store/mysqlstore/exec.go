@@ -1,11 +1,9 @@
 package mysqlstore
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -21,6 +19,8 @@ const (
 // execBatch tries once to execute the calls, grouped by operation. Claims go last, so that a claim is not refused a
 // key that another call of the same batch releases.
 func (s *Store) execBatch(ctx context.Context, calls []*call) {
+	defer s.repairConnections(ctx, calls)
+	calls = s.registerScopes(ctx, calls)
 	slices.SortStableFunc(calls, s.compareKeys)
 	of := func(ops ...string) []*call {
 		return batcher.Filter(calls, func(c *call) bool { return slices.Contains(ops, c.op) })
@@ -31,7 +31,6 @@ func (s *Store) execBatch(ctx context.Context, calls []*call) {
 		execChunks(ctx, of(opComplete), maxRows, s.complete),
 		of(opRelease, opDeadLetter, opFencingToken)))
 	s.claim(ctx, of(opClaim))
-	s.repairConnections(ctx, calls)
 }
 
 // renew renews the calls' claims with one statement. It returns all calls if any row was not changed.
@@ -76,17 +75,7 @@ func rowsAffected(result sql.Result, err error) (int64, error) {
 
 // compareKeys orders calls by the table's unique key. Statements that lock rows in the same order cannot
 // deadlock with each other.
-func (s *Store) compareKeys(a, b *call) int {
-	if !s.compat() {
-		return bytes.Compare(a.id[:], b.id[:])
-	}
-	for i, value := range s.keyValues(a) {
-		if c := strings.Compare(value, s.keyValues(b)[i]); c != 0 {
-			return c
-		}
-	}
-	return 0
-}
+func (s *Store) compareKeys(a, b *call) int { return slices.Compare(a.columns[:], b.columns[:]) }
 
 // execFunc executes one statement for the calls. It returns the calls that need another statement.
 type execFunc func(ctx context.Context, calls []*call) (pending []*call, err error)

@@ -61,3 +61,14 @@ func (s *Store) SaveTogether(ctx context.Context, claims []store.Claim, steps []
 	}
 	return errs
 }
+
+// ExpireScopes has the same effect as a minute without calls.
+func (s *Store) ExpireScopes() { s.scopes.Store(&scopeCache{names: s.scopes.Load().names}) }
+
+// SaveScope saves other names under the hash of the scope of k.
+func (s *Store) SaveScope(ctx context.Context, k store.Key, application, topic string) error {
+	return s.saveScope(ctx, scopeOf(k), scopeNames{application, topic})
+}
+
+// SetScanRows sets how many rows a page of a scan examines.
+func (s *Store) SetScanRows(n int) { s.rangeRows = n }

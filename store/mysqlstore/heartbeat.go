@@ -66,7 +66,7 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 // cannot collide with a message's record.
 func (s *Store) heartbeatRow(application, id string) *call {
 	c := &call{}
-	c.parts, c.id = s.storedKey(store.Key{Application: application, ID: "pulse " + id})
+	s.initCall(c, "", store.Key{Application: application, ID: "pulse " + id}, store.Owner{})
 	return c
 }
 

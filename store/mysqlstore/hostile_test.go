@@ -132,11 +132,11 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		for name, change := range map[string]string{
-			"another unique key":    "ADD UNIQUE KEY other (application, topic)",
+			"another unique key":    "ADD UNIQUE KEY other (scope)",
 			"too short a column":    "MODIFY id VARBINARY(3) NOT NULL",
 			"a number":              "MODIFY id INT NOT NULL",
 			"a text":                "MODIFY id VARCHAR(100) CHARACTER SET utf8 NOT NULL",
-			"a missing column":      "DROP COLUMN id",
+			"a missing column":      "DROP COLUMN owner",
 			"a column to be filled": "ADD COLUMN remark DATETIME NOT NULL",
 			"a time":                "MODIFY tag DATETIME NOT NULL",
 		} {
@@ -164,6 +164,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 		}
 		t.Run("an unknown error keeps its text", func(t *testing.T) {
 			s := migrated(t, db, mysqlstore.Options{})
+			answers(t, s, store.Key{Application: "a", Topic: "t", ID: "saves the scope"}, store.Claimed)
 			executes(t, db, "CREATE TRIGGER t%s BEFORE INSERT ON %s FOR EACH ROW BEGIN DECLARE m VARCHAR(128) DEFAULT"+
 				" CONCAT('can''t take ', NEW.id, ' of ''', NEW.tag, ''' today');"+
 				" SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = m; END", store.NewOwner(), s.Table())

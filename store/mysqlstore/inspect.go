@@ -61,21 +61,25 @@ func (c columnInfo) satisfies(want column) bool {
 
 // inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.
 func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
-	const where = " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '"
-	table := s.options.Table + "'"
+	where := s.whereTable()
 	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
 	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, ''), TABLE_TYPE = 'VIEW' FROM information_schema.TABLES"+
-		where+table).Scan(&l.engine, &l.view)
+		where).Scan(&l.engine, &l.view)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := l.readColumns(ctx, conn, where+table); err != nil {
+	if err := l.readColumns(ctx, conn, where); err != nil {
 		return nil, err
 	}
-	return l, l.readIndexes(ctx, conn, where+table)
+	return l, l.readIndexes(ctx, conn, where)
+}
+
+// whereTable returns the WHERE clause that selects the table in the views of information_schema.
+func (s *Store) whereTable() string {
+	return " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '" + s.options.Table + "'"
 }
 
 func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
@@ -151,22 +155,23 @@ func (c columnInfo) String() string {
 	return text
 }
 
-// keyChanges returns the changes that add the table's missing indexes.
+// keyChanges returns the change that adds the table's unique key, if that is missing.
 func (l *tableInfo) keyChanges(want *layout) []change {
-	var changes []change
-	if key := want.keyColumns[:want.uniqueColumns]; !l.hasIndex(true, key) {
-		list := " (" + strings.Join(key, ", ") + ")"
-		c := change{"it has no unique key" + list, "ADD UNIQUE KEY dedup_uniq_key" + list}
-		if want.uniqueColumns == 1 {
-			c = change{"it has no primary key" + list, l.dropPrimary() + "ADD PRIMARY KEY" + list}
+	for _, i := range l.indexes {
+		if i.isUniqueKey(want) {
+			return nil
 		}
-		changes = append(changes, c)
 	}
-	if !l.hasIndex(false, []string{"status", "expire_time"}) {
-		changes = append(changes, change{"it has no index (status, expire_time)",
-			"ADD KEY status_expire_time (status, expire_time)"})
+	list := " (" + strings.Join(want.keyColumns, ", ") + ")"
+	if want == &native {
+		return []change{{"it has no primary key" + list, l.dropPrimary() + "ADD PRIMARY KEY" + list}}
 	}
-	return changes
+	return []change{{"it has no unique key" + list, "ADD UNIQUE KEY dedup_uniq_key" + list}}
+}
+
+// isUniqueKey reports whether the index is the unique key that a layout needs.
+func (i *index) isUniqueKey(want *layout) bool {
+	return i.unique && !i.partial && slices.Equal(i.columns, want.keyColumns)
 }
 
 // dropPrimary returns the clauses that drop the existing primary key, if there is one. An AUTO_INCREMENT
@@ -184,20 +189,6 @@ func (l *tableInfo) dropPrimary() string {
 
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// hasIndex reports whether an index begins with the columns. If unique is set, the index must be unique and
-// have exactly these columns.
-func (l *tableInfo) hasIndex(unique bool, columns []string) bool {
-	for _, i := range l.indexes {
-		if i.partial || unique && (!i.unique || len(i.columns) != len(columns)) || len(i.columns) < len(columns) {
-			continue
-		}
-		if slices.Equal(i.columns[:len(columns)], columns) {
-			return true
-		}
-	}
-	return false
-}
-
 // obstacles returns the schema problems that Migrate leaves to the user: additional unique keys, and additional
 // columns that have no default and would make every INSERT fail.
 func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
@@ -205,8 +196,8 @@ func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
 	var found []obstacle
 	for name, i := range l.indexes {
 		// A primary key does no harm if Migrate replaces it, or if it begins with an AUTO_INCREMENT column.
-		replaced := name == "PRIMARY" && (want.uniqueColumns == 1 || l.columns[i.columns[0]].autoIncrement)
-		if !i.unique || replaced || slices.Equal(i.columns, want.keyColumns[:want.uniqueColumns]) && !i.partial {
+		replaced := name == "PRIMARY" && (want == &native || l.columns[i.columns[0]].autoIncrement)
+		if !i.unique || replaced || i.isUniqueKey(want) {
 			continue
 		}
 		drop := "DROP INDEX " + quoted(name)

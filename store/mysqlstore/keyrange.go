@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,9 +23,9 @@ type keyRange struct {
 func (s *Store) nextRange(
 	ctx context.Context, from sqlrows.Querier, after []string, n int, condition string,
 ) (keyRange, error) {
-	query := "SELECT " + s.keyList() + " FROM " + s.table() + " WHERE " + condition + " AND " +
+	query := "SELECT " + s.keyList() + " FROM " + s.table() + s.layout.useKey + " WHERE " + condition + " AND " +
 		s.rangeCondition(keyRange{after: after}) + " ORDER BY " + s.keyList() + " LIMIT 1 OFFSET " + strconv.Itoa(n-1)
-	last := make([]string, s.layout.uniqueColumns)
+	last := make([]string, len(s.layout.keyColumns))
 	err := from.QueryRowContext(ctx, query).Scan(sqlrows.Targets(last)...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return keyRange{after: after}, nil
@@ -34,7 +35,7 @@ func (s *Store) nextRange(
 
 // keyList returns the names of the key columns, separated by commas.
 func (s *Store) keyList() string {
-	return strings.Join(s.layout.keyColumns[:s.layout.uniqueColumns], ", ")
+	return strings.Join(s.layout.keyColumns, ", ")
 }
 
 // rangeCondition returns an SQL condition for the rows in a range.
@@ -43,21 +44,26 @@ func (s *Store) rangeCondition(r keyRange) string {
 }
 
 // compareKey returns an SQL condition that compares the key columns with the given values, or TRUE if there are
-// none. The operator strict is for all columns but the last. A row comparison such as (a, b) > (x, y) would be shorter,
-// but the supported servers do not use the index for it.
+// none. The operator strict is for all columns but the last. Keep this nested form: for a row comparison such as
+// (a, b) > (x, y), and on MySQL 5.6 also for other forms, the server reads from the start of the table.
 func (s *Store) compareKey(values []string, strict, last string) string {
-	var terms []string
-	equal := ""
-	for i, value := range values {
-		column, literal, operator := s.layout.keyColumns[i], string(appendHex(nil, value)), strict
+	text := "TRUE"
+	for i, value := range slices.Backward(values) {
+		column, literal := s.layout.keyColumns[i], string(appendHex(nil, value))
 		if i == len(values)-1 {
-			operator = last
+			text = column + last + literal
+		} else {
+			text = "(" + column + strict + literal + " OR " + column + "=" + literal + " AND " + text + ")"
 		}
-		terms = append(terms, equal+column+operator+literal)
-		equal += column + "=" + literal + " AND "
 	}
-	if terms == nil {
-		return "TRUE"
+	return text
+}
+
+// keyPrefixCondition returns an SQL condition for the rows whose first key columns have the given values.
+func (s *Store) keyPrefixCondition(values []string) string {
+	terms := make([]string, len(values))
+	for i, value := range values {
+		terms[i] = s.layout.keyColumns[i] + "=" + string(appendHex(nil, value))
 	}
-	return "(" + strings.Join(terms, " OR ") + ")"
+	return strings.Join(terms, " AND ")
 }

@@ -19,35 +19,33 @@ const zeroOwner = "X'00000000000000000000000000000000'"
 // layout holds the SQL fragments that differ between our own table and a table shared with Java consumers.
 // They replace the {placeholders} in the files of the folder sql.
 type layout struct {
-	schemaFile    string   // the name of the file with the CREATE TABLE statement
-	keyColumns    []string // the columns that hold the key, those of the unique key first
-	uniqueColumns int      // how many of keyColumns form the unique key
-	useKey        string   // an index hint that keeps an UPDATE from scanning, and so locking, a small table
-	ownColumn     string   // the column that an INSERT sets and only this layout has
-	swapColumns   []string // the columns that sql/swap.sql sets and only this layout has
-	expiryMargin  string   // SQL for the time from the end of a lease to expire_time
-	leaseEnd      string   // SQL for the end of a claim's lease
-	state         string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED
-	expiry        string   // SQL for the time from which the record counts as absent
-	fingerprint   string   // SQL for the fingerprint, or 0
+	schemaFile   string   // the name of the file with the CREATE TABLE statement
+	keyColumns   []string // the columns of the unique key, in its order
+	useKey       string   // an index hint that keeps an UPDATE from scanning, and so locking, a small table
+	ownColumn    string   // the column that an INSERT sets and only this layout has
+	swapColumns  []string // the columns that sql/swap.sql sets and only this layout has
+	expiryMargin string   // SQL for the time from the end of a lease to expire_time
+	leaseEnd     string   // SQL for the end of a claim's lease
+	state        string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED
+	expiry       string   // SQL for the time from which the record counts as absent
+	fingerprint  string   // SQL for the fingerprint, or 0
 
-	scanStatuses    map[store.Status][]string // the values of the column status that a filtered scan reads in turn
+	scanStatuses    map[store.Status][]string // the values of the column status that a scan for a status reads
 	sweepConditions []string                  // conditions on status that cover all rows and can use the index
 }
 
 // native is the layout of our own table, which Java consumers do not share.
 var native = layout{
-	schemaFile:    "native",
-	keyColumns:    []string{"key_hash", "application", "topic", "tag", "id"},
-	uniqueColumns: 1,
-	useKey:        " FORCE INDEX (PRIMARY)",
-	ownColumn:     "fingerprint",
-	swapColumns:   []string{"fingerprint"},
-	expiryMargin:  "retention_ms",
-	leaseEnd:      "(expire_time - retention_ms)",
-	state:         "status",
-	expiry:        "expire_time",
-	fingerprint:   "IFNULL(fingerprint, 0)",
+	schemaFile:   "native",
+	keyColumns:   []string{"scope", "tag", "id"},
+	useKey:       " FORCE INDEX (PRIMARY)",
+	ownColumn:    "fingerprint",
+	swapColumns:  []string{"fingerprint"},
+	expiryMargin: "retention_ms",
+	leaseEnd:     "(expire_time - retention_ms)",
+	state:        "status",
+	expiry:       "expire_time",
+	fingerprint:  "IFNULL(fingerprint, 0)",
 	scanStatuses: map[store.Status][]string{
 		store.StatusRunning:  {rule.Consuming},
 		store.StatusRetrying: {rule.Consuming, rule.Released},
@@ -99,13 +97,12 @@ func (l *layout) render(file, table string, placeholders ...string) []string {
 // fill replaces the {placeholders} in SQL text that are the same for all calls, such as the table name, the column
 // names and the current time.
 func (l *layout) fill(text, table string) string {
-	unique := l.keyColumns[:l.uniqueColumns]
 	swapped := append([]string{
 		"status", "owner", "attempts", "runs", "lease_ms", "retention_ms", "fencing_token", "expire_time",
 	}, l.swapColumns...)
 	replacer := strings.NewReplacer(
-		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "), "{uniqueKey}", strings.Join(unique, ", "),
-		"{sameKey}", joinEach(unique, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = new_?", ", "),
+		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "),
+		"{sameKey}", joinEach(l.keyColumns, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = new_?", ", "),
 		"{useKey}", l.useKey, "{ownColumn}", l.ownColumn, "{expiryMargin}", l.expiryMargin, "{leaseEnd}", l.leaseEnd,
 		"{state}", l.state, "{expiry}", l.expiry, "{absent}", "{expiry} <= {now}", "{fingerprint}", l.fingerprint,
 		"{record}", recordColumns, "{clock}", now, "{nowIfAutocommit}", nowIfAutocommit, "{now}", nowIfSafeSession,

@@ -16,16 +16,11 @@ import (
 // maxMetadataRows keeps a statement below the 4 MB that MySQL 5.6 accepts.
 const maxMetadataRows = 64
 
-// groupHashBytes is how many leading bytes of key_hash the metadata rows of one group share, so that a range
-// scan finds them.
-const groupHashBytes = 16
-
-// metadataRow returns the key of a metadata item's row, as a call for the SQL builders. The application column holds
-// a hash of the item's group, and the business key column holds the item's name.
+// metadataRow returns the key of a metadata item's row, as a call for the SQL builders. The last key column holds the
+// item's name. The others depend only on its group, so the rows of a group are neighbours.
 func (s *Store) metadataRow(group, name string) *call {
 	sum, c := sha256.Sum256([]byte(group)), &call{}
-	c.parts, c.id = s.storedKey(store.Key{Application: fmt.Sprintf("notes %x", sum[:groupHashBytes]), ID: name})
-	copy(c.id[:], sum[:groupHashBytes])
+	s.initCall(c, "", store.Key{Application: fmt.Sprintf("notes %x", sum[:16]), ID: name}, store.Owner{})
 	return c
 }
 
@@ -34,6 +29,13 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 	if err := rule.ValidateMetadata(items); err != nil {
 		return fmt.Errorf("mysqlstore: put metadata: %w", err)
 	}
+	if err := s.putMetadata(ctx, items); err != nil {
+		return s.storeError("put metadata", err)
+	}
+	return nil
+}
+
+func (s *Store) putMetadata(ctx context.Context, items []store.Metadata) error {
 	for part := range slices.Chunk(items, maxMetadataRows) {
 		rows := make([]string, len(part))
 		for i, n := range part {
@@ -43,7 +45,7 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 		slices.Sort(rows) // Two statements that lock rows in different orders can deadlock.
 		fragments := s.statements.putMetadata
 		if _, err := s.db.ExecContext(ctx, fragments[0]+strings.Join(rows, ",")+fragments[1]); err != nil {
-			return s.storeError("put metadata", err)
+			return err
 		}
 	}
 	return nil
@@ -51,38 +53,32 @@ func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 
 // GetMetadata reads the metadata of the groups with one statement.
 func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
-	conditions, byApplication := []string{"0"}, map[string]string{}
-	for _, group := range groups {
-		c := s.metadataRow(group, "")
-		byApplication[c.parts.Application] = group
-		conditions = append(conditions, s.groupCondition(c))
-	}
-	query := s.statements.getMetadata[0] + strings.Join(conditions, " OR ") + s.statements.getMetadata[1]
-	items, err := readFromPrimary(ctx, s, func(conn *sql.Conn) (items []store.Metadata, err error) {
-		names := make([]string, len(s.layout.keyColumns))
-		parts := names[len(names)-4:] // application, topic, tag, ID
-		var text string
-		var age int64
-		err = sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &text, &age), func() {
-			group := byApplication[parts[0]]
-			items = append(items, store.Metadata{Group: group, Name: parts[3], Text: text, Age: duration(age)})
-		})
-		return items, err
-	})
+	items, err := s.getMetadata(ctx, groups)
 	if err != nil {
 		return nil, s.storeError("get metadata", err)
 	}
 	return items, nil
 }
 
-// groupCondition returns an SQL condition that finds all metadata rows in the same group as the given row,
-// through the table's unique key.
-func (s *Store) groupCondition(c *call) string {
-	if s.compat() {
-		return fmt.Sprintf("application_name = X'%x'", c.parts.Application)
+func (s *Store) getMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	last := len(s.layout.keyColumns) - 1
+	conditions, byPrefix := []string{"0"}, map[string]string{}
+	for _, group := range groups {
+		prefix := s.metadataRow(group, "").columns
+		byPrefix[strings.Join(prefix[:last], "")] = group
+		conditions = append(conditions, s.keyPrefixCondition(prefix[:last]))
 	}
-	rest := strings.Repeat("ff", len(c.id)-groupHashBytes)
-	return fmt.Sprintf("key_hash BETWEEN X'%x' AND X'%[1]x%s'", c.id[:groupHashBytes], rest)
+	query := s.statements.getMetadata[0] + strings.Join(conditions, " OR ") + s.statements.getMetadata[1]
+	return readFromPrimary(ctx, s, func(conn *sql.Conn) (items []store.Metadata, err error) {
+		names := make([]string, len(s.layout.keyColumns))
+		var text string
+		var age int64
+		err = sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &text, &age), func() {
+			group := byPrefix[strings.Join(names[:last], "")]
+			items = append(items, store.Metadata{Group: group, Name: names[last], Text: text, Age: duration(age)})
+		})
+		return items, err
+	})
 }
 
 // PutMetadata saves the items in the first shard.

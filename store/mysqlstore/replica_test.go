@@ -107,7 +107,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 	settleMany(within(t, ample), direct, completesOf(requests(keys)))
 	position := strings.Fields(primary.Exec("SHOW MASTER STATUS"))
 	replica.Exec(fmt.Sprintf("SELECT MASTER_POS_WAIT('%s', %s); STOP SLAVE", position[0], position[1]))
-	if n := replica.Exec("SELECT COUNT(*) FROM records"); n != "200" {
+	if n := replica.Exec("SELECT COUNT(*) FROM records WHERE status = 'CONSUMED'"); n != "200" {
 		t.Fatalf("the replica has %s records, want 200", n)
 	}
 

@@ -25,6 +25,7 @@ func TestNewKeysAreNotReadBack(t *testing.T) {
 			}
 			return n
 		}
+		claimsAll(t, s, requests(newKeys(1))) // The first claim saves the names of its scope.
 		before := selects()
 		cs := requests(newKeys(2))
 		s.Claim(within(t, ample), cs)

@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -126,28 +125,17 @@ func (s *Store) scanRows(ctx context.Context, query sender, calls []*call) error
 		return err
 	}
 	defer rows.Close() // rows.Err reports the errors that matter.
-	byID := make(map[[sha256.Size]byte]row, len(calls))
-	var key [4]sql.RawBytes
+	byKey := make(map[rowKey]row, len(calls))
+	var key rowKey
 	var r row
-	for targets := sqlrows.Targets(key[:s.layout.uniqueColumns], r.targets()...); rows.Next(); {
+	for targets := sqlrows.Targets(key[:len(s.layout.keyColumns)], r.targets()...); rows.Next(); {
 		if err := rows.Scan(targets...); err != nil {
 			return err
 		}
-		byID[s.idOf(key)] = r
+		byKey[key] = r
 	}
 	for _, c := range calls {
-		c.row = byID[c.id]
+		c.row = byKey[c.columns]
 	}
 	return rows.Err()
-}
-
-// idOf returns the key hash of the row whose unique key columns have the given values.
-func (s *Store) idOf(key [4]sql.RawBytes) (id [sha256.Size]byte) {
-	if !s.compat() {
-		copy(id[:], key[0])
-		return id
-	}
-	return rule.Hash(store.Key{
-		Application: string(key[0]), Topic: string(key[1]), Tag: string(key[2]), ID: string(key[3]),
-	})
 }

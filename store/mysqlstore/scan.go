@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,85 +22,141 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	}
 	var c call
 	s.initCall(&c, "", k, store.Owner{})
-	entries, err := s.entries(ctx, "IFNULL(data, X'')", string(s.appendKey(nil, &c)))
+	entries, err := readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) {
+		return s.readEntries(ctx, conn, "IFNULL(data, X'')", string(s.appendKey([]byte("WHERE "), &c)))
+	})
 	switch {
 	case err != nil:
 		return store.Record{}, s.storeError("get", err)
 	case len(entries) == 0 || entries[0].absent:
 		return store.Record{}, store.ErrNoRecord
 	}
-	return entries[0].record, nil
+	r := entries[0].record
+	r.Key, r.Hashed = s.displayKey(c.parts)
+	return r, nil
 }
 
-// Scan lists records. With Query.Status they are in the order of their expiry.
+// scanRangeRows is how many rows a page of a scan examines when it looks for a rare status.
+const scanRangeRows = 50_000
+
+// Scan lists records in the order of the table's key. The table has no other index, so a scan for a status reads
+// all records of the application, on the server and 50,000 for each page. See "Scans" in the package comment.
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
-	err := q.Validate()
-	var at sqlrows.Cursor
-	stages := s.layout.scanStatuses[q.Status]
-	if err == nil {
-		at, err = sqlrows.ParseCursor(q.After, len(stages), s.layout.uniqueColumns)
-	}
-	if err != nil {
+	at, err := sqlrows.ParseCursor(q.After, 1, len(s.layout.keyColumns))
+	if err = errors.Join(q.Validate(), err); err != nil {
 		return store.Page{}, fmt.Errorf("mysqlstore: scan: %w", err)
 	}
-	if q.Application != "" {
-		stored, _ := s.storedKey(store.Key{Application: q.Application})
-		q.Application = stored.Application
-	}
-	var page store.Page
-	for left := q.Limit; left > 0; {
-		entries, err := s.entries(ctx, "X''", s.pageClause(at, stages)+" LIMIT "+strconv.Itoa(left))
-		if err != nil {
-			return store.Page{}, s.storeError("scan", err)
-		}
-		for _, e := range entries {
-			if !e.absent && (q.Application == "" || e.application == q.Application) && rule.Matches(&e.record, q) {
-				page.Records = append(page.Records, e.record)
-			}
-		}
-		left -= len(entries)
-		if left == 0 {
-			last := entries[len(entries)-1]
-			page.Next = sqlrows.Cursor{Stage: at.Stage, Expires: last.expires, Names: last.names}.String()
-		} else if at.Stage+1 >= len(stages) {
-			break
-		}
-		at = sqlrows.Cursor{Stage: at.Stage + 1}
+	page, err := s.scan(ctx, q, at.Names)
+	if err != nil {
+		return store.Page{}, s.storeError("scan", err)
 	}
 	return page, nil
 }
 
+func (s *Store) scan(ctx context.Context, q store.Query, after []string) (page store.Page, err error) {
+	var scopes map[string]scopeNames
+	if !s.compat() {
+		scopes, err = s.readScopes(ctx)
+		if err != nil {
+			return page, err
+		}
+	}
+	var last []string
+	entries, err := readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) {
+		var clauses string
+		clauses, last, err = s.planPage(ctx, conn, q, after, s.applicationCondition(q.Application, scopes))
+		if err != nil {
+			return nil, err
+		}
+		return s.readEntries(ctx, conn, "X''", clauses+" ORDER BY "+s.keyList()+" LIMIT "+strconv.Itoa(q.Limit))
+	})
+	for _, e := range entries {
+		if k := s.keyOf(e.columns, scopes); k.Topic != "" && !e.absent && rule.Matches(&e.record, q) {
+			e.record.Key, e.record.Hashed = s.displayKey(k)
+			page.Records = append(page.Records, e.record)
+		}
+	}
+	if len(entries) == q.Limit {
+		last = entries[q.Limit-1].columns
+	}
+	if last != nil {
+		page.Next = sqlrows.Cursor{Names: last}.String()
+	}
+	return page, err
+}
+
+// planPage returns the index hint and the WHERE clause for the page after a key. If few rows may match, it bounds
+// the page so that the statement stays short, and also returns the last key that the page covers.
+func (s *Store) planPage(
+	ctx context.Context, conn *sql.Conn, q store.Query, after []string, application string,
+) (clauses string, last []string, err error) {
+	r, statuses := keyRange{after: after}, s.layout.scanStatuses[q.Status]
+	if statuses == nil || q.Status == store.StatusDone { // Nearly all records are done.
+		return s.layout.useKey + " WHERE " + application + " AND " + s.rangeCondition(r), nil, nil
+	}
+	info, hint := tableInfo{indexes: map[string]*index{}}, " FORCE INDEX ("+statusIndex+")"
+	err = info.readIndexes(ctx, conn, s.whereTable())
+	if err == nil && info.indexes[statusIndex] == nil {
+		hint = s.layout.useKey
+		r, err = s.nextRange(ctx, conn, after, s.rangeRows, application)
+	}
+	return hint + " WHERE " + application + " AND " + s.rangeCondition(r) +
+		" AND status IN ('" + strings.Join(statuses, "','") + "')", r.last, err
+}
+
+// statusIndex is the name of the optional index on the column status, which the user may add.
+const statusIndex = "by_status"
+
+// applicationCondition returns an SQL condition for the rows of an application, or for all rows if it is "".
+func (s *Store) applicationCondition(application string, scopes map[string]scopeNames) string {
+	if application == "" {
+		return "TRUE"
+	}
+	application = s.boundedKey(store.Key{Application: application}).Application
+	values := []string{"NULL"} // This keeps the list valid if the application has no scope.
+	if s.compat() {
+		values = append(values, string(appendHex(nil, application)))
+	}
+	for hash, names := range scopes {
+		if names.application == application {
+			values = append(values, string(appendHex(nil, hash)))
+		}
+	}
+	return s.layout.keyColumns[0] + " IN (" + strings.Join(values, ",") + ")"
+}
+
+// keyOf returns the bounded key of a row. Its topic is empty if the row is a heartbeat or metadata, or if the names
+// of its scope are missing.
+func (s *Store) keyOf(columns []string, scopes map[string]scopeNames) store.Key {
+	if s.compat() {
+		return store.Key{Application: columns[0], Topic: columns[1], Tag: columns[2], ID: columns[3]}
+	}
+	names := scopes[columns[0]]
+	return store.Key{Application: names.application, Topic: names.topic, Tag: columns[1], ID: columns[2]}
+}
+
 // entry is a row that Get or Scan has read, including an expired one.
 type entry struct {
-	names       []string // the values of the unique key columns
-	application string   // as the table stores it, so hashed if it is long
-	expires     int64
-	absent      bool
-	record      store.Record
+	columns []string // the values of the key columns
+	absent  bool
+	record  store.Record // without its key
 }
 
-// entries reads the rows that meet an SQL condition from the primary. steps is SQL for the records' steps.
-func (s *Store) entries(ctx context.Context, steps, where string) ([]entry, error) {
-	query := s.statements.scan[0] + steps + s.statements.scan[1] + where + s.statements.scan[2]
-	return readFromPrimary(ctx, s, func(conn *sql.Conn) ([]entry, error) { return s.readEntries(ctx, conn, query) })
-}
-
-func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, query string) (entries []entry, err error) {
+// readEntries reads the rows that the SQL clauses after the table's name select. steps is SQL for the records' steps.
+func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, steps, clauses string) (entries []entry, err error) {
+	query := s.statements.scan[0] + steps + s.statements.scan[1] + clauses + s.statements.scan[2]
 	names := make([]string, len(s.layout.keyColumns))
 	var stored row
-	var expires int64
-	var steps store.Steps
-	targets := sqlrows.Targets(names, append(stored.targets(), &expires, &steps)...)
+	var saved store.Steps
+	targets := sqlrows.Targets(names, append(stored.targets(), &saved)...)
 	err = sqlrows.ForEach(ctx, conn, query, targets, func() {
 		record, now := s.recordOf(&stored)
 		r, absent := record.View(now), record.Absent(now)
 		// A Java consumer that completes a key leaves its steps in the row.
 		if r.Status != store.StatusDone && r.Status != store.StatusCorrupt {
-			r.Steps = steps
+			r.Steps = saved
 		}
-		parts := names[len(names)-4:]
-		r.Key, r.Hashed = s.displayKey(store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]})
-		entries = append(entries, entry{slices.Clone(names[:s.layout.uniqueColumns]), parts[0], expires, absent, r})
+		entries = append(entries, entry{slices.Clone(names), absent, r})
 	})
 	return entries, err
 }
@@ -121,36 +178,4 @@ func (s *Store) displayKey(stored store.Key) (k store.Key, hashed bool) {
 func duration(ms int64) time.Duration {
 	const most = int64(1) << 43 // 278 years in milliseconds, which still fits into a Duration
 	return time.Duration(max(-most, min(ms, most))) * time.Millisecond
-}
-
-// pageClause returns the SQL condition and the ORDER BY clause that select the rows after the cursor.
-func (s *Store) pageClause(at sqlrows.Cursor, stages []string) string {
-	key := strings.Join(s.layout.keyColumns[:s.layout.uniqueColumns], ", ")
-	if len(stages) == 0 {
-		if at.Names == nil {
-			return "1 ORDER BY " + key
-		}
-		return s.keyGreater(at.Names) + " ORDER BY " + key
-	}
-	where := "status = '" + stages[at.Stage] + "'"
-	if at.Names != nil {
-		e := strconv.FormatInt(at.Expires, 10)
-		where += " AND expire_time >= " + e + " AND (expire_time > " + e + " OR " + s.keyGreater(at.Names) + ")"
-	}
-	return where + " ORDER BY expire_time, " + key
-}
-
-// keyGreater returns an SQL condition for the rows whose unique key sorts after the given values. A row
-// comparison such as (a, b) > (x, y) would be shorter, but the supported servers do not use the index for it.
-func (s *Store) keyGreater(names []string) string {
-	text := ""
-	for i := len(names) - 1; i >= 0; i-- {
-		column, value := s.layout.keyColumns[i], string(appendHex(nil, names[i]))
-		if text == "" {
-			text = column + " > " + value
-			continue
-		}
-		text = column + " >= " + value + " AND (" + column + " > " + value + " OR " + text + ")"
-	}
-	return "(" + text + ")"
 }

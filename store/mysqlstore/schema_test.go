@@ -35,27 +35,25 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 		"other type":                {"MODIFY expire_time DOUBLE NOT NULL", "column expire_time is double"},
 		"unsigned":                  {"MODIFY retention_ms BIGINT UNSIGNED NOT NULL", "unsigned NOT NULL"},
 		"too small a number":        {"MODIFY retention_ms INT NOT NULL", "column retention_ms is int"},
-		"text that folds case":      {"MODIFY id VARCHAR(256) CHARACTER SET utf8 NOT NULL", "column id is varchar(256)"},
+		"text that folds case":      {"MODIFY id VARCHAR(255) CHARACTER SET utf8 NOT NULL", "column id is varchar(255)"},
 		"status as a text":          {"MODIFY status VARCHAR(16) CHARACTER SET utf8 NOT NULL", "column status is varchar"},
 		"too short an owner":        {"MODIFY owner BINARY(8) NOT NULL", "column owner is binary(8)"},
 		"not nullable":              {"MODIFY runs INT NOT NULL DEFAULT 0", "column runs is int"},
 		"a status is missing":       {"MODIFY status ENUM('CONSUMING','CONSUMED') NOT NULL", "column status is enum"},
 		"missing column":            {"DROP COLUMN runs", "column runs is missing"},
-		"missing index":             {"DROP INDEX status_expire_time", "no index (status, expire_time)"},
-		"index of another order":    {"DROP INDEX status_expire_time, ADD INDEX (expire_time, status)", "no index"},
-		"no primary key":            {"DROP PRIMARY KEY", "no primary key (key_hash)"},
-		"another primary key":       {"DROP PRIMARY KEY, ADD PRIMARY KEY (id)", "no primary key (key_hash)"},
-		"primary key of a prefix":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (key_hash(4))", "no primary key (key_hash)"},
-		"more in the primary key":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (key_hash, id)", "no primary key (key_hash)"},
-		"a counter as primary key":  {"DROP PRIMARY KEY, ADD n INT AUTO_INCREMENT PRIMARY KEY", "no primary key (key_hash)"},
+		"no primary key":            {"DROP PRIMARY KEY", "no primary key (scope, tag, id)"},
+		"another primary key":       {"DROP PRIMARY KEY, ADD PRIMARY KEY (id)", "no primary key (scope, tag, id)"},
+		"primary key of a prefix":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (scope, tag, id(4))", "no primary key (scope, tag, id)"},
+		"more in the primary key":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (scope, tag, id, status)", "no primary key (scope, tag, id)"},
+		"a counter as primary key":  {"DROP PRIMARY KEY, ADD n INT AUTO_INCREMENT PRIMARY KEY", "no primary key (scope, tag, id)"},
 		"another unique key":        {"ADD UNIQUE KEY `by ``id` (id)", "could make two records collide"},
-		"unique prefix of the key":  {"ADD UNIQUE KEY prefix (key_hash(8))", "its unique key prefix could"},
+		"unique prefix of the key":  {"ADD UNIQUE KEY prefix (scope, tag, id(8))", "its unique key prefix could"},
 		"column without a default":  {"ADD COLUMN `my ``note` VARCHAR(20) NOT NULL", "has no default"},
 		"MyISAM":                    {"ENGINE=MyISAM", "the engine is MyISAM"},
 		"several things at once":    {"ENGINE=MyISAM, DROP COLUMN mark_of_nobody, DROP COLUMN data", "column data is missing"},
 		"harmless: longer":          {"MODIFY id VARBINARY(300) NOT NULL", ""},
 		"harmless: more columns":    {"ADD COLUMN remark VARCHAR(20), ADD COLUMN seen INT NOT NULL DEFAULT 0", ""},
-		"harmless: more indexes":    {"ADD INDEX (application, topic)", ""},
+		"harmless: more indexes":    {"ADD INDEX (status, expire_time)", ""},
 		"harmless: BIGINT attempts": {"MODIFY attempts BIGINT NULL", ""},
 	}
 	onServers(t, func(t *testing.T, address string) {
@@ -115,8 +113,8 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 		for _, r := range all[:10] {
 			completes(t, s, r.Key, r.Owner, time.Hour, store.Completed)
 		}
-		executes(t, db, "ALTER TABLE %s DROP COLUMN data, DROP COLUMN runs, DROP INDEX status_expire_time,"+
-			" MODIFY id VARCHAR(256) CHARACTER SET utf8 NULL, DROP PRIMARY KEY, ENGINE=MyISAM", s.Table())
+		executes(t, db, "ALTER TABLE %s DROP COLUMN data, DROP COLUMN runs,"+
+			" MODIFY id VARCHAR(200) CHARACTER SET utf8 NULL, DROP PRIMARY KEY, ENGINE=MyISAM", s.Table())
 		plan, err := s.Plan(within(t, ample))
 		if err != nil || len(plan) != 1 {
 			t.Fatalf("plan: got %q, %v, want one statement", plan, err)
@@ -163,7 +161,7 @@ func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 				}
 			}
 		}
-		if n := number(t, first, "SELECT COUNT(*) FROM %s", name); n != 2*instances {
+		if n := number(t, first, "SELECT COUNT(*) FROM %s WHERE status <> 'METADATA'", name); n != 2*instances {
 			t.Errorf("records: got %d, want %d", n, 2*instances)
 		}
 	})

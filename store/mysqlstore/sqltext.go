@@ -20,7 +20,7 @@ func appendNumber(text []byte, n int64) []byte { return strconv.AppendInt(text, 
 
 // appendKeyValues appends the values of the call's key columns as a list of hex literals.
 func (s *Store) appendKeyValues(text []byte, c *call) []byte {
-	values := s.keyValues(c)
+	values := &c.columns
 	for i, value := range values[:len(s.layout.keyColumns)] {
 		if i > 0 {
 			text = append(text, ',')
@@ -30,19 +30,10 @@ func (s *Store) appendKeyValues(text []byte, c *call) []byte {
 	return text
 }
 
-// keyValues returns the values of the call's key columns, in the order of layout.keyColumns.
-func (s *Store) keyValues(c *call) [5]string {
-	p := &c.parts
-	if s.compat() {
-		return [5]string{p.Application, p.Topic, p.Tag, p.ID}
-	}
-	return [5]string{string(c.id[:]), p.Application, p.Topic, p.Tag, p.ID}
-}
-
 // appendKey appends an SQL condition that matches only the call's row.
 func (s *Store) appendKey(text []byte, c *call) []byte {
-	values := s.keyValues(c)
-	for i, name := range s.layout.keyColumns[:s.layout.uniqueColumns] {
+	values := &c.columns
+	for i, name := range s.layout.keyColumns {
 		if i > 0 {
 			text = append(text, " AND "...)
 		}
@@ -54,16 +45,6 @@ func (s *Store) appendKey(text []byte, c *call) []byte {
 
 // appendKeys appends an SQL condition that matches only the rows of the calls.
 func (s *Store) appendKeys(text []byte, calls []*call) []byte {
-	if s.layout.uniqueColumns == 1 {
-		text = append(append(text, s.layout.keyColumns[0]...), " IN ("...)
-		for i, c := range calls {
-			if i > 0 {
-				text = append(text, ',')
-			}
-			text = appendHex(text, c.id[:])
-		}
-		return append(text, ')')
-	}
 	return s.appendEach(text, calls, s.appendKey)
 }
 
@@ -88,8 +69,8 @@ func (s *Store) appendEach(text []byte, calls []*call, appendOne func([]byte, *c
 
 // addKey appends a condition that matches only the call's row.
 func (s *Store) addKey(q *statement, c *call) {
-	values := s.keyValues(c)
-	for i, name := range s.layout.keyColumns[:s.layout.uniqueColumns] {
+	values := &c.columns
+	for i, name := range s.layout.keyColumns {
 		q.separate(i, " AND ")
 		q.add("?=?", sqlText(name), []byte(values[i]))
 	}
@@ -154,7 +135,7 @@ func (s *Store) insertStatement(calls []*call) *statement {
 	}
 	q.add(s.statements.insert[0])
 	for i, c := range calls {
-		v, key := s.valuesOf(&c.record), s.keyValues(c)
+		v, key := s.valuesOf(&c.record), &c.columns
 		q.separate(i, ",")
 		q.add("(")
 		for _, part := range key[:len(s.layout.keyColumns)] {
@@ -175,10 +156,10 @@ func (s *Store) swapStatement(calls []*call) *statement {
 	q := new(statement)
 	q.add(s.statements.swap[0])
 	for i, c := range calls {
-		v, key, old := s.valuesOf(&c.record), s.keyValues(c), &c.row
+		v, key, old := s.valuesOf(&c.record), &c.columns, &c.row
 		q.separate(i, " UNION ALL ")
 		q.add("SELECT ")
-		for n, name := range s.layout.keyColumns[:s.layout.uniqueColumns] {
+		for n, name := range s.layout.keyColumns {
 			q.add("? ?, ", []byte(key[n]), sqlText(name))
 		}
 		q.add("? old_state, ? old_owner, ? old_expiry, ? old_fencing_token, ? keep_steps",

@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // Store keeps the records in a table of MySQL or MariaDB. Make one with [New]. It is
@@ -24,10 +22,12 @@ type Store struct {
 	options     Options
 	layout      *layout
 	statements  statements
-	batcher     *batcher.Batcher[[sha256.Size]byte, *call]
+	batcher     *batcher.Batcher[rowKey, *call]
 	background  batcher.Tasks
 	directSlots semaphore
 	prepared    preparedStatements
+	scopes      atomic.Pointer[scopeCache]
+	rangeRows   int // how many rows a page of a scan examines when it looks for a rare status
 	resets      neterr.ResetLimiter
 
 	batchesWithRecords atomic.Int64 // how many of the latest batches of claims in a row had a key with a record
@@ -60,6 +60,7 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
 	s := &Store{db: db, options: o, layout: l, statements: l.statements("`" + o.Table + "`")}
+	s.rangeRows = scanRangeRows
 	s.directSlots = make(semaphore, maxDirectBatches)
 	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
 	return s, nil
@@ -84,13 +85,24 @@ func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) 
 // compat reports whether the table is shared with Java consumers.
 func (s *Store) compat() bool { return s.layout != &native }
 
-// storedKey returns the key as the table stores it, with long parts hashed, and the hash of that key.
-func (s *Store) storedKey(k store.Key) (parts store.Key, id [sha256.Size]byte) {
-	parts = k.Bounded()
+// boundedKey returns the key with those parts hashed that are too long for the table.
+func (s *Store) boundedKey(k store.Key) store.Key {
 	if s.compat() {
-		parts = javaParts(k)
+		return javaParts(k)
 	}
-	return parts, rule.Hash(parts)
+	return k.Bounded()
+}
+
+// columnsOf returns the values of the key columns for a bounded key. Keys without a topic are those of heartbeats and
+// metadata.
+func (s *Store) columnsOf(k store.Key) rowKey {
+	switch {
+	case s.compat():
+		return rowKey{k.Application, k.Topic, k.Tag, k.ID}
+	case k.Topic == "":
+		return rowKey{internalScope, k.Application, k.ID}
+	}
+	return rowKey{scopeOf(k), k.Tag, k.ID}
 }
 
 // Claim asks for the right to run each key. Every 128 new keys take one INSERT. If a key has a record,

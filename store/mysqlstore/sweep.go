@@ -106,17 +106,13 @@ type expired struct {
 
 // findExpired returns up to limit expired rows for each status, without locking them.
 func (s *Store) findExpired(ctx context.Context, conn *sql.Conn, limit int) (found []expired, err error) {
-	fragments, names := s.statements.findExpired, make([]string, s.layout.uniqueColumns)
+	fragments, names := s.statements.findExpired, make([]string, len(s.layout.keyColumns))
 	var at int64
 	for _, status := range s.layout.sweepConditions {
 		query := fragments[0] + status + fragments[1] + strconv.Itoa(limit) + fragments[2]
 		err := sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &at), func() {
 			c := &call{}
-			if s.compat() {
-				c.parts = store.Key{Application: names[0], Topic: names[1], Tag: names[2], ID: names[3]}
-			} else {
-				copy(c.id[:], names[0])
-			}
+			copy(c.columns[:], names)
 			found = append(found, expired{c, at})
 		})
 		if err != nil {

@@ -36,6 +36,9 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	x.record.settlement = store.Settlement{
 		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
 	}
+	if err := s.registerScope(ctx, &x.record); err != nil {
+		return store.ClaimResult{}, s.transactFailed(err, store.NotApplied)
+	}
 	v, err := x.beginWithRecord(ctx)
 	if err != nil {
 		return store.ClaimResult{}, s.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
@@ -290,7 +293,7 @@ func (s *Store) transactFailed(err error, class store.ErrorClass) error {
 	if known, _ := classify(err); known == store.NotRetryable {
 		class = known
 	}
-	if err == store.ErrNotOwner {
+	if err == store.ErrNotOwner || errors.Is(err, store.ErrInvalid) {
 		return err
 	}
 	return &store.Error{Driver: "mysqlstore", Op: "transact", Class: class, Err: cause(err, nil)}

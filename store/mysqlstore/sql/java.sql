@@ -18,6 +18,5 @@ CREATE TABLE IF NOT EXISTS {table} (
   runs             INT            NULL,
   fencing_token    BIGINT         NULL,
   data             VARBINARY(16000) NULL,
-  UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key),
-  KEY status_expire_time (status, expire_time)
+  UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key)
 ) ENGINE=InnoDB DEFAULT CHARSET=utf8

@@ -1,11 +1,9 @@
 -- The table of records, version 1. Keys are compared byte for byte: BINARY and VARBINARY neither fold case nor
 -- ignore trailing spaces. Times are Unix milliseconds by the server's clock; durations are milliseconds.
 CREATE TABLE IF NOT EXISTS {table} (
-  key_hash     BINARY(32)     NOT NULL COMMENT 'SHA-256 of the four parts, each after its length in four bytes',
-  application  VARBINARY(256) NOT NULL COMMENT 'consuming application; a part over 255 bytes is ~ and its SHA-256',
-  topic        VARBINARY(256) NOT NULL,
-  tag          VARBINARY(256) NOT NULL,
-  id           VARBINARY(256) NOT NULL COMMENT 'the business key',
+  scope         BINARY(8)        NOT NULL COMMENT 'hash of application and topic; zeros for heartbeats and metadata',
+  tag           VARBINARY(256)   NOT NULL COMMENT 'a tag or id over 255 bytes is stored as ~ and its SHA-256',
+  id            VARBINARY(256)   NOT NULL COMMENT 'the business key',
   status        ENUM('CONSUMING','RELEASED','CONSUMED','PARKED','HEARTBEAT','METADATA') NOT NULL,
   owner         BINARY(16)       NOT NULL COMMENT 'owner ID of the delivery that wrote status',
   expire_time   BIGINT           NOT NULL COMMENT 'when the record counts as absent; a lease ends retention_ms before',
@@ -16,6 +14,5 @@ CREATE TABLE IF NOT EXISTS {table} (
   fencing_token BIGINT           NULL COMMENT 'last fencing token, or the number of a heartbeat',
   fingerprint   BIGINT           NULL COMMENT 'fingerprint of the message that completed the key',
   data          VARBINARY(16000) NULL COMMENT 'saved steps of an unfinished key, or metadata text',
-  PRIMARY KEY (key_hash),
-  KEY status_expire_time (status, expire_time)
+  PRIMARY KEY (scope, tag, id)
 ) ENGINE=InnoDB DEFAULT CHARSET=utf8 COMMENT='rocketmq-dedup records, version 1'

@@ -1,3 +1,2 @@
--- Reads records for Get and Scan, including expired ones. Rows without a topic are heartbeats or metadata.
-SELECT {keyColumns}, {record}, expire_time, {steps}
-FROM {table} WHERE topic <> '' AND {where}
+-- Reads records for Get and Scan, including expired ones.
+SELECT {keyColumns}, {record}, {steps} FROM {table} {where}
