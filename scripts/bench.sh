@@ -10,20 +10,22 @@
 #   mariadb mysql                an empty table and one of 3 million rows, with a buffer pool of 32 MB
 #   redis redis8 valkey          an empty store and one of 5 million records, plain and compact
 #   steady-mysql steady-redis    ten minutes with a retention of one minute
-#   full                         all parts but consumers; each starts and stops a server of its own
+#   steady                       those two at the same time
+#   full                         all of these but consumers; each starts and stops servers of its own
 #
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, DEDUP_BENCH_MESSAGES (20000) the messages in a
 # run, and DEDUP_BENCH_TIME (2s) the time for each row of the table of transactions. DEDUP_BENCH_PERCENT (100)
-# scales the records and the times of the parts of "full".
+# scales the records and the times of the parts of "full"; below 5, MySQL has too few expired records.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
-full=(mariadb mysql redis redis8 valkey steady-mysql steady-redis)
+full=(mariadb mysql redis redis8 valkey steady)
 [ "$*" != full ] || set -- "${full[@]}"
 for part in "$@"; do
-  [[ " consumers ${full[*]} " == *" $part "* ]] || { sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' "$0" >&2; exit 2; }
+  [[ " consumers ${full[*]} steady-mysql steady-redis " == *" $part "* ]] ||
+    { sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' "$0" >&2; exit 2; }
 done
 
 scripts/services.sh fetch
@@ -125,7 +127,7 @@ start() {
 
 # full_store MARK FLAG... adds the table of one "dedupbench full" to the file MARK, below the rows that it has.
 full_store() {
-  "$work/dedupbench" full -keep -reps "${DEDUP_BENCH_RUNS:-5}" "${@:2}" >>"$work/$1.raw"
+  "$work/dedupbench" full -keep -reps "${DEDUP_BENCH_RUNS:-5}" "${@:2}" | tee -a "$work/$1.raw" >&2
   join_tables <"$work/$1.raw" >"$work/$1"
 }
 
@@ -137,11 +139,11 @@ full_sql() {
   local fast=(--innodb-buffer-pool-size=1G --innodb-flush-log-at-trx-commit=0 --skip-log-bin --skip-innodb-doublewrite
     --loose-innodb-redo-log-capacity=2G --loose-innodb-log-file-size=2G)
   start "$2" "$3" "${fast[@]}"
-  local flags=(-store mysql -mysql "$address" -prefill $((30000 * percent)) -time $((20 * percent))ms)
+  local flags=(-store mysql -mysql "$address" -prefill $((30000 * percent)) -time $((15 * percent))ms)
   flags+=(-after-prefill "scripts/services.sh alone $3 ${durable[*]}")
-  full_store "$1" "${flags[@]}" -contenders hand-full,ours,ours-full -load '-contenders hand-full,hand,ours,ours-full' \
-    -load '-batch 32' -load '-rate 1000 -binlog MIXED' -load '-rate 1000 -binlog ROW -contenders hand-full,ours-full' \
-    "${@:4}"
+  full_store "$1" "${flags[@]}" -contenders hand-full,ours,ours-full \
+    -load '-contenders hand-full,hand,ours,ours-full' -load "-batch 32 -time $((10 * percent))ms" \
+    -load '-rate 1000 -binlog MIXED' -load '-rate 1000 -binlog ROW -contenders hand-full,ours-full' "${@:4}"
   start "$2" "$3" "${fast[@]}"
   full_store "$1" "${flags[@]}" -contenders ours,ours-full -keys uuid -batch 32
   publish "$1" docs/benchmarks.md <"$work/$1"
@@ -165,17 +167,34 @@ scale() {
 # full_redis MARK NAME CONSUMERS measures compact records without and with fingerprints.
 full_redis() {
   start "$2" redis --maxmemory 0 --auto-aof-rewrite-percentage 0
-  local flags=(-redis "$address" -prefill $((50000 * percent)) -time $((10 * percent))ms -batch 32)
+  local flags=(-redis "$address" -prefill $((50000 * percent)) -compact $((50000 * percent)) -batch 32)
+  flags+=(-time $((10 * percent))ms)
   full_store "$1" "${flags[@]}" -contenders "$3" -load '' -load '-dup 100'
   full_store "$1" "${flags[@]}" -contenders ours,compact-full -fingerprint
   publish "$1" docs/benchmarks.md <"$work/$1"
 }
 
-# steady MARK FLAG... shows the rows while they appear.
+# steady STORE... runs the steady state on these stores at the same time, and shows the rows while they appear.
 steady() {
-  "$work/dedupbench" steady -time $((6 * percent))s -retention $((600 * percent))ms -batch 32 -dup 5 "${@:2}" |
-    tee "$work/$1" >&2
-  publish "$1" docs/benchmarks.md <"$work/$1"
+  local store flags pids=() names=''
+  for store in "$@"; do
+    if [ "$store" = mysql ]; then
+      start MySQL newest_mysql "${durable[@]}"
+      flags=(-store mysql -mysql "$address")
+    else
+      start Redis redis --maxmemory 0
+      flags=(-redis "$address" -contenders compact -compact 3000000)
+    fi
+    names+=${names:+ and, on the same cores at the same time, }$servers
+    "$work/dedupbench" steady -time $((6 * percent))s -retention $((600 * percent))ms -batch 32 -dup 5 "${flags[@]}" |
+      tee "$work/steady-$store" >&2 &
+    pids+=($!)
+  done
+  for store in "$@"; do
+    wait "${pids[0]}"
+    pids=("${pids[@]:1}")
+    servers=$names publish "steady-$store" docs/benchmarks.md <"$work/steady-$store"
+  done
 }
 
 for part in "${@:-consumers}"; do
@@ -192,13 +211,7 @@ for part in "${@:-consumers}"; do
     redis) full_redis full-redis Redis ours-full,ours,compact,compact-full ;;
     redis8) DEDUP_SERVICES_REDIS=redis full_redis full-redis8 Redis ours,compact-full ;;
     valkey) DEDUP_SERVICES_REDIS=valkey full_redis full-valkey Valkey ours,compact-full ;;
-    steady-mysql)
-      start MySQL newest_mysql "${durable[@]}"
-      steady steady-mysql -store mysql -mysql "$address"
-      ;;
-    steady-redis)
-      start Redis redis --maxmemory 0
-      steady steady-redis -redis "$address" -contenders compact
-      ;;
+    steady) steady mysql redis ;;
+    steady-*) steady "${part#steady-}" ;;
   esac
 done

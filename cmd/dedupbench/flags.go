@@ -39,6 +39,7 @@ const (
 	handName    = "hand"
 	oursName    = "ours"
 	layeredName = "layered" // ours, with Redis in front of MySQL
+	compactName = "compact" // ours, with compact records in Redis
 	fullSuffix  = "-full"   // behind one of these names: the same consumer on a prefilled store
 
 	risingKeys = "rising"
@@ -78,8 +79,9 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
 	f.StringVar(&own, "contenders", "",
-		"`names` of the consumers to run: plain, hand (needs redis or mysql), ours, or layered (ours with Redis in "+
-			"front of mysql); in the subcommand full, a name with -full behind it has a prefilled store")
+		"`names` of the consumers to run: plain, hand (needs redis or mysql), ours, compact (ours with compact "+
+			"records in redis) or layered (ours with Redis in front of mysql); in the subcommand full, a name with "+
+			"-full behind it has a prefilled store")
 	if command != steadyCommand {
 		f.IntVar(&s.Reps, "reps", 5, "`number` of runs of each consumer")
 	}
@@ -125,6 +127,7 @@ func (s *settings) brokerFlags(f *flag.FlagSet) {
 func (s *settings) directFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&s.Keys, "keys", risingKeys, "`kind` of keys: rising (numbers of 20 digits) or uuid (random)")
 	f.BoolVar(&s.Fingerprint, "fingerprint", false, "our records have a fingerprint")
+	f.IntVar(&s.Compact, "compact", 0, "`number` of done keys that compact is set up for (default 5000000)")
 	if command == steadyCommand {
 		f.DurationVar(&s.Time, "time", 10*time.Minute, "`time` for which messages arrive")
 		f.DurationVar(&s.Retention, "retention", time.Minute, "`time` for which records are kept")
@@ -188,14 +191,16 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
 	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
 		"-contenders: layered needs -store mysql, and -redis")
+	check(!s.has(compactName) || s.Store == inRedis, "-contenders: compact needs -store redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
 	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-linger is %v, want up to 100ms", s.Linger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
 	for _, c := range s.Candidates {
-		check(c.Command != "" || slices.Contains([]string{plainName, handName, oursName, layeredName}, c.kind()),
-			"-contenders: %q is unknown, want plain, hand, ours or layered", c.Name)
+		known := slices.Contains([]string{plainName, handName, oursName, compactName, layeredName}, c.kind())
+		check(c.Command != "" || known,
+			"-contenders: %q is unknown, want plain, hand, ours, compact or layered", c.Name)
 		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,
 			"-contenders: hand needs -store redis or mysql")
 		check(c.Command != "" || !c.isFull() || command == fullCommand && s.Prefill > 0 && c.kind() != plainName,

@@ -103,6 +103,9 @@ func (b fullBench) runOnce(ctx context.Context, s settings, c *candidate) error 
 	t.run(ctx, s.Time/5)
 	warmKeys, _ := t.counts()
 	t.original = func(int) int { return mathrand.IntN(warmKeys) }
+	if c.isFull() && s.Store == inRedis && !s.Fingerprint { // Only older keys are compact.
+		t.original = func(int) int { return mathrand.IntN(s.Prefill) - t.first }
+	}
 	f, err := full.measure(ctx, v, t)
 	full.next += len(t.done)
 	c.Runs = append(c.Runs, f)
@@ -169,13 +172,13 @@ func fullTable(out io.Writer, loads []settings) {
 				cells[n] = strconv.Itoa(int(sum))
 			}
 			toEmpty := c.row(s.ratesOf(c.kind()))[toPlain]
-			rows = append(rows, slices.Concat([]string{s.describeTraffic(), c.Name, cells[toPlain], toEmpty}, pick(cells)))
+			rows = append(rows, append([]string{s.describeTraffic(), c.Name, cells[toPlain], toEmpty}, pick(cells)...))
 		}
 	}
 	printTable(out, rows)
 	s := loads[0]
-	fmt.Fprintf(out, "\nMedian of %d runs of %v with %d callers. A full store has %s records.\n",
-		s.Reps, s.Time, s.Callbacks, formatNumber(float64(s.Prefill)))
+	fmt.Fprintf(out, "\nMedian of %d runs with %d callers, each after a warm-up. A full store has %s records.\n",
+		s.Reps, s.Callbacks, formatNumber(float64(s.Prefill)))
 }
 
 func (s *settings) describeTraffic() string {

@@ -137,14 +137,12 @@ func tableRows(text, column string) map[string]map[string]string {
 
 func TestASteadyStateLosesAndRepeatsNothing(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		store, env, consumer string
-	}{{inRedis, "DEDUP_TEST_REDIS", oursName}, {inMySQL, "DEDUP_TEST_MARIADB", oursName}} {
+	for _, c := range onServers[:2] {
 		t.Run(c.store, func(t *testing.T) {
 			t.Parallel()
 			var out, log bytes.Buffer
 			code := run(t.Context(), []string{
-				"steady", "-store", c.store, "-" + c.store, testserver.Shared(t, c.env), "-contenders", c.consumer,
+				"steady", "-store", c.store, "-" + c.store, testserver.Shared(t, c.env), "-fingerprint",
 				"-time", "3s", "-retention", "1500ms", "-dup", "20", "-callbacks", "8", "-rate", "2000",
 			}, &out, &log)
 			last := tableRows(out.String(), "time")["3s"]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	limits "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -49,6 +50,9 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 		})
 	}
 	callers.Wait()
+	if f.Candidate == compactName {
+		sleep.For(ctx, 40*time.Second) // Full records stay for 30 seconds, and then Redis has to free their memory.
+	}
 	f.next, f.bytes = records, (v.size(ctx, f.workload)-before)/float64(records)
 	return context.Cause(ctx)
 }
@@ -79,17 +83,17 @@ func (f *fullStore) open(ctx context.Context, s workload) (records store.Store, 
 	return records, err
 }
 
-// complete claims and completes keys as a consumer does. In a store with a sweeper, a quarter of them expire at once.
-// These are stretches of keys all over the table, so that a short run gets its share of all the work of a sweeper's
-// pass: it reads four records for each one that it removes.
+// complete claims and completes keys as a consumer does. In a store with a sweeper, a seventh of them expire at once,
+// which is the share that a sweep.Loop finds in a pass. They are stretches of keys all over the table, so that a short
+// run gets its part of the reading as well as of the removing.
 func (f *fullStore) complete(ctx context.Context, records store.Store, first, end int) (err error) {
-	const stretch = 2000
+	const stretch = 512
 	var claims []store.Claim
 	var completes []store.Settlement
 	for n := first; n < end; n++ {
 		k := store.Key{Application: orderGroup, Topic: orderTopic, Tag: orderTag, ID: f.orderID(n)}
 		done := store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: limits.Retention}
-		if f.sweeper != nil && n/stretch%4 == 0 {
+		if f.sweeper != nil && n/stretch%7 == 0 {
 			done.Retention = time.Millisecond
 		}
 		if f.Fingerprint {
@@ -110,7 +114,8 @@ func (f *fullStore) complete(ctx context.Context, records store.Store, first, en
 }
 
 // sweep removes one expired record for each key that t adds beyond its first skip keys. It returns their number when
-// stop is closed and it has caught up. A sweep.Loop cannot do this: its pauses are longer than a whole run.
+// stop is closed and it has caught up. The steps are those of a sweep.Loop, whose own pace suits minutes and not
+// the seconds of a run.
 func (f *fullStore) sweep(ctx context.Context, t *traffic, skip int, stop <-chan struct{}) (removed int, err error) {
 	for stopped := false; f.sweeper != nil && ctx.Err() == nil; {
 		if keys, _ := t.counts(); removed < keys-skip {

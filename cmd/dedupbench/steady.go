@@ -63,7 +63,8 @@ func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 
 // printPeriods prints the rate and the store's size after each retention period, until the traffic ends.
 func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int64, out io.Writer) {
-	fmt.Fprintln(out, "| time | messages/s | MB | pages | removed | deadlocks |\n|--:|--:|--:|--:|--:|--:|")
+	fmt.Fprintln(out, "| time | messages/s | MB | server µs | pages | removed | deadlocks |")
+	fmt.Fprintln(out, "|--:|--:|--:|--:|--:|--:|--:|")
 	ticker := time.NewTicker(t.Retention)
 	defer ticker.Stop()
 	before, keysBefore, messagesBefore, sweptBefore, last := v.counters(ctx), 0, 0, int64(0), time.Now()
@@ -76,8 +77,8 @@ func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int6
 		keys, messages := t.counts()
 		now, counters, sweptNow := time.Now(), v.counters(ctx), swept()
 		m := counters.since(before, keys-keysBefore, messages-messagesBefore, now.Sub(last))
-		fmt.Fprintf(out, "| %v | %s | %s | %s | %s | %.0f |\n", end, formatNumber(m[rate]),
-			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[pages]),
+		fmt.Fprintf(out, "| %v | %s | %s | %s | %s | %s | %.0f |\n", end, formatNumber(m[rate]),
+			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[redisCPU]+m[mysqlCPU]), formatNumber(m[pages]),
 			formatNumber(float64(sweptNow-sweptBefore)/float64(max(1, keys-keysBefore))), m[deadlocks])
 		before, keysBefore, messagesBefore, sweptBefore, last = counters, keys, messages, sweptNow, now
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -56,7 +57,11 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 func openRedis(ctx context.Context, s workload, calls *roundTrips) (*redisstore.Store, error) {
 	o := redisOptions(s, calls)
 	o.ContextTimeoutEnabled, o.ReadTimeout = true, time.Second
-	return redisstore.New(closeAfter(ctx, redis.NewClient(o)), redisstore.Options{Prefix: s.Prefix})
+	options := redisstore.Options{Prefix: s.Prefix}
+	if s.Candidate == compactName {
+		options.Compact = cmp.Or(s.Compact, 5_000_000)
+	}
+	return redisstore.New(closeAfter(ctx, redis.NewClient(o)), options)
 }
 
 // closeAfter returns the client, and closes it when ctx ends.

@@ -43,7 +43,8 @@ type traffic struct {
 	failureRate float64 // the share of handler calls that fail
 	began       time.Time
 
-	// original returns which of the n keys so far a duplicate repeats. With nil there are no duplicates.
+	// original returns which of the n keys so far a duplicate repeats, or a negative number for a key that was done
+	// before first. With nil there are no duplicates.
 	original func(n int) int
 
 	mu       sync.Mutex      // guards the fields below
@@ -128,6 +129,10 @@ func (t *traffic) handle(_ context.Context, m *primitive.MessageExt) error {
 	_, key := parseBody(m.Body)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if key >= len(t.done) { // The body has no sign, so this was a negative number.
+		t.again++
+		return nil
+	}
 	now := max(1, time.Since(t.began))
 	if last := t.done[key]; last > 0 && (t.Retention == 0 || now-last < t.Retention) {
 		t.again++

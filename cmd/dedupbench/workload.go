@@ -25,6 +25,7 @@ type workload struct {
 	Fingerprint   bool          // records have a fingerprint
 	Retention     time.Duration // 0 for the default
 	BinaryLog     string        // the binlog_format of the connections; "" for the server's
+	Compact       int           // redisstore.Options.Compact of the consumer "compact"; 0 for 5 million
 	RedisDatabase int
 }
 
