@@ -22,8 +22,8 @@
 // than once, up to Options.RetryAgain times per reconciler. Consume these messages with
 // deduplication.
 //
-// Set the consumers' AttemptRetention well above Options.Overdue plus Options.Every, because an expired claim can be
-// found only until its AttemptRetention ends. A release starts that time again.
+// Set the consumers' AttemptRetention well above Options.Overdue plus the time between passes, because an expired
+// claim can be found only until its AttemptRetention ends. A release starts that time again.
 //
 // # What it does not promise
 //

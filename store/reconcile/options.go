@@ -43,8 +43,8 @@ type Options struct {
 	Overdue time.Duration
 
 	// Every is the average pause between passes, 1 ms to 24 h; default 1 minute. Each pause is random, from half to
-	// one and a half of Every. Raise it if records share a Redis database with many other keys, because every pass
-	// reads all their names.
+	// one and a half of Every. It is at least four times as long as the scan took: Redis reads all names of its
+	// database, and MySQL all records of the application, unless you add the index that package mysqlstore describes.
 	Every time.Duration
 
 	// Batch is how many records one page of a scan reads, 1 to store.MaxScan; default 100. PerPass is how many

@@ -23,6 +23,7 @@ type pass struct {
 
 func (r *Reconciler) pass(ctx context.Context) Stats {
 	p := &pass{Reconciler: r, stats: Stats{Passes: 1}}
+	r.scanTime = 0
 	for lastStart := int64(r.options.PerPass - r.options.Batch); p.stats.Found <= lastStart && ctx.Err() == nil; {
 		page, err := r.nextPage(ctx)
 		if err != nil {
@@ -43,10 +44,14 @@ func (r *Reconciler) pass(ctx context.Context) Stats {
 func (r *Reconciler) nextPage(ctx context.Context) (store.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
+	began := time.Now()
 	page, err := r.inspector.Scan(ctx, store.Query{
 		Application: r.options.Application, Status: store.StatusRetrying, Overdue: r.options.Overdue,
 		After: r.cursor, Limit: r.options.Batch,
 	})
+	if err == nil {
+		r.scanTime += time.Since(began)
+	}
 	if err == nil || errors.Is(err, store.ErrInvalid) { // a rejected cursor, as from a replaced store, restarts the scan
 		r.cursor = page.Next
 	}

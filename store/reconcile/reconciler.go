@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,9 +21,10 @@ type Reconciler struct {
 	inspector store.Inspector
 	options   Options
 
-	// Only the goroutine in Run or Pass uses these two fields.
-	cursor string // the scan cursor from which the next pass continues
-	known  memory
+	// Only the goroutine in Run or Pass uses these fields.
+	cursor   string // the scan cursor from which the next pass continues
+	known    memory
+	scanTime time.Duration // how long the latest pass has waited for pages
 
 	running atomic.Bool
 
@@ -77,12 +79,23 @@ func (r *Reconciler) Run(ctx context.Context) error {
 		return errRunning
 	}
 	defer r.running.Store(false)
-	for ctx.Err() == nil {
+	for warned := false; ctx.Err() == nil; {
 		r.pass(ctx)
-		sleep.For(ctx, sleep.Jitter(r.options.Every))
+		pause := max(r.options.Every, restFactor*r.scanTime)
+		if pause > max(r.options.Every, time.Minute) && !warned {
+			warned = true
+			r.options.Logger.LogAttrs(ctx, slog.LevelWarn, "reconcile: a scan of the store is slow, so passes are less"+
+				" frequent; in MySQL, run ALTER TABLE … ADD KEY by_status (status)",
+				slog.Duration("scan", r.scanTime), slog.Duration("pause", pause))
+		}
+		sleep.For(ctx, sleep.Jitter(pause))
 	}
 	return nil
 }
+
+// restFactor is how many times as long as its scan the pause after a pass is, at least. Redis and MySQL read all
+// records to find the overdue ones, and a reconciler must not keep a large store busy.
+const restFactor = 4
 
 // Pass makes one pass and returns what it did, with the latest failure, or the error of
 // ctx if that ended first. After a failed key it continues with the next one; three

@@ -5,12 +5,14 @@ package reconcile_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
 
@@ -42,6 +44,33 @@ func TestRunMakesPassesUntilItsContextEnds(t *testing.T) {
 		}
 		if err := r.Run(ctx); err != nil || r.Stats().Err != nil {
 			t.Errorf("Run after that: got %v, want nil and nothing done", err)
+		}
+	})
+}
+
+// largeStore needs 100 pages of a second each for a scan.
+type largeStore struct{ *memstore.Store }
+
+func (largeStore) Scan(_ context.Context, q store.Query) (store.Page, error) {
+	time.Sleep(time.Second)
+	if len(q.After) == 99 {
+		return store.Page{}, nil
+	}
+	return store.Page{Next: q.After + "."}, nil
+}
+
+func TestALargeStoreIsScannedAFifthOfTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		o := reconcile.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		r := reconciler(t, largeStore{memory(t)}, newWorld(), o)
+		ctx, cancel := context.WithTimeout(t.Context(), 100_000*time.Second)
+		defer cancel()
+		if err := r.Run(ctx); err != nil {
+			t.Error(err)
+		}
+		if n := r.Stats().Passes; n < 170 || n > 230 || strings.Count(log.String(), "by_status") != 1 {
+			t.Errorf("got %d passes and the log %s, want about 200 and one warning", n, &log)
 		}
 	})
 }
