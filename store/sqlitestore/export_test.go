@@ -5,9 +5,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// SweepBatch is for tests that want more than one.
-const SweepBatch = sweepBatch
-
 // Schema creates the tables.
 var Schema = schema
 

@@ -22,7 +22,7 @@ func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
-	total := 2*sqlitestore.SweepBatch + 10
+	total := 110
 	var batch []store.Claim
 	for i := range total {
 		batch = append(batch, request(strconv.Itoa(i)))
@@ -40,11 +40,10 @@ func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 	claim(t, s, "alive", store.Claimed)
 	after := ""
 	for _, step := range []struct{ limit, examined, removed int }{
-		{7, 7, 7}, {math.MaxInt, sqlitestore.SweepBatch, sqlitestore.SweepBatch},
-		{math.MaxInt, sqlitestore.SweepBatch, sqlitestore.SweepBatch}, {10, 4, 3},
+		{7, 7, 7}, {100, 100, 100}, {math.MaxInt, 4, 3},
 	} {
 		got, err := s.Sweep(t.Context(), after, step.limit)
-		if err != nil || got.Examined != step.examined || got.Removed != step.removed || (got.Next == "") != (step.limit == 10) {
+		if err != nil || got.Examined != step.examined || got.Removed != step.removed || (got.Next == "") != (step.limit == math.MaxInt) {
 			t.Errorf("got %+v, %v, want %+v", got, err, step)
 		}
 		after = got.Next

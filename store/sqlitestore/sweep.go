@@ -9,9 +9,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sweepBatch is the most rows that Sweep examines in one call. It is small, so that claims can run in between.
-const sweepBatch = 1000
-
 const (
 	nthKeyQuery = `SELECT ` + keyColumns + ` FROM dedup_record WHERE ` + keyInRange +
 		` ORDER BY ` + keyColumns + ` LIMIT 1 OFFSET ?`
@@ -19,8 +16,8 @@ const (
 	deleteExpiredQuery = `DELETE FROM dedup_record WHERE ` + keyInRange + ` AND expire_time <= ?`
 )
 
-// Sweep examines up to limit records in the order of their keys, but at most 1,000, and removes the expired ones in
-// one transaction.
+// Sweep examines up to limit records in the order of their keys, and removes the expired ones in one transaction.
+// Other writes wait meanwhile, so keep limit at a few thousand.
 func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	if limit < 1 {
 		err := fmt.Errorf("%w: limit is %d, want 1 or more", store.ErrInvalid, limit)
@@ -29,7 +26,7 @@ func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.Sweep
 	start, _ := parsePosition(after) // An unknown position means the start.
 	result := new(store.SweepResult) // may still be written after this call has returned
 	err := s.queue.do(ctx, &call{op: "sweep", alone: func(w *writer, now int64) (changed bool, err error) {
-		*result, err = w.sweep(s.options.Table, start, min(limit, sweepBatch), now)
+		*result, err = w.sweep(s.options.Table, start, limit, now)
 		return result.Removed > 0, err
 	}})
 	if err != nil {
