@@ -59,9 +59,6 @@ func javaLayout(skew int64) *layout {
 			store.StatusDone:     {rule.Consumed},
 			store.StatusDead:     {rule.Consuming},
 		},
-		sweepConditions: []string{
-			"status = 'CONSUMED'", "status = 'CONSUMING'", "status NOT IN ('CONSUMED', 'CONSUMING')",
-		},
 	}
 }
 

@@ -30,8 +30,7 @@ type layout struct {
 	expiry       string   // SQL for the time from which the record counts as absent
 	fingerprint  string   // SQL for the fingerprint, or 0
 
-	scanStatuses    map[store.Status][]string // the values of the column status that a scan for a status reads
-	sweepConditions []string                  // conditions on status that cover all rows and can use the index
+	scanStatuses map[store.Status][]string // the values of the column status that a scan for a status reads
 }
 
 // native is the layout of our own table, which Java consumers do not share.
@@ -51,10 +50,6 @@ var native = layout{
 		store.StatusRetrying: {rule.Consuming, rule.Released},
 		store.StatusDone:     {rule.Consumed},
 		store.StatusDead:     {rule.Parked},
-	},
-	sweepConditions: []string{
-		"status = 'CONSUMED'", "status = 'CONSUMING'", "status = 'RELEASED'", "status = 'PARKED'",
-		"status NOT IN ('CONSUMED', 'CONSUMING', 'RELEASED', 'PARKED')",
 	},
 }
 
@@ -145,8 +140,8 @@ func (l *layout) statements(table string) statements {
 		loadSteps:      l.render("load_steps", table, "{owned}"),
 		scan:           l.render("scan", table, "{steps}", "{where}"),
 		forget:         l.render("forget", table, "{keys}"),
-		findExpired:    l.render("find_expired", table, "{status}", "{limit}"),
-		sweep:          l.render("sweep", table, "{keys}"),
+		findExpired:    l.render("find_expired", table, "{range}", "{limit}"),
+		sweep:          l.render("sweep", table, "{keys}", "{limit}"),
 		heartbeat:      l.render("heartbeat", table, "{key}"),
 		putMetadata:    l.render("put_metadata", table, "{rows}"),
 		getMetadata:    l.render("get_metadata", table, "{groups}"),

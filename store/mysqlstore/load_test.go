@@ -71,13 +71,13 @@ func sweeping(t *testing.T, s *mysqlstore.Store) (swept func() int64) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		for {
-			removed, err := s.Sweep(within(t, ample), "", 50)
-			// On a busy server others may hold a row for longer than lock waits take. A
-			// deadlock never shows here: the store repeats the sweep.
-			if n.Add(int64(removed.Removed)); err != nil && !waitedInVain(err) {
+		for after := ""; ; {
+			r, err := s.Sweep(within(t, ample), after, 50)
+			if err != nil {
 				t.Errorf("sweep: %v", err)
 			}
+			n.Add(int64(r.Removed))
+			after = r.Next
 			select {
 			case <-stop:
 				return

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -48,7 +49,7 @@ func (s *Store) migrate(ctx context.Context) error {
 		return s.noConn(err)
 	}
 	defer conn.Close()
-	release, err := s.lock(ctx, conn, "schema", migrationLockWait)
+	release, err := s.lockSchema(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -89,14 +90,20 @@ func (e statementError) Unwrap() error { return e.error }
 // ends first.
 const migrationLockWait = 3600
 
-// lock takes a named server lock (GET_LOCK) for this table and purpose, waiting up to the given seconds. The
-// server also releases the lock when the connection ends.
-func (s *Store) lock(ctx context.Context, conn *sql.Conn, what string, seconds int) (release func(), err error) {
-	name := "CONCAT('dedup." + what + ".', LEFT(SHA2(CONCAT(COALESCE(DATABASE(), ''), '." +
+// errLocked means that another connection holds the named lock for a migration.
+var errLocked = errors.New("another instance is still migrating the table; try again later")
+
+// unlockTimeout is the time allowed for releasing the named lock, even after the caller's context has ended.
+const unlockTimeout = time.Second
+
+// lockSchema takes a named server lock (GET_LOCK) for migrating this table. The server also releases the lock when the
+// connection ends.
+func (s *Store) lockSchema(ctx context.Context, conn *sql.Conn) (release func(), err error) {
+	name := "CONCAT('dedup.schema.', LEFT(SHA2(CONCAT(COALESCE(DATABASE(), ''), '." +
 		s.options.Table + "'), 256), 32))"
 	var got sql.NullInt64
 	err = onPrimary(ctx, conn, func() error {
-		return conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", "+strconv.Itoa(seconds)+")").Scan(&got)
+		return conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", "+strconv.Itoa(migrationLockWait)+")").Scan(&got)
 	})
 	if err != nil {
 		return nil, err

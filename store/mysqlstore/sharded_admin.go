@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,43 +36,29 @@ func (s *Sharded) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	return page, nil
 }
 
-// Sweep removes up to limit expired records of all shards together, the oldest of each
-// first. It sweeps all shards at the same time. If some shards fail, the error names
+// Sweep does [Store.Sweep] for all shards at the same time, from the same key. If some shards fail, the error names
 // them, and the others are swept.
-func (s *Sharded) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
-	n, err := s.removeExpired(ctx, limit)
-	result := store.SweepResult{Examined: n, Removed: n}
-	if n == limit {
-		result.Next = "more"
+func (s *Sharded) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
+	var total store.SweepResult
+	var mu sync.Mutex // guards total and swept
+	swept := false
+	err := s.forEachShard(func(_ int, shard *Store) error {
+		r, err := shard.Sweep(ctx, after, limit)
+		mu.Lock()
+		defer mu.Unlock()
+		total.Examined += r.Examined
+		total.Removed += r.Removed
+		// Positions sort like their keys. Going on from the lowest skips no row of any shard.
+		if r.Next != "" && (total.Next == "" || r.Next < total.Next) {
+			total.Next = r.Next
+		}
+		swept = swept || err == nil
+		return err
+	})
+	if err != nil && swept && total.Next == "" {
+		total.Next = "start" // The pass has not ended, but the healthy shards begin again.
 	}
-	return result, err
-}
-
-func (s *Sharded) removeExpired(ctx context.Context, limit int) (int, error) {
-	if limit < 1 {
-		return 0, fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
-	}
-	var errs []error
-	removed := 0
-	for shards := rand.Perm(len(s.shards)); removed < limit && len(shards) > 0; {
-		n := min(len(shards), limit-removed)
-		turn, more := shards[:n], slices.Clone(shards[n:])
-		share := (limit - removed) / n
-		var mu sync.Mutex // guards errs, removed and more
-		inParallel(turn, func(i int) {
-			n, err := s.shards[i].removeExpired(ctx, share)
-			mu.Lock()
-			defer mu.Unlock()
-			removed += n
-			if err != nil {
-				errs = append(errs, withShard(i, err))
-			} else if n == share {
-				more = append(more, i)
-			}
-		})
-		shards = more
-	}
-	return removed, errors.Join(errs...)
+	return total, err
 }
 
 // Migrate does [Store.Migrate] for all shards at the same time. If one fails, the

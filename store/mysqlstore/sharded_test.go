@@ -202,8 +202,7 @@ func TestEveryKeyHasItsRecordInItsShard(t *testing.T) {
 	}
 }
 
-// A shard's backlog is swept with what the others leave of the limit.
-func TestASweepIsBoundedOverAllShards(t *testing.T) {
+func TestAPassSkipsNoRowOfAnyShard(t *testing.T) {
 	t.Parallel()
 	pick := func(k store.Key) int { return int(k.ID[0] - '0') }
 	s, _ := onBoth(t, pick)
@@ -213,9 +212,10 @@ func TestASweepIsBoundedOverAllShards(t *testing.T) {
 		completes(t, s, k, store.NewOwner(), time.Millisecond, store.Recreated)
 	}
 	completes(t, s, store.Key{Application: "app", Topic: "t", ID: "0"}, store.NewOwner(), time.Millisecond, store.Recreated)
-	for i, c := range []struct{ limit, want int }{{1, 1}, {1, 1}, {9, 9}, {12, 12}, {100, 8}, {100, 0}} {
-		if n, err := s.Sweep(ctx, "", c.limit); n.Removed != c.want || err != nil {
-			t.Errorf("sweep %d of up to %d: got %+v, %v, want %d", i, c.limit, n, err, c.want)
+	time.Sleep(2 * time.Millisecond)
+	for _, want := range []int{31, 0} {
+		if got := sweepAll(t, s, 4); got != want {
+			t.Errorf("a pass removed %d records, want %d", got, want)
 		}
 	}
 	if _, err := s.Sweep(ctx, "", 0); !errors.Is(err, store.ErrInvalid) {
@@ -254,8 +254,8 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 		proxy.Refuse(true) // answers at once, so that deadlines can be ample
 		n, err := s.Sweep(within(t, ample), "", 10)
 		wantMentions(t, err, "sweep", "shard 1")
-		if n.Removed != 1 {
-			t.Errorf("sweep: got %d records, want the one of the shard that is up", n.Removed)
+		if n.Removed != 1 || n.Next == "" {
+			t.Errorf("sweep: got %d records, want the record of the shard that is up, and no end of the pass", n.Removed)
 		}
 		err = s.Check(within(t, ample))
 		wantMentions(t, err, "check", "shard 1")

@@ -1,123 +1,103 @@
 package mysqlstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// errLocked means that another connection holds the named lock for a migration or a sweep.
-var errLocked = errors.New("another instance is still migrating the table; try again later")
+// maxDeleteRows is how many rows one DELETE names. With the longest keys it stays below the 4 MB that MySQL 5.6
+// accepts, and MariaDB would turn a list of 1,000 values into a subquery.
+const maxDeleteRows = 500
 
-// unlockTimeout is the time allowed for releasing a named lock, even after the caller's context has ended.
-const unlockTimeout = time.Second
-
-// Sweep removes up to limit expired records, the oldest first, up to 128 in one
-// statement. It returns 0 while another connection sweeps this table.
-func (s *Store) Sweep(ctx context.Context, _ string, limit int) (store.SweepResult, error) {
-	n, err := s.removeExpired(ctx, limit)
-	result := store.SweepResult{Examined: n, Removed: n}
-	if n == limit {
-		result.Next = "more"
-	}
-	return result, err
-}
-
-func (s *Store) removeExpired(ctx context.Context, limit int) (int, error) {
+// Sweep reads the next limit rows in the order of the key, without locks, and deletes the expired ones, up to 500 in
+// one statement. If a transaction has locked one of them for longer than innodb_lock_wait_timeout, Sweep leaves the
+// rest of these rows to the next pass.
+func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	if limit < 1 {
-		return 0, fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
+		return store.SweepResult{},
+			fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
 	}
-	removed, err := s.sweep(ctx, limit)
+	at, _ := sqlrows.ParseCursor(after, 1, len(s.layout.keyColumns)) // An unknown position means the start.
+	result, err := s.sweep(ctx, at.Names, limit)
 	if err != nil {
-		return removed, s.storeError("sweep", err)
+		return store.SweepResult{Examined: result.Examined, Removed: result.Removed}, s.storeError("sweep", err)
 	}
-	return removed, nil
+	return result, nil
 }
 
-func (s *Store) sweep(ctx context.Context, limit int) (int, error) {
+func (s *Store) sweep(ctx context.Context, after []string, limit int) (result store.SweepResult, err error) {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
-		return 0, s.noConn(err)
+		return result, s.noConn(err)
 	}
 	defer conn.Close()
-	release, err := s.lock(ctx, conn, "sweep", 0)
-	switch {
-	case errors.Is(err, errLocked):
-		return 0, nil
-	case err != nil:
-		return 0, err
-	}
-	defer release()
-	removed := 0
-	for removed < limit {
-		n := min(limit-removed, maxRows)
-		gone, found, err := s.sweepStep(ctx, conn, n)
-		removed += gone
-		if err != nil {
-			return removed, err
-		}
-		if found < n {
-			break
-		}
-	}
-	return removed, nil
-}
-
-// sweepStep deletes up to n expired records with one statement. It returns how many it deleted and how many it
-// found; a record that was claimed again in between is not deleted.
-func (s *Store) sweepStep(ctx context.Context, conn *sql.Conn, n int) (removed, found int, err error) {
-	var all []expired
+	var expired [][]string
 	err = onPrimary(ctx, conn, func() (err error) {
-		all, err = s.findExpired(ctx, conn, n)
+		result, expired, err = s.findExpired(ctx, conn, after, limit)
 		return err
 	})
-	if err != nil || len(all) == 0 {
-		return 0, 0, err
-	}
-	slices.SortStableFunc(all, func(a, b expired) int { return cmp.Compare(a.at, b.at) })
-	all = all[:min(n, len(all))]
-	calls := make([]*call, len(all))
-	for i, e := range all {
-		calls[i] = e.call
-	}
-	slices.SortFunc(calls, s.compareKeys)
-	fragments := s.statements.sweep
-	result, err := execute(ctx, conn, string(append(s.appendKeys([]byte(fragments[0]), calls), fragments[1]...)))
 	if err != nil {
-		return 0, 0, err
+		return result, err
 	}
-	gone, err := result.RowsAffected()
-	return int(gone), len(all), err
-}
-
-// expired identifies an expired row that a sweep has found.
-type expired struct {
-	call *call // only the key is set
-	at   int64 // the row's expire_time
-}
-
-// findExpired returns up to limit expired rows for each status, without locking them.
-func (s *Store) findExpired(ctx context.Context, conn *sql.Conn, limit int) (found []expired, err error) {
-	fragments, names := s.statements.findExpired, make([]string, len(s.layout.keyColumns))
-	var at int64
-	for _, status := range s.layout.sweepConditions {
-		query := fragments[0] + status + fragments[1] + strconv.Itoa(limit) + fragments[2]
-		err := sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(names, &at), func() {
-			c := &call{}
-			copy(c.columns[:], names)
-			found = append(found, expired{c, at})
-		})
-		if err != nil {
-			return nil, err
+	fragments := s.statements.sweep
+	for keys := range slices.Chunk(expired, maxDeleteRows) {
+		statement := fragments[0] + s.keysCondition(keys) + fragments[1] + strconv.Itoa(len(keys))
+		deleted, err := execute(ctx, conn, statement)
+		if isLockTimeout(err) {
+			break
 		}
+		if err != nil {
+			return result, err
+		}
+		n, _ := deleted.RowsAffected() // The driver always knows the number.
+		result.Removed += int(n)
 	}
-	return found, nil
+	return result, nil
+}
+
+// findExpired examines up to limit rows after a key, and returns the keys of the expired ones in their order.
+func (s *Store) findExpired(
+	ctx context.Context, conn *sql.Conn, after []string, limit int,
+) (result store.SweepResult, expired [][]string, err error) {
+	r, err := s.nextRange(ctx, conn, after, limit, "TRUE")
+	if err != nil {
+		return result, nil, err
+	}
+	fragments, key := s.statements.findExpired, make([]string, len(s.layout.keyColumns))
+	query := fragments[0] + s.rangeCondition(r) + fragments[1] + strconv.Itoa(limit) + fragments[2]
+	err = sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(key), func() { expired = append(expired, slices.Clone(key)) })
+	if err != nil {
+		return result, nil, err
+	}
+	if r.last != nil {
+		return store.SweepResult{Examined: limit, Next: sqlrows.Cursor{Names: r.last}.String()}, expired, nil
+	}
+	err = conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+s.table()+" WHERE "+s.rangeCondition(r)).Scan(&result.Examined)
+	result.Examined = max(result.Examined, len(expired)) // Under READ COMMITTED the two queries may see different rows.
+	return result, expired, err
+}
+
+// keysCondition returns an SQL condition for the rows with the given keys. Neighbours that differ only in the last
+// column share one IN list, which keeps the statement, and so the binary log, short.
+func (s *Store) keysCondition(keys [][]string) string {
+	var groups []string
+	for len(keys) > 0 {
+		last := len(keys[0]) - 1
+		prefix := keys[0][:last]
+		var values []string
+		for len(keys) > 0 && slices.Equal(keys[0][:last], prefix) {
+			values = append(values, string(appendHex(nil, keys[0][last])))
+			keys = keys[1:]
+		}
+		groups = append(groups,
+			s.keyPrefixCondition(prefix)+" AND "+s.layout.keyColumns[last]+" IN ("+strings.Join(values, ",")+")")
+	}
+	return strings.Join(groups, " OR ")
 }

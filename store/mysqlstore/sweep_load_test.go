@@ -7,129 +7,141 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
-	"slices"
-	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// TestASweepOfAHugeTableHoldsUpNoClaim claims at a steady pace without and with
-// a sweep beside it. DEDUP_TEST_EXPIRED is how many expired rows there are, and
-// DEDUP_TEST_SWEEP how long each part takes.
-func TestASweepOfAHugeTableHoldsUpNoClaim(t *testing.T) {
-	rows, period := 60_000, 3*time.Second
-	if text := os.Getenv("DEDUP_TEST_EXPIRED"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil {
-			t.Fatalf("DEDUP_TEST_EXPIRED: %v", err)
+// finish claims and completes the keys in one batch.
+func finish(ctx context.Context, s store.Store, keys []store.Key, retention time.Duration) error {
+	var settlements []store.Settlement
+	for _, c := range claimMany(ctx, s, requests(keys)) {
+		if c.Err != nil || c.Result.State != store.Claimed {
+			return fmt.Errorf("claim: got %v, %w", c.Result.State, c.Err)
 		}
-		rows = n
+		settlements = append(settlements, store.Settlement{End: store.Complete, Key: c.Key, Owner: c.Owner, Retention: retention})
 	}
-	if text := os.Getenv("DEDUP_TEST_SWEEP"); text != "" {
-		d, err := time.ParseDuration(text)
-		if err != nil {
-			t.Fatalf("DEDUP_TEST_SWEEP: %v", err)
+	for _, done := range settleMany(ctx, s, settlements) {
+		if done.Err != nil {
+			return done.Err
 		}
-		period = d
 	}
-	redoLog := "--innodb-log-file-size=64M" // A new server writes the whole log once.
-	if rows > 60_000 {
-		redoLog = "--innodb-log-file-size=256M"
-	}
-	server := testserver.MariaDB(t, "--innodb-buffer-pool-size=512M", redoLog,
-		"--innodb-flush-log-at-trx-commit=1")
-	db := pool(t, server.Addr(), "")
-	s := migrated(t, db, mysqlstore.Options{})
-	expire(t, db, s, rows)
+	return nil
+}
 
-	alone := pace(t, s, period)
-	loop, err := sweep.New(s, sweep.Options{})
+// risingKeys returns the keys with the numbers from, from+step and so on, below to.
+func risingKeys(from, to, step int) (keys []store.Key) {
+	for i := from; i < to; i += step {
+		keys = append(keys, store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: fmt.Sprintf("%020d", i)})
+	}
+	return keys
+}
+
+// TestTheSweeperKeepsUpWithWritersAtFullRate writes for three retentions. DEDUP_TEST_RETENTION, such as 1m, sets the
+// retention and leaves all options of the sweeper at their defaults.
+func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
+	retention, options := 2*time.Second, sweep.Options{Every: 300 * time.Millisecond}
+	if d, err := time.ParseDuration(os.Getenv("DEDUP_TEST_RETENTION")); err == nil {
+		retention, options = d, sweep.Options{}
+	}
+	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
+	s := migrated(t, db, mysqlstore.Options{})
+	ctx, stop := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer stop()
+	loop, err := sweep.New(s, options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(t.Context())
-	var sweeping sync.WaitGroup
-	sweeping.Go(func() {
-		if err := loop.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	beside := pace(t, s, period)
-	for limit := time.Now().Add(ample); loop.Stats().Removed < 1000 && time.Now().Before(limit); {
-		time.Sleep(10 * time.Millisecond) // a busy machine sweeps slowly
-	}
-	stop()
-	sweeping.Wait()
-	removed := loop.Stats().Removed
-	t.Logf("figure: %d expired rows, %d claims/s for %v: p50 %v alone, %v beside a sweep; p99 %v alone, %v beside;"+
-		" %d rows removed", rows, claimsPerSecond, period, at(alone, 50), at(beside, 50), at(alone, 99), at(beside, 99), removed)
-	if removed < 1000 {
-		t.Errorf("the sweep removed %d rows, want 1000 or more", removed)
-	}
-	// A busy machine delays single claims with and without a sweep; what this
-	// must find is a statement that reads or locks the whole table.
-	for percent, slack := range map[int]time.Duration{50: 50 * time.Millisecond, 99: 2 * time.Second} {
-		if limit := 10*at(alone, percent) + slack; at(beside, percent) > limit {
-			t.Errorf("p%d of claims beside the sweep is %v, want %v at most", percent, at(beside, percent), limit)
-		}
-	}
-}
-
-const claimsPerSecond = 500
-
-// pace claims keys at a steady pace and returns how long each claim took, in order.
-func pace(t *testing.T, s *mysqlstore.Store, period time.Duration) []time.Duration {
-	t.Helper()
-	var mu sync.Mutex // guards took
-	var took []time.Duration
-	var claims sync.WaitGroup
-	tick := time.NewTicker(time.Second / claimsPerSecond)
-	defer tick.Stop()
-	for end := time.Now().Add(period); time.Now().Before(end); <-tick.C {
-		claims.Go(func() {
-			token := store.NewOwner()
-			k := store.Key{Application: "pace", Topic: "t", ID: token.String()}
-			began := time.Now()
-			v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
-			d := time.Since(began)
-			if err != nil || v.State != store.Claimed {
-				t.Errorf("claim: got %v, %v, want claimed", v, err)
+	all.Go(func() { _ = loop.Run(ctx) }) // It fails only if it is running already.
+	var written atomic.Int64
+	for range 8 {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				to := int(written.Add(32))
+				if err := finish(t.Context(), s, risingKeys(to-32, to, 1), retention); err != nil {
+					t.Log(err)
+				}
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			took = append(took, d)
 		})
 	}
-	claims.Wait()
-	slices.Sort(took)
-	return took
+	// A busy machine may delay one pass, but a sweeper that is too slow never gets back to a small share.
+	for began := time.Now(); ; {
+		time.Sleep(retention / 4)
+		var rows, expired int64
+		err := db.QueryRow("SELECT COUNT(*), SUM(expire_time < UNIX_TIMESTAMP(NOW(3)) * 1000) FROM "+s.Table()).Scan(&rows, &expired)
+		took := time.Since(began).Round(time.Second / 10)
+		t.Logf("%v: %d written, %d rows, %d of them expired; %+v", took, written.Load(), rows, expired, loop.Stats())
+		if err != nil || took > 3*retention+ample {
+			t.Fatalf("got %v, want less than a quarter of the rows expired", err)
+		}
+		if took > 3*retention && expired < rows/4 {
+			return
+		}
+	}
 }
 
-func at(sorted []time.Duration, percent int) time.Duration {
-	return sorted[len(sorted)*percent/100].Round(10 * time.Microsecond)
+// The table is small and most of it is deleted, which tempts the servers to scan, and so to lock, all of it.
+func TestASweepLocksOnlyExpiredRowsAndSkipsLockedOnes(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		db, ctx := pool(t, address, ""), within(t, ample)
+		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
+			"native": mysqlstore.New, "Java": mysqlstore.NewJavaCompatible,
+		} {
+			s, err := open(db, mysqlstore.Options{Table: table(t, db)})
+			if err == nil {
+				err = s.Migrate(ctx)
+			}
+			keys := risingKeys(0, 1200, 1)
+			if err != nil || finish(ctx, s, keys, time.Hour) != nil {
+				t.Fatalf("%s: no records: %v", name, err)
+			}
+			executes(t, db, "UPDATE %s SET expire_time = 1 WHERE status = 'CONSUMED'", s.Table())
+			tx, err := db.BeginTx(ctx, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, i := range []int{0, 250, 599, 1000} { // The last one has expired, as far as the sweep can see.
+				if i != 1000 {
+					executes(t, db, "UPDATE %s SET expire_time = 1 << 60 WHERE %s", s.Table(), s.Where(keys[i]))
+				}
+				if _, err := tx.ExecContext(ctx, "UPDATE "+s.Table()+" SET expire_time = 1 << 61 WHERE "+s.Where(keys[i])); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if removed := sweepAll(t, s, 700); removed < 690 || removed > 697 {
+				t.Errorf("%s: removed %d rows, want the expired ones of the first 700", name, removed)
+			}
+			if err := tx.Commit(); err != nil {
+				t.Fatal(err)
+			}
+			sweepAll(t, s, 700)
+			if left := number(t, db, "SELECT COUNT(*) FROM %s WHERE status = 'CONSUMED'", s.Table()); left != 4 {
+				t.Errorf("%s: %d records are left, want the 4 live ones", name, left)
+			}
+		}
+	})
 }
 
-// expire puts expired rows into the table, in all states and over the whole space
-// of hashes, in the order of their keys: any other takes hours for ten million.
-func expire(t *testing.T, db *sql.DB, s *mysqlstore.Store, rows int) {
+// sweepAll makes one pass and returns how many records it removed.
+func sweepAll(t *testing.T, s store.Sweeper, limit int) (removed int) {
 	t.Helper()
-	const step = 200_000 // rows in a transaction
-	for from := 0; from < rows; from += step {
-		to := min(from+step, rows)
-		_, err := db.ExecContext(t.Context(), fmt.Sprintf("INSERT INTO %s (key_hash, application, topic, tag, id, status, owner,"+
-			" retention_ms, expire_time)"+
-			" SELECT UNHEX(CONCAT(LPAD(HEX(FLOOR(seq * %f)), 8, '0'), SHA1(seq), REPEAT('0', 16))), 'expired', 'orders', 'paid', seq,"+
-			" ELT(1 + seq %% 4, 'CONSUMED', 'CONSUMING', 'PARKED', 'RELEASED'), 'owner', 1000, 1000 + seq"+
-			" FROM seq_%d_to_%d", s.Table(), float64(1<<32)/float64(rows), from, to-1))
+	for after := ""; ; {
+		r, err := s.Sweep(within(t, ample), after, limit)
 		if err != nil {
 			t.Fatal(err)
+		}
+		removed, after = removed+r.Removed, r.Next
+		if after == "" {
+			return removed
 		}
 	}
 }

@@ -1,5 +1,6 @@
--- Deletes the given rows if they are still expired. Rows are locked in key order, as in all other statements;
--- deleting in the order of expire_time would deadlock with claims.
+-- Deletes the given rows if they are still expired. It names whole keys, so that it locks only these rows, in key
+-- order as all other statements do. A range would also lock live rows and the gaps where new keys go. The limit is the
+-- number of keys; without it the servers scan, and so lock, all of a small table.
 --
 -- Result: the number of deleted rows.
-DELETE FROM {table} WHERE ({keys}) AND {absent}
+DELETE FROM {table} WHERE ({keys}) AND {absent} ORDER BY {keyColumns} LIMIT {limit}
