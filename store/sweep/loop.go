@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// minPause is the shortest pause between two steps. It makes Options.Batch a limit for the speed.
+// minPause is the shortest pause after a whole batch. It makes Options.Batch a limit for the speed.
 const minPause = 10 * time.Millisecond
 
 // Loop removes the expired records of one store. Its methods are safe for concurrent
@@ -100,15 +100,17 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	if wait := time.Until(l.pass.due(l.options)); wait > 0 && !l.pass.foundBacklog() {
 		return min(wait, syncEvery)
 	}
-	removed, err := l.step(ctx)
-	if failures := l.record(ctx, removed, err); failures > 0 {
+	result, err := l.step(ctx)
+	failures := l.record(ctx, result.Removed, err)
+	if failures > 0 {
 		return sleep.Jitter(min(syncEvery, firstRetryDelay<<min(failures-1, 20)))
 	}
-	return minPause
+	// A store may examine less than a batch at a time, which must not slow it down.
+	return min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))
 }
 
-// step examines one batch of records and returns how many it removed.
-func (l *Loop) step(ctx context.Context) (int, error) {
+// step examines one batch of records.
+func (l *Loop) step(ctx context.Context) (store.SweepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
 	result, err := l.sweeper.Sweep(ctx, l.pass.After, l.options.Batch)
@@ -121,5 +123,5 @@ func (l *Loop) step(ctx context.Context) (int, error) {
 		l.pass = l.pass.next(l.options)
 		l.stats.Passes++
 	}
-	return result.Removed, err
+	return result, err
 }

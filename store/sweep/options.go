@@ -19,7 +19,7 @@ const (
 // Options limit how much a [Loop] works. The zero value works.
 type Options struct {
 	// Batch is how many records of each database one step examines, 1 to 10,000; default 5,000. Lower it if steps time
-	// out, or to limit the speed: there are at most 100 steps a second.
+	// out, or to limit the speed: at most 100 batches are examined in a second.
 	Batch int
 
 	// Every is the shortest time that is planned for a pass through all records, 1 ms to 24 h; default 10 s. Large
