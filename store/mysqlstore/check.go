@@ -121,8 +121,8 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 		return &Problem{field, "it is a view", "drop it and call Migrate, or choose another Options.Table"}, nil
 	}
 	obstacles := s.obstacleErrors(info)
-	if obstacles != nil && s.compat() {
-		return obstacles, nil // The table may belong to another program, so do not suggest a migration.
+	if obstacles != nil && !s.mayAlter(info) {
+		return obstacles, nil
 	}
 	var errs []error
 	for _, statement := range s.migrationStatements(info) {

@@ -39,7 +39,7 @@ const maxJavaPart = 765
 // CONSUMING, and its real state in an extra column named "mark". A claim's expire_time, after which Java consumers
 // take the key over, is the end of the lease plus the allowed clock skew.
 func javaLayout(skew int64) *layout {
-	javaOwned := "owner = " + zeroOwner
+	const javaOwned = "owner = X'00000000000000000000000000000000'"
 	s := strconv.FormatInt(skew, 10)
 	return &layout{
 		schemaFile:   "java",

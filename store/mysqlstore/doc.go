@@ -24,11 +24,11 @@
 //
 // # Promises
 //
-// Every change is one statement on one row, found by its primary key, so it is atomic
-// under every isolation level. A claim is one INSERT … ON DUPLICATE KEY UPDATE, which
-// also takes over expired claims. It returns its result as the last insert ID. A
-// trigger on the table or an AUTO_INCREMENT column hides that; a second statement then
-// reads the record. A refused claim writes nothing.
+// A new key is claimed with one INSERT and completed with one UPDATE. In every other case the
+// Store reads the row, decides, and writes the row only if it has not changed meanwhile
+// (compare-and-swap). So every change is atomic under every isolation level, and no row stays
+// locked between two statements, except in your transactions. A duplicate takes an INSERT that
+// fails and one SELECT; in a series of duplicates, only the SELECT. A refused claim writes nothing.
 //
 // Only the server measures time: clocks of clients are never used. If the reply to a
 // claim was lost, the claim is repeated, and the server recognizes its owner ID. After a
@@ -37,19 +37,19 @@
 // If your transactions lock a record's row for long, set CallTimeout and ClaimTimeout
 // of the guard to 5 s; otherwise it takes the lock for an outage. A claim of such a row
 // is Busy after innodb_lock_wait_timeout, in a batch after twice that time; MySQL 5.6
-// checks it once a second only. Use READ COMMITTED: under REPEATABLE READ the waiting
-// claim can also delay one new key.
+// checks it once a second only. Other keys do not wait for the lock; docs/stores.md names
+// the exception.
 //
 // If somebody turns autocommit off for the whole server while consumers run,
-// statements fail instead of being lost. The Store then corrects autocommit,
-// completion_type and sql_mode on that connection, and repeats the statement. ProxySQL
+// statements fail instead of being lost. The Store then corrects autocommit
+// and completion_type on that connection, and repeats the statement. ProxySQL
 // keeps one connection for each client that reads such variables.
 //
 // # Batching
 //
 // A commit takes about as long for many rows as for one. So a single call is sent at once,
-// and calls that arrive while others are in flight share one statement. A second statement
-// reads their results, unless all keys were new and all completes found their own claims.
+// and calls that arrive while others are in flight share statements: one for the claims and one for
+// the completes. If some keys have records, one SELECT reads all rows and one UPDATE takes them over.
 // A call that takes longer than 50 ms, for example because its row is locked, no longer delays
 // others. If one row fails the statement, it is repeated in parts, so that the other rows succeed.
 //
@@ -67,8 +67,8 @@
 //
 // # Failovers and proxies
 //
-// Every read runs in a transaction, so a proxy that splits reads from writes sends it to
-// the primary. When a call finds the server read-only or silent, the Store closes the idle
+// Every read runs in a transaction or is a SELECT … FOR UPDATE, so a proxy that splits reads from
+// writes sends it to the primary. When a call finds the server read-only or silent, the Store closes the idle
 // connections of the pool, and the next call connects anew. Galera and group replication
 // need one writer; docs/stores.md has the details.
 //
@@ -78,7 +78,7 @@
 // columns. Run package sweep beside your consumers to remove expired rows. Until then
 // they count as absent and only cost disk space.
 //
-// The saved steps of an unfinished key are in the column note of its record. A save is one
+// The saved steps of an unfinished key are in the column data of its record. A save is one
 // UPDATE, which concurrent saves share. [Store.TransactStep] needs SAVEPOINT.
 //
 // # Rights
@@ -113,6 +113,7 @@
 //     claim, and its Complete still answers Completed.
 //   - It ignores saved steps. When it takes a key over, it deletes them and runs its
 //     whole handler.
+//   - It knows no fingerprints, so the shared table keeps none.
 //   - Only we hash parts of keys over 765 bytes, so a message with such a key can run
 //     once on each side.
 //

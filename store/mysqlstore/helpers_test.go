@@ -133,3 +133,10 @@ func briefly(t testing.TB, d time.Duration, call func(ctx context.Context) error
 	}
 	return err
 }
+
+func renewals(all []store.Claim) (held []store.Renewal) {
+	for _, c := range all {
+		held = append(held, store.Renewal{Key: c.Key, Owner: c.Owner})
+	}
+	return held
+}

@@ -8,13 +8,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// now is an SQL expression for the server's time in Unix milliseconds. UTC_TIMESTAMP does not depend on the
-// time zone and is constant within a statement.
-const now = "(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6)) DIV 1000)"
-
-// zeroOwner is the SQL literal for the owner ID of rows that have none, such as rows written by Java
-// consumers.
-const zeroOwner = "X'00000000000000000000000000000000'"
+// now is an SQL expression for the server's time in Unix milliseconds. It is constant within a statement and does not
+// depend on the time zone. UNIX_TIMESTAMP(NOW(3)) would be an hour off when daylight saving time ends.
+const now = "(UNIX_TIMESTAMP()*1000 + MICROSECOND(UTC_TIME(6)) DIV 1000)"
 
 // layout holds the SQL fragments that differ between our own table and a table shared with Java consumers.
 // They replace the {placeholders} in the files of the folder sql.

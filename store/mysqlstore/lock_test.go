@@ -3,6 +3,7 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"testing"
 	"time"
 
@@ -35,9 +36,7 @@ const lockWait = 2 * time.Second
 func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
-		// Under REPEATABLE READ a claim that waits for a row also holds up a new key
-		// whose hash comes right before that of the row: one in ten in so small a table.
-		db := pool(t, address, "tx_isolation=%27READ-COMMITTED%27")
+		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		k := newKey()
 		claims(t, s, request(k, store.NewOwner()), 1)
@@ -72,6 +71,59 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 		unlock()
 		claims(t, s, request(k, store.NewOwner()), 2)
 	})
+}
+
+// Rising keys are inserted next to each other, so a gap lock of one transaction would stop them all.
+func TestAnOpenTransactionDoesNotBlockNeighbouringKeys(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
+			"native": mysqlstore.New, "beside the original": mysqlstore.NewJavaCompatible,
+		} {
+			for _, isolation := range []string{"READ-COMMITTED", "REPEATABLE-READ"} {
+				t.Run(name+" "+isolation, func(t *testing.T) {
+					db := pool(t, address, "tx_isolation=%27"+isolation+"%27")
+					s, err := open(db, mysqlstore.Options{Table: table(t, db), Retries: -1})
+					if err != nil {
+						t.Fatal(err)
+					}
+					if err := s.Migrate(within(t, ample)); err != nil {
+						t.Fatal(err)
+					}
+					besideATransaction(t, s, "a new key", false)
+					besideATransaction(t, s, "a released key", true)
+				})
+			}
+		}
+	})
+}
+
+// besideATransaction takes the keys before and after that of an open transaction through their lives. A call that had
+// to wait for the transaction would be busy or fail.
+func besideATransaction(t *testing.T, s *mysqlstore.Store, tag string, released bool) {
+	key := func(id string) store.Key { return store.Key{Application: "app", Topic: "orders", Tag: tag, ID: id} }
+	if c := request(key("5"), store.NewOwner()); released {
+		claims(t, s, c, 1)
+		releases(t, s, c.Key, c.Owner)
+	}
+	r := store.TxRequest{Key: key("5"), Owner: store.NewOwner(), Retention: time.Hour}
+	v, err := s.Transact(within(t, ample), r, func(ctx context.Context, _ *sql.Tx, _ int) error {
+		for _, keys := range [][]store.Key{{key("1"), key("4"), key("6"), key("7")}, {key("45")}, {key("55")}} {
+			all := requests(keys)
+			claimsAll(t, s, all)
+			held := renewals(all)
+			s.Renew(ctx, held)
+			for i, end := range settleMany(ctx, s, settlements(all)) {
+				if err := errors.Join(held[i].Err, end.Err); err != nil {
+					t.Errorf("key %s beside %s: %v", end.Key.ID, tag, err)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || v.State != store.Claimed {
+		t.Errorf("transact with %s: got %+v, %v, want claimed", tag, v, err)
+	}
 }
 
 // overtaken wants claims of other keys to be granted while one of k, whose row is

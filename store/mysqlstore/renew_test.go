@@ -88,10 +88,3 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 		all.Wait()
 	})
 }
-
-func renewals(all []store.Claim) (held []store.Renewal) {
-	for _, c := range all {
-		held = append(held, store.Renewal{Key: c.Key, Owner: c.Owner})
-	}
-	return held
-}

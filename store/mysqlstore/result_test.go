@@ -13,41 +13,48 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-func TestNewKeysAreNotReadBack(t *testing.T) {
+func TestABatchTakesFewStatementsWhateverItsKeysPasts(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
-		db.SetMaxOpenConns(1)
+		db.SetMaxOpenConns(1) // The status is that of a connection.
 		s := migrated(t, db, mysqlstore.Options{})
-		selects := func() (n int) {
-			if err := db.QueryRow("SHOW SESSION STATUS LIKE 'Com_select'").Scan(new(string), &n); err != nil {
-				t.Fatal(err)
+		counts := func() (n [4]int) {
+			for i, name := range []string{"insert", "select", "update", "update_multi"} {
+				if err := db.QueryRow("SHOW SESSION STATUS LIKE 'Com_"+name+"'").Scan(new(string), &n[i]); err != nil {
+					t.Fatal(err)
+				}
 			}
 			return n
 		}
-		claimsAll(t, s, requests(newKeys(1))) // The first claim saves the names of its scope.
-		before := selects()
-		cs := requests(newKeys(2))
-		s.Claim(within(t, ample), cs)
-		s.Settle(within(t, ample), completesOf(cs))
-		if got := selects() - before; got != 0 {
-			t.Errorf("new keys: got %d SELECTs, want none", got)
+		takes := func(what string, inserts, selects, updates int, do func()) {
+			before := counts()
+			do()
+			after := counts()
+			got := [3]int{after[0] - before[0], after[1] - before[1], after[2] - before[2] + after[3] - before[3]}
+			if want := [3]int{inserts, selects, updates}; got != want {
+				t.Errorf("%s: got %v INSERTs, SELECTs and UPDATEs, want %v", what, got, want)
+			}
 		}
-		s.Claim(within(t, ample), cs)
-		if got := selects() - before; got != 1 || cs[0].Result.State != store.Done {
-			t.Errorf("duplicates: got %d SELECTs and %+v, want 1 and done", got, cs[0])
-		}
+		ctx, keys := within(t, ample), newKeys(40)
+		claimsAll(t, s, requests(newKeys(1))) // The first claim also saves the names of the scope.
+		old := requests(keys[:30])
+		takes("new keys", 1, 0, 0, func() { claimsAll(t, s, old) })
+		takes("completes", 0, 0, 1, func() { s.Settle(ctx, completesOf(old[:10])) })
+		takes("completes and releases", 0, 1, 2, func() { s.Settle(ctx, settlements(old[10:20])) })
+		takes("new, done, released and running keys", 2, 1, 1, func() { s.Claim(ctx, requests(keys)) })
+		takes("a duplicate", 1, 1, 0, func() { answers(t, s, keys[0], store.Done) })
+		takes("a series of duplicates", 0, 1, 0, func() { answers(t, s, keys[1], store.Done) })
 	})
 }
 
-// The answers come as the last insert id and the affected rows. Counters, triggers and
-// clientFoundRows change those; tools for online schema changes add triggers for a while.
+// The answers depend on the count of changed rows. Counters, triggers and clientFoundRows must not confuse it; tools
+// for online schema changes add triggers for a while.
 func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 	t.Parallel()
 	extras := map[string]string{
 		"nothing":                 "DO 0",
 		"a counter":               "ALTER TABLE {t} ADD n INT AUTO_INCREMENT, ADD KEY (n)",
-		"a counter that is far":   "ALTER TABLE {t} ADD n BIGINT AUTO_INCREMENT, ADD KEY (n), AUTO_INCREMENT = 60000000000000",
 		"a trigger before insert": "CREATE TRIGGER {t} BEFORE INSERT ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 		"a trigger after insert":  "CREATE TRIGGER {t} AFTER INSERT ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 		"a trigger before update": "CREATE TRIGGER {t} BEFORE UPDATE ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",

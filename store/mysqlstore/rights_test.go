@@ -57,7 +57,9 @@ func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 		name := strings.Trim(owner.Table(), "`")
 		s := over(t, user(t, root, address, "SELECT", "dedup."+name), name)
 
-		everyStep(t, s, store.NotRetryable, "INSERT command denied", "UPDATE command denied")
+		held := requests(newKeys(4))
+		claimsAll(t, owner, held)
+		everyStepOf(t, s, held, store.NotRetryable, "INSERT command denied", "UPDATE command denied", "locking clause")
 		err := s.Check(within(t, ample))
 		fails(t, "check", err, store.NotRetryable)
 		if !strings.Contains(err.Error(), "INSERT, UPDATE command denied to user") {
@@ -82,7 +84,13 @@ func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 // everyStep wants every call to fail with a class, in words that the error has.
 func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words ...string) {
 	t.Helper()
-	k, token := newKey(), store.NewOwner()
+	everyStepOf(t, s, requests(newKeys(4)), class, words...)
+}
+
+// everyStepOf is everyStep for four given claims.
+func everyStepOf(t *testing.T, s *mysqlstore.Store, held []store.Claim, class store.ErrorClass, words ...string) {
+	t.Helper()
+	k, token := held[0].Key, held[0].Owner
 	_, claim := single.Of(s).Claim(within(t, ample), request(k, token))
 	_, complete := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
 	_, fence := single.Of(s).FencingToken(within(t, ample), k, token)
@@ -93,8 +101,8 @@ func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words 
 		"park":                single.Of(s).DeadLetter(within(t, ample), k, token, time.Hour),
 		"renew":               single.Of(s).Renew(within(t, ample), k, token),
 		"claim of a batch":    claimMany(within(t, ample), s, requests(newKeys(3)))[2].Err,
-		"release of a batch":  settleMany(within(t, ample), s, settlements(requests(newKeys(4))))[3].Err,
-		"complete of a batch": settleMany(within(t, ample), s, settlements(requests(newKeys(4))))[2].Err,
+		"release of a batch":  settleMany(within(t, ample), s, settlements(held))[3].Err,
+		"complete of a batch": settleMany(within(t, ample), s, settlements(held))[2].Err,
 	} {
 		fails(t, what, err, class)
 		said := len(words) == 0

@@ -146,14 +146,17 @@ func (l *layout) columns() []column {
 	return columns
 }
 
-// plan returns the statements that bring the table to the expected schema. It fails if the table is shared with Java
-// consumers and has a problem that only the user can fix, such as an additional unique key.
+// mayAlter reports whether Migrate may alter a table that has a problem that only the user can fix. A table that is
+// shared with Java consumers may belong to another program.
+func (s *Store) mayAlter(info *tableInfo) bool { return !s.compat() && !info.hasOldLayout() }
+
+// plan returns the statements that bring the table to the expected schema, or why it must not be altered.
 func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 	info, err := s.inspect(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
-	if obstacles := s.obstacleErrors(info); obstacles != nil && s.compat() {
+	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.mayAlter(info) {
 		return nil, obstacles
 	}
 	return s.migrationStatements(info), nil

@@ -103,6 +103,23 @@ func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem strin
 	}
 }
 
+func TestATableOfTheOldLayoutIsRefusedAndLeftAlone(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		name := table(t, db)
+		executes(t, db, "CREATE TABLE %s (key_hash BINARY(32) PRIMARY KEY, id VARBINARY(256) NOT NULL)", name)
+		s, ctx := over(t, db, name), within(t, ample)
+		_, errPlan := s.Plan(ctx)
+		for _, err := range []error{errPlan, s.Migrate(ctx), s.Check(ctx)} {
+			wantMentions(t, err, "earlier version", "drop the table")
+			if found := problems(err); len(found) != 1 {
+				t.Errorf("got %v, want one problem", found)
+			}
+		}
+	})
+}
+
 func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, address string) {
@@ -237,11 +254,11 @@ func TestATableMayHaveANameInUpperCase(t *testing.T) {
 			stores = append(stores, s)
 		}
 		// One is broken, the other is not.
-		executes(t, db, "ALTER TABLE %s DROP COLUMN found", stores[0].Table())
+		executes(t, db, "ALTER TABLE %s DROP COLUMN runs", stores[0].Table())
 		if err := stores[1].Check(within(t, ample)); err != nil {
 			t.Errorf("check of %s beside %s: %v", stores[1].Table(), stores[0].Table(), err)
 		}
-		wantRepairable(t, db, stores[0], "column found is missing")
+		wantRepairable(t, db, stores[0], "column runs is missing")
 	})
 }
 

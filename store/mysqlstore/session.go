@@ -17,13 +17,13 @@ import (
 
 // nowIfAutocommit is an SQL expression for the current time that fails the statement if autocommit is off. An
 // expression cannot raise an error directly, so it causes a BIGINT overflow (~0 + 1).
-const nowIfAutocommit = "(" + now + " * (~0 + (1 - @@autocommit) > 0))"
+const nowIfAutocommit = now + " * (~0 + (1 - @@autocommit) > 0)"
 
 // nowIfSafeSession is an SQL expression for the current time that fails the statement if autocommit is off or
 // completion_type is CHAIN. CHAIN starts a new transaction after each commit, so later statements would stay
 // uncommitted. Claims and completes check only autocommit, because
 // this package never ends a transaction while CHAIN is set.
-const nowIfSafeSession = "(" + now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0))"
+const nowIfSafeSession = now + " * (~0 + (1 - (@@autocommit AND @@completion_type <> 'CHAIN')) > 0)"
 
 // disableChaining keeps COMMIT and ROLLBACK from starting a new transaction, which nobody would commit.
 const disableChaining = "SET SESSION completion_type = 0"

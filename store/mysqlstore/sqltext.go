@@ -43,9 +43,22 @@ func (s *Store) appendKey(text []byte, c *call) []byte {
 	return text
 }
 
-// appendKeys appends an SQL condition that matches only the rows of the calls.
+// appendKeys appends an SQL condition that matches only the rows of the calls. Calls in a row whose keys differ only
+// in the last column share one IN list.
 func (s *Store) appendKeys(text []byte, calls []*call) []byte {
-	return s.appendEach(text, calls, s.appendKey)
+	last := len(s.layout.keyColumns) - 1
+	for i, c := range calls {
+		if i > 0 && slices.Equal(c.columns[:last], calls[i-1].columns[:last]) {
+			text = appendHex(append(text, ','), c.columns[last])
+			continue
+		}
+		if i > 0 {
+			text = append(text, ") OR "...)
+		}
+		text = append(text, s.keyPrefixCondition(c.columns[:last])+" AND "+s.layout.keyColumns[last]+" IN ("...)
+		text = appendHex(text, c.columns[last])
+	}
+	return append(text, ')')
 }
 
 // appendOwned appends an SQL condition that matches each call's row only if the row has the call's owner ID.
@@ -105,7 +118,7 @@ func (s *Store) completeStatement(calls []*call) *statement {
 		q.add(fragment)
 		s.addForEach(q, calls, func(c *call) any { return c.settlement.Retention.Milliseconds() })
 	}
-	if !s.compat() {
+	if !s.compat() && slices.ContainsFunc(calls, func(c *call) bool { return c.settlement.Fingerprint != 0 }) {
 		q.add(", fingerprint = ")
 		s.addForEach(q, calls, func(c *call) any { return nullIf(int64(c.settlement.Fingerprint), 0) })
 	}
