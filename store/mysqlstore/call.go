@@ -41,6 +41,9 @@ type call struct {
 	record    rule.Record // the record that the call writes
 	conflicts int         // how often the row has changed between the read and the write
 
+	maybeWritten bool // a statement for several calls has changed some rows, perhaps this call's
+
+	// Only the caller's goroutine uses these two, because it may give up while the batcher still has the call.
 	maybeApplied bool  // a failed try may have changed the record
 	earlierErr   error // the error of the last try that was retried, or nil
 }
@@ -137,7 +140,7 @@ func (c *call) shouldRetry() bool {
 		return false
 	}
 	class, retry := classify(c.err)
-	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
+	c.maybeApplied = c.maybeApplied || c.maybeWritten || class == store.MaybeApplied
 	if retry {
 		c.earlierErr = c.err
 	}

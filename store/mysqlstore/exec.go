@@ -61,7 +61,7 @@ func (s *Store) update(ctx context.Context, q *statement, calls []*call) (pendin
 		return nil, err
 	}
 	for _, c := range calls {
-		c.maybeApplied = c.maybeApplied || changed > 0
+		c.maybeWritten = c.maybeWritten || changed > 0
 	}
 	return calls, nil
 }
