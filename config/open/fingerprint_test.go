@@ -1,0 +1,109 @@
+package open_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// A second instance of each store stands for another process, whose cache is empty.
+func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
+	t.Parallel()
+	rows := everyStore(t)
+	compact, cluster := rows["Redis"], rows["Redis"]
+	compact.Store.Redis.Prefix, compact.Store.Redis.Compact = "open-"+store.NewOwner().String()+":", 1000
+	cluster.Store.Redis.Addrs = strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")
+	cluster.Store.Redis.Cluster = true
+	mysql := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"))
+	tables(t, mysql)
+	rows["compact Redis"], rows["Redis Cluster"], rows["MySQL"] = compact, cluster, storeCase{mysql, nil}
+	for name, row := range rows {
+		t.Run(name, func(t *testing.T) {
+			row.Topics = []config.Topic{{Name: "orders", Key: "json:no", Fingerprint: "json:amount"}}
+			first, other := guardOf(t, row.Config), guardOf(t, row.Config)
+			if row.Store.Type == "memory" {
+				other = first
+			}
+			for _, tx := range slices.Compact([]bool{false, row.wantTxErr == nil}) {
+				order := paymentsOf(t, row.Config, tx)
+				wantResult(t, first.Deliver(t.Context(), order("10"), succeed), dedup.Ran, nil)
+				if row.Store.Redis.Compact > 0 {
+					leaveOnlyDigest(t, row.Store.Redis, order("10").Key)
+				}
+				for _, g := range []*dedup.Guard{first, other, other} {
+					wantResult(t, g.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+					wantResult(t, g.Deliver(t.Context(), order("10"), succeed), dedup.Skipped, nil)
+				}
+				a, b := paymentsOf(t, row.Config, tx), paymentsOf(t, row.Config, tx)
+				results := first.DeliverBatch(t.Context(), []dedup.Delivery{a("10"), b("20"), a("20"), b("20"), order("99")},
+					dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }})
+				wantResult(t, results[2], dedup.Deferred, dedup.ErrConflict)
+				wantResult(t, results[3], dedup.Skipped, nil)
+				wantResult(t, results[4], dedup.Deferred, dedup.ErrConflict)
+			}
+			order := paymentsOf(t, row.Config, false)
+			first.Deliver(t.Context(), order("10"), func(ctx context.Context) error {
+				_, err := dedup.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
+				return errors.Join(err, errors.New("no stock"))
+			})
+			wantResult(t, other.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+			wantResult(t, other.Deliver(t.Context(), order("10"), succeed), dedup.Ran, nil)
+			wantResult(t, first.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+		})
+	}
+}
+
+// leaveOnlyDigest deletes the full record that a compact store keeps for a short time after a key is done.
+func leaveOnlyDigest(t *testing.T, c config.Redis, k store.Key) {
+	client := redis.NewClient(&redis.Options{Addr: c.Addrs[0]})
+	defer client.Close()
+	if n, err := client.Del(t.Context(), c.Prefix+"{"+string(k.AppendName(nil))+"}").Result(); n != 1 {
+		t.Fatalf("deleted %d full records: %v; want 1", n, err)
+	}
+}
+
+func succeed(context.Context) error { return nil }
+
+func guardOf(t *testing.T, c config.Config) *dedup.Guard {
+	s, closeStore, err := open.Store(t.Context(), c)
+	must(t, err)
+	t.Cleanup(func() { must(t, closeStore()) })
+	g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	return g
+}
+
+// paymentsOf returns a function that makes the messages of one new order, as a consumer of c sees them.
+func paymentsOf(t *testing.T, c config.Config, tx bool) func(amount string) dedup.Delivery {
+	no := store.NewOwner().String()
+	return func(amount string) dedup.Delivery {
+		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
+		m.Topic, m.Body = "orders", []byte(`{"no":"`+no+`","amount":`+amount+`}`)
+		d, err := open.Delivery(c, m)
+		must(t, err)
+		if tx {
+			d.Tx = func(context.Context, *sql.Tx) error { return nil }
+		}
+		return d
+	}
+}
+
+func wantResult(t *testing.T, r dedup.Result, outcome dedup.Outcome, err error) {
+	t.Helper()
+	if r.Outcome != outcome || !errors.Is(r.Err, err) {
+		t.Errorf("got %v, %v; want %v, %v", r.Outcome, r.Err, outcome, err)
+	}
+}
