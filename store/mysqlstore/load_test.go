@@ -4,14 +4,11 @@ package mysqlstore_test
 
 import (
 	"database/sql"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -89,11 +86,6 @@ func sweeping(t *testing.T, s *mysqlstore.Store) (swept func() int64) {
 	end := func() { once.Do(func() { close(stop); <-ended }) }
 	t.Cleanup(end)
 	return func() int64 { end(); return n.Load() }
-}
-
-func waitedInVain(err error) bool {
-	var answered *mysql.MySQLError
-	return errors.As(err, &answered) && answered.Number == 1205
 }
 
 type load struct {

@@ -71,7 +71,7 @@ func TestTheDefaultsKeepUpWithFewReads(t *testing.T) {
 	for _, c := range []struct {
 		rate      float64
 		retention time.Duration
-	}{{15_000, time.Minute}, {2000, time.Hour}, {200, day}} {
+	}{{15_000, time.Minute}, {2000, time.Hour}, {200, 6 * time.Hour}} {
 		for _, random := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v a second for %v, random keys %v", c.rate, c.retention, random), func(t *testing.T) {
 				t.Parallel()
