@@ -47,13 +47,28 @@ const pageSize = 1000
 
 // List yields the selected entries in no particular order, and ends after an error. It holds a thousand
 // at a time. Redis can yield one twice, and reads all its names whatever the selection is. Done entries
-// come without Error and Operator.
+// come without Error and Operator; see also [Admin.OmitsDone].
 func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if err := a.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
 			yield(Entry{}, err)
 		}
 	}
+}
+
+// OmitsDone reports whether a list of s lacks done keys, because the store keeps compact records. Only keys that were
+// done in the last 30 seconds are listed then. If the store does not answer, the result is false.
+func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
+	compact, ok := store.As[interface {
+		HasCompactRecords(context.Context) (bool, error)
+	}](a.store)
+	if !ok || s.Status != "" && s.Status != Done || s.Error != "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	has, _ := compact.HasCompactRecords(ctx) // The list itself reports a store that is down.
+	return has
 }
 
 func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) error {
@@ -164,6 +179,9 @@ func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ er
 		case len(found) == 0 || !errors.Is(err, errors.ErrUnsupported):
 			return nil, err
 		}
+	}
+	if !complete && !slices.ContainsFunc(found, hasRecord) && a.OmitsDone(ctx, Selection{}) {
+		return nil, fmt.Errorf("compact records cannot be listed, so give the whole key: %w", errors.ErrUnsupported)
 	}
 	if slices.ContainsFunc(found, hasRecord) { // do not warn about guessed keys when the real one was found
 		found = slices.DeleteFunc(found, func(e Entry) bool { return !hasRecord(e) && e.Cached == CachedUnreachable })

@@ -40,7 +40,7 @@ func (p deployment) openRedis() (*redisstore.Store, *redis.Client, error) {
 		Addr: p.Redis, ContextTimeoutEnabled: true, MaxRetries: -1,
 		ReadTimeout: 900 * time.Millisecond, DialTimeout: time.Second,
 	})
-	records, err := redisstore.New(client, redisstore.Options{Prefix: p.Prefix, MinLease: lease})
+	records, err := redisstore.New(client, redisstore.Options{Prefix: p.Prefix, MinLease: lease, Compact: p.Compact})
 	return records, client, err
 }
 

@@ -73,6 +73,7 @@ type deployment struct {
 	Transact          bool            // orders are booked there, in transactions with their records
 	Next              string          // topic of a second step that they are then handed over to, if there is one
 	Prefix            string          // of the records in Redis
+	Compact           int             // redisstore.Options.Compact
 	Namespace         string          // of topic and group
 	Topic, Group      string          // without it
 	Levels            []time.Duration // the broker's delays

@@ -72,6 +72,9 @@ func TestChaosOverMySQLLosesNoKeyAndGrantsNoneAfterItsRecord(t *testing.T) {
 // surviveChaos is chaos of d over a store of one of breakables.
 func surviveChaos(t *testing.T, d time.Duration, kind string) {
 	s := newEnv(t, realBroker, chaosQueues)
+	if os.Getenv("DEDUP_TEST_CHAOS_COMPACT") == "1" {
+		s.Compact = 1_000_000
+	}
 	c := newChaos(s, kind)
 	seed := c.run(s, d, perSecond)
 	j := newChecker(lease)

@@ -18,6 +18,7 @@
 #   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill
 # DEDUP_TEST_ORDER=1 selects the long forms for ordered consumers, also behind the proxy. They take 12 minutes:
 #   DEDUP_TEST_ORDER=1 scripts/test.sh -run 'OrderSurvives|OrderedConsumers' -timeout 40m
+# DEDUP_TEST_CHAOS_COMPACT=1 gives the chaos test with Redis compact records; let it last well over 30s.
 # DEDUP_TEST_OUTAGE (20s) is the long outage of Redis and MySQL. For a thorough run:
 #   DEDUP_TEST_CHAOS=10m DEDUP_TEST_CHAOS_MYSQL=10m DEDUP_TEST_CHAOS_TX=20m DEDUP_TEST_CHAOS_CHAIN=10m \
 #     DEDUP_TEST_OUTAGE=5m scripts/test.sh -run 'Chaos|LongOutage' -timeout 80m

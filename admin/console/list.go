@@ -56,11 +56,14 @@ type list struct {
 	Counts  map[admin.Status]int
 	Total   int
 	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
+
+	OmitsDone bool // the store keeps compact records
 }
 
 // readList counts the keys that match q and keeps the first of them in its order.
 func readList(ctx context.Context, a *admin.Admin, q listQuery) (list, error) {
 	l, seen := list{Began: time.Now(), Counts: map[admin.Status]int{}}, map[string]bool{}
+	l.OmitsDone = a.OmitsDone(ctx, q.Selection)
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
 	for e, err := range a.List(reading, q.Selection) {

@@ -171,6 +171,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	if err != nil {
 		return err
 	}
+	op.warnOfOmitted(ctx, a, selection)
 	w, watched := bufio.NewWriter(op.stdout), isTerminal(op.stdout)
 	defer func() { err = cmp.Or(err, w.Flush()) }()
 	const row = "%-40v  %-10v  %-29v  %-24v  %v\n"
@@ -193,6 +194,14 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 		}
 	}
 	return nil
+}
+
+// warnOfOmitted says so if the store cannot list all done keys of the selection.
+func (op *operator) warnOfOmitted(ctx context.Context, a *admin.Admin, selection admin.Selection) {
+	if a.OmitsDone(ctx, selection) {
+		fmt.Fprintln(op.stderr, "dedupctl: the store keeps compact records, so of the done keys only those of the last"+
+			" 30 seconds are listed. Give a whole key to get, forget or replay an older one.")
+	}
 }
 
 func owner(e admin.Entry) string {

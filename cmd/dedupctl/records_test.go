@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -87,6 +89,37 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 }
 
 // showsDeadLetters fails a message for the last time, in a transaction too if the store has them.
+func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
+	t.Parallel()
+	address := testserver.Redis(t).Addr()
+	_, s := inUse(t, "redis: {addrs: ['"+address+"'], compact: 1000}")
+	f, _ := inUse(t, "redis: {addrs: ['"+address+"']}") // The tool does not need the setting.
+	k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A1"}
+	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	client := goredis.NewClient(&goredis.Options{Addr: address})
+	defer client.Close()
+	if n, err := client.Del(t.Context(), "dedup:{"+k.String()+"}").Result(); n != 1 { // as after 30 seconds
+		t.Fatalf("deleted %d full records, %v, want one", n, err)
+	}
+	for _, step := range []struct {
+		command, want string
+		code          int
+	}{
+		{"ls", "only those of the last 30 seconds", 0},
+		{"get A1 --topic t --timeout 0", "give the whole key", 1},
+		{"get g:t:paid:A1 --timeout 0", "will be skipped", 0},
+		{"forget -y --reason=test g:t:paid:A1", "was=done", 0},
+		{"get g:t:paid:A1 --timeout 0", "no record", 1},
+	} {
+		stdout, stderr := once(t, step.code, append(strings.Fields(step.command), "-c", f)...)
+		if !strings.Contains(stdout+stderr, step.want) {
+			t.Errorf("%s: got %q and %q, want %q", step.command, stdout, stderr, step.want)
+		}
+	}
+}
+
 func showsDeadLetters(t *testing.T, f string, s store.Store) {
 	g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

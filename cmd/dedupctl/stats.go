@@ -49,6 +49,7 @@ func printStats(w io.Writer, s *admin.Stats) {
 }
 
 func (op *operator) census(ctx context.Context, a *admin.Admin) error {
+	op.warnOfOmitted(ctx, a, admin.Selection{})
 	bar := newProgress(op.stderr)
 	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
 	bar.clear()

@@ -48,7 +48,7 @@ func TestKilledConsumersLoseNothing(t *testing.T) {
 func TestAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 	t.Parallel()
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition} {
-		for _, kind := range []string{"Redis", "MariaDB"} {
+		for _, kind := range []string{"Redis", "compact Redis", "MariaDB"} {
 			t.Run(order.String()+"/"+kind, func(t *testing.T) {
 				t.Parallel()
 				killRepeatedly(t, order, kind)
@@ -63,6 +63,9 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	m := member{
 		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: kafka, Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
+	}
+	if kind == "compact Redis" {
+		m.Compact = 1000
 	}
 	if kind == "MariaDB" {
 		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")

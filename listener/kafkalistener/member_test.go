@@ -65,6 +65,7 @@ type member struct {
 	Order                         kafkalistener.Order // if it is reporting
 	Kafka, Redis, MySQL           string
 	Topic, Group, Prefix, LogFile string
+	Compact                       int // redisstore.Options.Compact
 	handlerLog                    *os.File
 }
 
@@ -121,7 +122,9 @@ func (m *member) openRecords() (store.Store, error) {
 	}
 	client := redisstore.ClientOptions(m.Redis)
 	client.ReadTimeout = memberLease / 16
-	return redisstore.New(redis.NewClient(client), redisstore.Options{Prefix: m.Prefix, MinLease: memberLease})
+	return redisstore.New(redis.NewClient(client), redisstore.Options{
+		Prefix: m.Prefix, MinLease: memberLease, Compact: m.Compact,
+	})
 }
 
 func (m *member) run(ctx context.Context, o kafkalistener.Options, h kafkalistener.Handler, kafka ...kgo.Opt) error {

@@ -20,7 +20,7 @@ type layout int
 const (
 	noLayout layout = -1
 
-	bucketLoad = 96 // the most digests that a bucket holds on average; Redis packs up to 512 fields by default
+	bucketLoad = 48 // the most digests that a bucket holds on average; Redis packs up to 512 fields by default
 	digestSize = 12 // bytes
 
 	maxPackedRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.

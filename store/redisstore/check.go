@@ -60,7 +60,26 @@ func (s *Store) Inspect(ctx context.Context) ([]*Problem, error) {
 		return []*Problem{p}, nil
 	}
 	fast, errFast := s.inspectFastPath(ctx)
+	if errScripts == nil {
+		errScripts = s.checkBuckets(ctx)
+	}
 	return slices.Concat(problems, scripts, fast), errors.Join(errServers, errScripts, errFast)
+}
+
+// checkBuckets writes and removes a digest in a test bucket, if there are compact records.
+func (s *Store) checkBuckets(ctx context.Context) error {
+	has, err := s.HasCompactRecords(ctx)
+	if !has {
+		return err
+	}
+	name := s.testKeyName()
+	for _, script := range []*script{putDigestScript, forgetDigestScript} {
+		c := &call{op: "check: compact records", script: script, name: name, owner: "test", args: [3]int64{1000}}
+		if _, err := s.run(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // inspectServers returns the problems in the settings of every master.

@@ -79,7 +79,7 @@ func (s *Store) finishWrites(ctx context.Context, writes []*call) {
 		case err != nil:
 			c.keepFullRecord()
 			c.maybeApplied, full, replies = true, append(full, c), append(replies, c.reply)
-		case answer[0] > 0 && c.replied(replyRecreated):
+		case answer[0] > 0 && c.foundNoDone():
 			c.reply = replyCompletedByOther
 		}
 		c.attached = nil
@@ -109,10 +109,14 @@ func (c *call) dependsOnDigest() bool {
 	case claimScript: // A server that is out of memory must still report done keys.
 		return c.err == nil && !c.replied(replyDone) || errorCode(c.err) == "OOM"
 	case completeScript:
-		return c.replied(replyRecreated)
+		return c.foundNoDone()
 	}
 	return c.script == getScript && c.err == nil
 }
+
+// foundNoDone reports whether a complete has found neither its own claim nor a done record. With a digest, a claim
+// that it has found is that of a duplicate, and was about to be dropped.
+func (c *call) foundNoDone() bool { return c.replied(replyRecreated) || c.replied(replyLate) }
 
 // replied reports whether the call has succeeded with the same result code as reply.
 func (c *call) replied(reply []int64) bool {

@@ -106,6 +106,33 @@
 // word "pulse" or, in a cluster, a number; there is no colon, unlike in a record's name.
 // Each group of metadata is a hash whose name is Options.Prefix, "notes:" and a digest.
 //
+// # Compact records
+//
+// With [Options].Compact, a complete also writes a digest: the first 96 bits of the SHA-256 of the record's name,
+// with the expiry in whole seconds and the fingerprint. The full record then expires after 30 seconds, and Scan no
+// longer shows the key. A retention of at most 30 seconds, or of more than 10 years, gets a full record only.
+//
+// Digests are fields of hashes, called buckets, in the slot of their record: Options.Prefix, "done:{number}" and
+// another number. There are 16384 buckets, doubled until Options.Compact gives each at most 48 digests. A claim
+// adds HMGET to its pipeline, and a complete adds HSETNX. Four times in a retention, a complete runs a script
+// instead, which removes the bucket's expired digests and sets the bucket's expiry. An expiry is computed from the
+// server's clock, which the Store reads every 10 seconds.
+//
+// Redis's used_memory is about 22 bytes for a digest, 31 with a fingerprint, and 190 for a bucket, and 200 for
+// each key of the last 30 seconds. Expired digests add an eighth on average. So a key takes 26 to 30 bytes from
+// 400,000 keys on, and 100,000 keys take 5 MB. With more than ten times the keys of Options.Compact, buckets can
+// exceed hash-max-listpack-entries; a key then takes about 75 bytes.
+//
+// The marker, Options.Prefix and "compact", lists the numbers of buckets in use, and lives as long as their digests.
+// Every Store reads it at most once in 10 seconds, after a claim, and looks for digests wherever it says. A
+// cluster has a marker for every 64 slots, with ":{number}" after the name. So Stores with and without the option,
+// or with different values, can share records, if all or none of them have a cluster client. If the marker is evicted
+// or deleted, Stores with another setting miss the digests until a complete has written it again.
+//
+// If Redis refuses to write a digest, the complete writes a full record for the whole retention. If the process ends
+// between the two steps, the key is done for 30 seconds only. Its message has not been acknowledged then. A complete
+// that is repeated after 30 seconds answers CompletedByOther, because a digest has no owner ID.
+//
 // # Scans
 //
 // Give records a database, or better a server, of their own, or scan seldom: a scan
@@ -151,7 +178,8 @@
 // A cluster client also needs +cluster|slots, and +command, which go-redis
 // otherwise asks for again and again. Forget also needs +del, Scan +scan or, of a cluster,
 // +cluster|getkeysinslot. +hset and +hgetall are for metadata, in which the listeners keep their
-// key settings and the counts for dedupctl. LookUp is faster with +getex.
+// key settings and the counts for dedupctl. LookUp is faster with +getex. While compact records exist,
+// every Store needs +hmget +hsetnx +hdel.
 //
 // # Beside the Java original
 //

@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -66,6 +67,24 @@ func ClassifiedReplies() []string {
 		prefixes = append(prefixes, r.prefix)
 	}
 	return prefixes
+}
+
+// BucketOf returns the name of the bucket that holds the digest of k in the Store's own layout.
+func (s *Store) BucketOf(k store.Key) string {
+	c, _ := s.bucketCall(&call{name: s.name(k)}, nil, s.layout)
+	return c.name
+}
+
+// SetRecentLife sets how long a done key keeps its full record.
+func (s *Store) SetRecentLife(d time.Duration) { s.recent = d }
+
+// AgeMarkers makes the markers that the Store has read as old as a full record can get. No call may use them meanwhile.
+func (s *Store) AgeMarkers() {
+	for i := range s.markers {
+		if m := s.markers[i].Load(); m != nil {
+			m.asked = m.asked.Add(-recentLife)
+		}
+	}
 }
 
 // Companion names the second key of a record that is shared with the original.

@@ -85,9 +85,21 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 	return byCall
 }
 
+// HasCompactRecords reports whether Scan may omit done keys, because this Store or another one writes compact records
+// or has written some that have not expired. In a cluster it asks one marker only, so it can miss the records of
+// another Store that has completed no more than a few hundred keys.
+func (s *Store) HasCompactRecords(ctx context.Context) (bool, error) {
+	if s.compat || s.layout != noLayout {
+		return !s.compat, nil
+	}
+	answer, err := s.run(ctx, s.markerCall(ctx, 0))
+	return err == nil && answer[1] != 0, err
+}
+
 // markerCall returns the call that reads a marker. Without compact records, that is one GET.
 func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
-	c := &call{op: "read marker", script: markerScript, name: s.options.Prefix + "compact", args: [3]int64{int64(s.layout)}}
+	c := &call{op: "read marker", script: markerScript, name: s.options.Prefix + "compact"}
+	c.args[0] = int64(s.layout)
 	if s.settings.cluster {
 		c.name += ":{" + slotNumbers()[firstSlot] + "}"
 	}

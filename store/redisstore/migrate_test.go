@@ -44,6 +44,7 @@ func TestNothingIsLostOrGrantedTwiceWhileSlotsMove(t *testing.T) {
 	if seen.moved.Load() == 0 || seen.asked.Load() == 0 {
 		t.Error("want both MOVED and ASK on the way")
 	}
+	m.moveCompactRecords(client)
 	m.tryAgain(c.Addrs()[0])
 }
 
@@ -195,6 +196,30 @@ func (m *mover) moveKeys(from, to, slot int) bool {
 		}
 	}
 	return len(names) > 0
+}
+
+// moveCompactRecords uses new and packed keys of a slot at each stage of its move.
+func (m *mover) moveCompactRecords(client redis.UniversalClient) {
+	f := newCompactFleet(m.t, client)
+	s, keys := f.open(manyKeys), keysBelow(1, 12)
+	next := 0
+	use := func() {
+		next = min(next+3, len(keys))
+		for _, k := range keys[:next] {
+			f.runOnce(s, k)
+			f.pack(k)
+		}
+	}
+	use()
+	m.begin(0, 1, 0)
+	use()
+	for m.moveKeys(0, 1, 0) {
+		if next < len(keys)-3 {
+			use()
+		}
+	}
+	m.end(0, 1, 0)
+	use()
 }
 
 // tryAgain gets the refusal from a real server and answers a claim with it:

@@ -42,7 +42,7 @@ type Options struct {
 
 	// Compact turns on compact records, which keep a done key in about 27 bytes instead of 200 but cannot
 	// list it. Set it to the number of done keys that you expect under Prefix: messages a second times the
-	// retention in seconds. A third or three times the true number works, too. You can set, change and
+	// retention in seconds. Half or four times the true number works, too. You can set, change and
 	// remove it while consumers run; see "Compact records" in the package comment. Default 0: off.
 	Compact int
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // Scan lists records in no particular order. Read "Scans" in the package comment first: a scan can be slow,
-// and may show a record twice. A Store made by [NewJavaCompatible] cannot list its records: the error is
-// NotRetryable and wraps [errors.ErrUnsupported].
+// may show a record twice, and omits compact records. A Store made by [NewJavaCompatible] cannot list its
+// records: the error is NotRetryable and wraps [errors.ErrUnsupported].
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	err := q.Validate()
 	p := s.newCursor(q.Limit)

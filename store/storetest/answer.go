@@ -30,7 +30,7 @@ var answerCases = []Case{{
 		ends[0].Retention = 0
 		x.wantCompletions(x.settleAll(ends...), 0)
 		ends[0].Retention = long
-		x.wantCompletions(x.settleAll(ends...), store.Completed)
+		x.wantCompletions(x.settleAll(ends...), x.repeatedComplete())
 	},
 }, {
 	Name: "a call writes no answer after it has returned",

@@ -45,8 +45,8 @@ var completeCases = []Case{{
 	run: func(x *tester) {
 		k, a := x.claimKey("shorter")
 		x.complete(k, a, long, store.Completed)
-		x.complete(k, a, long, store.Completed) // the repeat after a lost reply
-		x.complete(k, a, x.h.Unit, store.Completed)
+		x.complete(k, a, long, x.repeatedComplete()) // the repeat after a lost reply
+		x.complete(k, a, x.h.Unit, x.repeatedComplete())
 		x.complete(k, store.NewOwner(), x.h.Unit, store.CompletedByOther)
 		x.wait(2 * x.h.Unit)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)

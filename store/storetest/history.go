@@ -56,6 +56,11 @@ func (x *tester) checkHistories(f *Faults) {
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
 			return
 		}
+		for i, op := range operations {
+			got := op.Output.(answer)
+			got.ownerless = x.h.Compact && got.completion == store.CompletedByOther
+			operations[i].Output = got
+		}
 		for _, part := range partition(operations) {
 			if porcupine.CheckOperationsTimeout(historyModel, part, 10*time.Second) == porcupine.Illegal {
 				x.failf("history with seed %d: no order of these calls explains the answers%s", seed, describe(part))

@@ -50,7 +50,7 @@ var lookUpCases = []Case{{
 		k := x.makeDone(x.key("done")).Key
 		x.runHook("Persist", x.h.Persist, k)
 		q := x.lookUp(store.DoneQuery{Key: k})[0]
-		if x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long) {
+		if x.err == nil && (q.Err != nil || q.ExpiresIn <= 0 || q.ExpiresIn > 3*long+x.doneTolerance()) {
 			x.failf("look-up: got %v, %v, want up to %v", q.ExpiresIn, q.Err, 3*long)
 		}
 	},

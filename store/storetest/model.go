@@ -26,6 +26,7 @@ type (
 		state       store.State
 		attempt     int
 		completion  store.CompleteResult
+		ownerless   bool // the completion is CompletedByOther, and the store may not know who completed first
 		steps       store.Steps
 		fingerprint store.Fingerprint
 	}
@@ -109,7 +110,7 @@ func (m modelState) complete(owner int, owned bool) (modelState, func(answer) bo
 		case store.Completed:
 			return owned || mine
 		case store.CompletedByOther:
-			return others
+			return others || mine && got.ownerless
 		case store.Late:
 			return before.state == "released" || before.state == "in flight" && !owned
 		case store.Recreated:

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,9 +115,17 @@ const (
 
 // wantScan scans and expects exactly the given records, each once.
 func (x *tester) wantScan(q store.Query, want ...wantRecord) {
+	want = x.listed(want)
 	if got := x.wantScanIncludes(q, nil, want); x.err == nil && got != len(want) {
 		x.failf("scan for %+v: got %d records, want %d", q, got, len(want))
 	}
+}
+
+// listed returns the records that a scan must show.
+func (x *tester) listed(all []wantRecord) []wantRecord {
+	return slices.DeleteFunc(slices.Clone(all), func(r wantRecord) bool {
+		return x.h.Compact && r.Status == store.StatusDone
+	})
 }
 
 // wantScanIncludes scans and expects each of the given records once; other records may appear too. It calls between
@@ -129,7 +138,7 @@ func (x *tester) wantScanIncludes(q store.Query, between func(page int), want []
 		times[r.Key]++
 		records[r.Key] = r
 	}
-	for _, s := range want {
+	for _, s := range x.listed(want) {
 		switch n := times[s.Key]; {
 		case x.err != nil:
 		case n != 1:

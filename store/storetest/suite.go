@@ -39,6 +39,10 @@ type Harness struct {
 	// with the Java original.
 	NoFingerprints bool
 
+	// Compact says that the store keeps a done key as a digest only. Such a record has no owner, is not shown by
+	// Scan, and has an expiry that is exact to a few seconds only.
+	Compact bool
+
 	Hooks
 }
 

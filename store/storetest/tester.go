@@ -71,6 +71,22 @@ func (x *tester) shortClaim(k store.Key, t store.Owner) store.Claim {
 // tolerance is the error that a measured duration may have, from rounding and the resolution of the server's clock.
 func (x *tester) tolerance() time.Duration { return x.h.Unit / 5 }
 
+// doneTolerance is the further error that the expiry of a done record may have.
+func (x *tester) doneTolerance() time.Duration {
+	if x.h.Compact {
+		return 5 * time.Second
+	}
+	return 0
+}
+
+// repeatedComplete returns the answer to an owner that completes its key again.
+func (x *tester) repeatedComplete() store.CompleteResult {
+	if x.h.Compact {
+		return store.CompletedByOther
+	}
+	return store.Completed
+}
+
 // wait sleeps, unless the case has failed already.
 func (x *tester) wait(d time.Duration) {
 	if x.err == nil {

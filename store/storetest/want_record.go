@@ -134,6 +134,9 @@ func (x *tester) compareRecord(step string, got store.Record, want wantRecord, s
 // read.
 func (x *tester) wantRemaining(what string, got, term time.Duration, want wantRecord, sent time.Time) {
 	least, most := term-time.Since(want.from)-x.tolerance(), term-sent.Sub(want.to)+x.tolerance()
+	if want.Status == store.StatusDone {
+		least, most = least-x.doneTolerance(), most+x.doneTolerance()
+	}
 	if got < least || got > most {
 		x.failf("%s: got %v, want %v to %v", what, got, least, most)
 	}
