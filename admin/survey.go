@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sizing"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -72,24 +73,19 @@ func (g *Group) add(e Entry) {
 type Census struct {
 	Records map[Status]int `json:"records"`
 
-	// Estimates of the storage used: memory in Redis, or disk space in MySQL. SQLite needs half as much as MySQL.
+	// Estimates of the storage used: memory in Redis, or disk space in MySQL with random keys. SQLite is similar.
 	MemoryBytes int64 `json:"redis_bytes"`
 	DiskBytes   int64 `json:"sql_bytes"`
 }
-
-// The bytes that one record uses in addition to its key, measured with a million records.
-const (
-	memoryPerRecord = 165
-	diskPerRecord   = 310
-)
 
 // Census lists all records. It calls progress, if that is not nil, with the number so far.
 func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) {
 	c, n := Census{Records: map[Status]int{}}, 0
 	err := a.walk(ctx, Selection{}, func(e Entry) bool {
-		name := int64(len(e.Key.String()))
+		r := sizing.Record{Key: e.Key}
 		c.Records[e.Status]++
-		c.MemoryBytes, c.DiskBytes = c.MemoryBytes+memoryPerRecord+name, c.DiskBytes+diskPerRecord+name
+		c.MemoryBytes += int64(r.Redis()[0].Bytes)
+		c.DiskBytes += int64(r.MySQL(false)[0].Bytes)
 		n++
 		if progress != nil {
 			progress(n)

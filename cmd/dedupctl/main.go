@@ -10,6 +10,7 @@
 //	dedupctl produce -c FILE --topic TOPIC --key KEY
 //	dedupctl config validate FILE
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
+//	dedupctl size --rate N --retention DURATION
 //	dedupctl demo
 //
 // "dedupctl help COMMAND" lists the flags, and "dedupctl --version" prints the version. docs/operations.md is the

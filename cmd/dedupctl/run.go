@@ -49,7 +49,7 @@ func (t *tool) root() *cobra.Command {
 		t.change(admin.Release, "Take a running key from its consumer"),
 		t.change(admin.MarkDone, "Record a key as done without running it"),
 		t.change(admin.Forget, "Remove the record of a key"),
-		t.consume(), t.produce(), t.demo(),
+		t.consume(), t.produce(), t.demo(), t.size(),
 		newGroup("config", "Check a configuration without connecting",
 			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
 		newVerb("version", "Print the version", t.printVersion))

@@ -61,11 +61,8 @@ func (op *operator) census(ctx context.Context, a *admin.Admin) error {
 			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
 		}
 		bytes, of := c.DiskBytes, "disk"
-		switch {
-		case op.config.Store.Type == "redis":
+		if op.config.Store.Type == "redis" {
 			bytes, of = c.MemoryBytes, "memory"
-		case op.config.Store.Uses("sqlite"):
-			bytes /= 2
 		}
 		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
 	})

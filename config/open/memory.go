@@ -63,9 +63,12 @@ func forecastRedis(ctx context.Context, c config.Config, s store.Store, applicat
 	sample, _ := inspector.Scan(ctx, query) // some stores cannot list their records
 	return sizing.NewForecast(reports, time.Now(), func(topic string) []sizing.Part {
 		r := typicalRecord(c, topic, sample.Records)
+		if c.Store.Type == "layered" {
+			r = r.Cached(c.Store.Layered.Retention)
+		}
 		switch {
-		case c.Store.Type == "layered":
-			r.Retention = min(r.Retention/2, c.Store.Layered.Retention)
+		case c.Store.Redis.Compact > 0:
+			return r.CompactRedis()
 		case c.Store.Redis.JavaCompatible:
 			return r.JavaRedis()
 		}
@@ -79,10 +82,12 @@ func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.
 	r := sizing.Record{Key: sizing.ExampleKey(sizing.IDLength), Retention: c.PolicyOf(config.Topic{}).Retention}
 	if i := slices.IndexFunc(sample, func(r store.Record) bool { return r.Key.Topic == topic }); i >= 0 {
 		r.Key, r.Fingerprint = sample[i].Key, sample[i].Fingerprint != 0
-		r.Retention = cmp.Or(sample[i].Retention, r.Retention)
+		if c.Store.Redis.Compact == 0 { // the full record beside a digest has a short retention of its own
+			r.Retention = cmp.Or(sample[i].Retention, r.Retention)
+		}
 	}
 	if i := slices.IndexFunc(c.Topics, func(t config.Topic) bool { return t.Name == topic }); i >= 0 {
-		r.Retention = c.PolicyOf(c.Topics[i]).Retention
+		r.Retention, r.Fingerprint = c.PolicyOf(c.Topics[i]).Retention, r.Fingerprint || c.Topics[i].Fingerprint != ""
 	}
 	return r
 }
@@ -118,8 +123,11 @@ func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Sto
 	}
 	why := "then Redis refuses new keys and messages wait, or it evicts records and their keys run again"
 	remedy := "shorten the retention"
-	if c.Type == "layered" {
+	switch {
+	case c.Type == "layered":
 		why, remedy = "then more duplicates go to the database", "shorten store.layered.retention"
+	case c.Redis.Compact == 0 && !c.Redis.JavaCompatible:
+		remedy += ", or set store.redis.compact to the records that dedupctl size shows"
 	}
 	why = fmt.Sprintf("it is full in about %v; %s", cmp.Or(full.Round(time.Minute), full.Round(time.Second)), why)
 	return diag.Found("memory", "%s; %s is %s", what, m.limitName, sizing.Format(m.limit)).

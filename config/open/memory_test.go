@@ -74,6 +74,7 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 	// One record a second is 86,400 a day, or 17 MB.
 	const day = 24 * time.Hour
 	small := []string{"--maxmemory", "15000000"}
+	compact := func(c *config.Config) { c.Store.Redis.Compact = 86_400 }
 	for _, row := range []struct {
 		name      string
 		server    []string
@@ -83,7 +84,7 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 		want      string
 	}{
 		{"too small", small, nil, 20, day,
-			`^warning.* 1\.0 new records a second; maxmemory is 15 MB\|it is full in about (1[6-9]|20)h.*more than (1[89]|20) MB, or shorten`},
+			`^warning.* 1\.0 new records a second; maxmemory is 15 MB\|it is full in about (1[6-9]|20)h.*more than (1[89]|20) MB, or shorten.*compact`},
 		{"large enough", []string{"--maxmemory", "25000000"}, nil, 20, day, `^ok`},
 		{"long keys", []string{"--maxmemory", "25000000"}, nil, 200, day, `^warning`},
 		{"the records tell the retention", small, nil, 20, day / 2, `^ok`},
@@ -93,6 +94,8 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 		{"shared with Java", small, func(c *config.Config) {
 			c.Store.Redis.JavaCompatible, c.Store.Redis.Prefix = true, ""
 		}, 20, day, `^warning`},
+		{"compact", small, compact, 20, day, `^ok`},
+		{"compact and too small", []string{"--maxmemory", "3300000"}, compact, 20, day, `^warning.*the retention\n`},
 		{"maxmemory 0", nil, nil, 20, day, `^ok.*the machine's memory`},
 		{"maxmemory 0, and records for 100 years", nil, nil, 250, store.MaxDuration, `^warning.*the machine's memory`},
 		{"no INFO", []string{"--rename-command", "INFO", ""}, func(c *config.Config) { c.Store.Redis.NoInfo = true },

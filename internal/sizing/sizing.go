@@ -57,13 +57,64 @@ func (r Record) JavaRedis() []Part {
 	}
 }
 
-// redisValue returns the length of a done record's value: its status, owner, retention and fingerprint.
-func (r Record) redisValue() int {
-	if r.Fingerprint {
-		return 60
-	}
-	return 43
+// CompactRedis returns the parts of a compact record: its digest, the same until its bucket is swept, and the full
+// record of the first seconds. Buckets that are nearly empty take up to 3 MB more in all.
+func (r Record) CompactRedis() []Part {
+	digest, recent := 24+r.fingerprint(9), r
+	recent.Retention = min(r.Retention, 30*time.Second)
+	return append([]Part{{digest, r.Retention}, {digest, r.Retention / 8}}, recent.Redis()...)
 }
+
+// Cached returns the record as the cache of a layered store keeps it. The cache has a retention of its own.
+func (r Record) Cached(retention time.Duration) Record {
+	r.Retention = min(r.Retention/2, retention)
+	return r
+}
+
+// MySQL returns the parts of a record in InnoDB. Random keys leave more of each page empty than rising ones.
+func (r Record) MySQL(risingKeys bool) []Part {
+	k := r.Key.Bounded()
+	row := 64 + float64(len(k.Tag)+len(k.ID)) + r.fingerprint(8)
+	if risingKeys {
+		return r.swept(row / 0.93)
+	}
+	return r.swept(row / 0.66)
+}
+
+// SQLite returns the parts of a record in SQLite, whose pages are about as full with keys in any order.
+func (r Record) SQLite() []Part { return r.swept((55 + r.keyBytes() + r.fingerprint(8)) / 0.74) }
+
+// swept returns the parts of a row: the row, and the same until it is removed. Package sweep lets up to a seventh of
+// the rows expire before it removes them, and the file keeps that size.
+func (r Record) swept(bytes float64) []Part {
+	return []Part{{bytes, r.Retention}, {bytes, r.Retention / 7}}
+}
+
+// BinaryLog returns what a message without a batch adds to the binary log of MariaDB, kept for a day. MariaDB logs
+// each statement beside its rows; a server that does not writes less.
+func (r Record) BinaryLog() []Part {
+	k := r.Key.Bounded()
+	return []Part{{1420 + 5*float64(len(k.Tag)+len(k.ID)), 24 * time.Hour}}
+}
+
+// Memory returns the parts of a record in the heap of package memstore.
+func (r Record) Memory() []Part { return []Part{{375 + r.keyBytes(), r.Retention}} }
+
+func (r Record) keyBytes() float64 {
+	k := r.Key.Bounded()
+	return float64(len(k.Application) + len(k.Topic) + len(k.Tag) + len(k.ID))
+}
+
+// fingerprint returns bytes if the record has a fingerprint, else 0.
+func (r Record) fingerprint(bytes float64) float64 {
+	if r.Fingerprint {
+		return bytes
+	}
+	return 0
+}
+
+// redisValue returns the length of a done record's value: its status, owner, retention and fingerprint.
+func (r Record) redisValue() int { return 43 + int(r.fingerprint(17)) }
 
 // redisKey returns the used_memory of a string with an expiry in Redis 7, from the lengths of its name and value.
 func redisKey(name, value int) float64 {
