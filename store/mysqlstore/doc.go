@@ -78,8 +78,27 @@
 // columns. Run package sweep beside your consumers to remove expired rows. Until then
 // they count as absent and only cost disk space.
 //
+// The primary key is (scope, tag, id), and there is no other index. So keys that rise, such as order
+// numbers, are appended, and a table of any size is about as fast as an empty one. Random keys such as
+// UUIDs cost a page read and a page write each once the table is larger than the buffer pool.
+//
+// A scope is the first 8 bytes of a hash of application and topic. The two names are saved once, in a
+// row with the status METADATA that does not expire for 100 years. A Store refuses a second pair of names with
+// the same hash. If you delete that row, scans omit the scope's records until a consumer has saved it again, which
+// takes up to a minute.
+//
 // The saved steps of an unfinished key are in the column data of its record. A save is one
 // UPDATE, which concurrent saves share. [Store.TransactStep] needs SAVEPOINT.
+//
+// # Scans
+//
+// To find running, retrying or dead records, the server reads all records of the application. If you
+// do that often in a large table, with package reconcile or with dedupctl, add this index, which
+// scans then use:
+//
+//	ALTER TABLE dedup_record ADD KEY by_status (status)
+//
+// It needs about half as much space as the table, and makes claims and completes slower.
 //
 // # Rights
 //

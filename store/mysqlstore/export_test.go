@@ -67,7 +67,8 @@ func (s *Store) ExpireScopes() { s.scopes.Store(&scopeCache{names: s.scopes.Load
 
 // SaveScope saves other names under the hash of the scope of k.
 func (s *Store) SaveScope(ctx context.Context, k store.Key, application, topic string) error {
-	return s.saveScope(ctx, scopeOf(k), scopeNames{application, topic})
+	c := &call{op: opClaim, columns: rowKey{scopeOf(k)}, parts: store.Key{Application: application, Topic: topic}}
+	return s.saveScopes(ctx, []*call{c})
 }
 
 // SetScanRows sets how many rows a page of a scan examines.

@@ -42,11 +42,11 @@ const scanRangeRows = 50_000
 // Scan lists records in the order of the table's key. The table has no other index, so a scan for a status reads
 // all records of the application, on the server and 50,000 for each page. See "Scans" in the package comment.
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
-	at, err := sqlrows.ParseCursor(q.After, 1, len(s.layout.keyColumns))
+	at, err := sqlrows.ParseCursor(q.After, len(s.layout.keyColumns))
 	if err = errors.Join(q.Validate(), err); err != nil {
 		return store.Page{}, fmt.Errorf("mysqlstore: scan: %w", err)
 	}
-	page, err := s.scan(ctx, q, at.Names)
+	page, err := s.scan(ctx, q, at)
 	if err != nil {
 		return store.Page{}, s.storeError("scan", err)
 	}
@@ -80,7 +80,7 @@ func (s *Store) scan(ctx context.Context, q store.Query, after []string) (page s
 		last = entries[q.Limit-1].columns
 	}
 	if last != nil {
-		page.Next = sqlrows.Cursor{Names: last}.String()
+		page.Next = sqlrows.FormatCursor(last...)
 	}
 	return page, err
 }

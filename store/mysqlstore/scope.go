@@ -3,8 +3,8 @@ package mysqlstore
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -42,71 +42,67 @@ type scopeCache struct {
 	refreshing atomic.Bool // a caller is reading a newer copy, so the others need not
 }
 
-// registerScopes calls registerScope for each call that may insert a record. It returns the calls that can be
-// executed, and sets the error of the others.
+// registerScopes makes sure that the table has the names of the scopes in which the calls may insert records. It
+// rarely needs the server for that. It returns the calls that can be executed, and sets the error of the others.
 func (s *Store) registerScopes(ctx context.Context, calls []*call) []*call {
-	refused := false
-	for _, c := range calls {
-		if c.op != opClaim && c.op != opComplete {
-			continue
-		}
-		c.err = s.registerScope(ctx, c)
-		if c.err != nil && !errors.Is(c.err, store.ErrInvalid) { // The server would fail the other calls, too.
-			setErrors(calls, c.err)
-			return nil
-		}
-		refused = refused || c.err != nil
-	}
-	if refused {
-		return batcher.Filter(calls, func(c *call) bool { return c.err == nil })
-	}
-	return calls
-}
-
-// registerScope makes sure that the table has the names of the call's scope. It rarely needs the server for that.
-func (s *Store) registerScope(ctx context.Context, c *call) error {
 	if s.compat() {
-		return nil
+		return calls
 	}
-	hash, names := c.columns[0], scopeNames{c.parts.Application, c.parts.Topic}
 	cache := s.scopes.Load()
-	if cache == nil || cache.names[hash] != names {
-		return s.saveScope(ctx, hash, names)
-	}
-	if time.Since(cache.readAt) > scopeRefresh && cache.refreshing.CompareAndSwap(false, true) {
+	if !slices.ContainsFunc(calls, func(c *call) bool { return lacksScope(cache.names, c) }) {
+		if time.Since(cache.readAt) < scopeRefresh || !slices.ContainsFunc(calls, (*call).mayInsert) ||
+			!cache.refreshing.CompareAndSwap(false, true) {
+			return calls
+		}
 		defer cache.refreshing.Store(false)
-		return s.saveScope(ctx, hash, names)
 	}
-	return nil
+	if err := s.saveScopes(ctx, calls); err != nil {
+		setErrors(calls, err)
+	}
+	return batcher.Filter(calls, func(c *call) bool { return c.err == nil })
 }
 
-// saveScope adds the names of a scope to the table if they are missing, and renews the cache.
-func (s *Store) saveScope(ctx context.Context, hash string, names scopeNames) error {
+func (c *call) mayInsert() bool { return c.op == opClaim || c.op == opComplete || c.op == opTransact }
+
+// lacksScope reports whether the call may insert a record whose scope is not among the known ones.
+func lacksScope(known map[string]scopeNames, c *call) bool {
+	return c.mayInsert() && known[c.columns[0]] != scopeNames{c.parts.Application, c.parts.Topic}
+}
+
+// saveScopes adds the names that the table lacks for the calls, and renews the cache. It sets the error of each call
+// whose hash belongs to another scope.
+func (s *Store) saveScopes(ctx context.Context, calls []*call) error {
 	all, err := s.readScopes(ctx)
 	if err != nil {
 		return err
 	}
-	switch saved, found := all[hash]; {
-	case !found:
-		err = s.putMetadata(ctx, []store.Metadata{{
+	var missing []store.Metadata
+	for _, c := range calls {
+		if !lacksScope(all, c) {
+			continue
+		}
+		hash, names := c.columns[0], scopeNames{c.parts.Application, c.parts.Topic}
+		if other, taken := all[hash]; taken {
+			c.err = fmt.Errorf("mysqlstore: %w: application %q with topic %q has the same hash as application %q with"+
+				" topic %q; give it another application name or another table",
+				store.ErrInvalid, names.application, names.topic, other.application, other.topic)
+			continue
+		}
+		all[hash] = names
+		missing = append(missing, store.Metadata{
 			Group: scopeGroup, Name: hex.EncodeToString([]byte(hash)), Retention: store.MaxDuration,
 			Text: fmt.Sprintf("%q %q", names.application, names.topic),
-		}})
-	case saved != names:
-		err = fmt.Errorf("mysqlstore: %w: application %q with topic %q has the same hash as application %q with topic %q;"+
-			" give it another application name or another table",
-			store.ErrInvalid, names.application, names.topic, saved.application, saved.topic)
+		})
 	}
-	if err != nil {
+	if err := s.putMetadata(ctx, missing); err != nil {
 		return err
 	}
-	all[hash] = names
 	s.scopes.Store(&scopeCache{names: all, readAt: time.Now()})
 	return nil
 }
 
 // readScopes returns the names of all scopes in the table, by their hash. It leaves out items that it cannot parse,
-// so that saveScope replaces them.
+// so that saveScopes replaces them.
 func (s *Store) readScopes(ctx context.Context) (map[string]scopeNames, error) {
 	items, err := s.getMetadata(ctx, []string{scopeGroup})
 	all := make(map[string]scopeNames, len(items))

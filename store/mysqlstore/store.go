@@ -61,6 +61,7 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 	}
 	s := &Store{db: db, options: o, layout: l, statements: l.statements("`" + o.Table + "`")}
 	s.rangeRows = scanRangeRows
+	s.scopes.Store(new(scopeCache))
 	s.directSlots = make(semaphore, maxDirectBatches)
 	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
 	return s, nil

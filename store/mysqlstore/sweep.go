@@ -24,8 +24,8 @@ func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.Sweep
 		return store.SweepResult{},
 			fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
 	}
-	at, _ := sqlrows.ParseCursor(after, 1, len(s.layout.keyColumns)) // An unknown position means the start.
-	result, err := s.sweep(ctx, at.Names, limit)
+	at, _ := sqlrows.ParseCursor(after, len(s.layout.keyColumns)) // An unknown position means the start.
+	result, err := s.sweep(ctx, at, limit)
 	if err != nil {
 		return store.SweepResult{Examined: result.Examined, Removed: result.Removed}, s.storeError("sweep", err)
 	}
@@ -77,7 +77,7 @@ func (s *Store) findExpired(
 		return result, nil, err
 	}
 	if r.last != nil {
-		return store.SweepResult{Examined: limit, Next: sqlrows.Cursor{Names: r.last}.String()}, expired, nil
+		return store.SweepResult{Examined: limit, Next: sqlrows.FormatCursor(r.last...)}, expired, nil
 	}
 	err = conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+s.table()+" WHERE "+s.rangeCondition(r)).Scan(&result.Examined)
 	result.Examined = max(result.Examined, len(expired)) // Under READ COMMITTED the two queries may see different rows.

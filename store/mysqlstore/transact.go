@@ -36,8 +36,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	x.record.settlement = store.Settlement{
 		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
 	}
-	if err := s.registerScope(ctx, &x.record); err != nil {
-		return store.ClaimResult{}, s.transactFailed(err, store.NotApplied)
+	if len(s.registerScopes(ctx, []*call{&x.record})) == 0 {
+		return store.ClaimResult{}, s.transactFailed(x.record.err, store.NotApplied)
 	}
 	v, err := x.beginWithRecord(ctx)
 	if err != nil {

@@ -35,14 +35,14 @@ func keyTargets(k *store.Key) []any { return []any{&k.Application, &k.Topic, &k.
 
 // formatPosition encodes the last key that a scan or a sweep has read.
 func formatPosition(k store.Key) string {
-	return sqlrows.Cursor{Names: []string{k.Application, k.Topic, k.Tag, k.ID}}.String()
+	return sqlrows.FormatCursor(k.Application, k.Topic, k.Tag, k.ID)
 }
 
 // parsePosition undoes formatPosition. It returns the zero Key for "", and with an error.
 func parsePosition(text string) (store.Key, error) {
-	at, err := sqlrows.ParseCursor(text, 1, 4)
-	if err != nil || at.Names == nil {
+	at, err := sqlrows.ParseCursor(text, 4)
+	if err != nil || at == nil {
 		return store.Key{}, err
 	}
-	return store.Key{Application: at.Names[0], Topic: at.Names[1], Tag: at.Names[2], ID: at.Names[3]}, nil
+	return store.Key{Application: at[0], Topic: at[1], Tag: at[2], ID: at[3]}, nil
 }
