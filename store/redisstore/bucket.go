@@ -13,14 +13,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// layout says how compact records are spread: over 2^layout buckets in each cluster slot. lua/bucket.lua describes a
-// bucket.
+// layout is the number of buckets for compact records, as a power of two: each cluster slot has 2^layout of them. A
+// bucket is a Redis hash that holds the digests of done keys; lua/bucket.lua describes it.
 type layout int
 
 const (
 	noLayout layout = -1
 
-	bucketLoad = 48 // the most digests that a bucket holds on average; Redis packs up to 512 fields by default
+	bucketLoad = 48 // the highest average of digests in a bucket; Redis keeps hashes of up to 512 fields small
 	digestSize = 12 // bytes
 
 	maxPackedRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.
@@ -35,7 +35,7 @@ func layoutFor(records int) layout {
 	return l
 }
 
-// bucketCall returns a call of a script on the digest of the record of c, and the number of the digest's bucket. The
+// bucketCall returns a call that runs the script on the digest of c's key, and the number of that digest's bucket. The
 // bucket is in the record's slot, so both are reached in one round trip and are replicated in order.
 func (s *Store) bucketCall(c *call, script *script, l layout) (_ *call, bucket uint32) {
 	var text [bufferSize]byte
@@ -43,7 +43,7 @@ func (s *Store) bucketCall(c *call, script *script, l layout) (_ *call, bucket u
 	slot, index := slotOfName(c.name), binary.BigEndian.Uint32(sum[digestSize:])%(1<<l)
 	name := append(append(text[:0], s.options.Prefix...), "done:{"...)
 	name = append(append(name, slotNumbers()[slot]...), '}')
-	name = strconv.AppendUint(name, uint64(1<<l+index), 10) // The highest bit tells the layout.
+	name = strconv.AppendUint(name, uint64(1<<l+index), 10) // The highest bit identifies the layout.
 	all := string(append(name, sum[:digestSize]...))
 	b := &call{op: c.op, script: script, name: all[:len(name)], owner: all[len(name):], marker: c.marker}
 	return b, index*slotCount + uint32(slot)
@@ -66,7 +66,8 @@ func (s *Store) attachReads(ctx context.Context, c *call, skip layout) {
 	}
 }
 
-// layoutsOf yields the layouts in m and the Store's own, which counts even if the marker was lost.
+// layoutsOf yields the layouts that m lists. It always includes the Store's own, because Redis may have lost the
+// marker.
 func (s *Store) layoutsOf(m *marker) func(yield func(layout) bool) {
 	return func(yield func(layout) bool) {
 		for l := layout(0); l <= s.layout || m.layouts>>l != 0; l++ {
@@ -110,7 +111,8 @@ func (b *bucketCmd) Result() (string, error) {
 	return "", redis.Nil
 }
 
-// interpretDigest gives the reply of lua/bucket.lua, unless the digest may have expired. Only the server decides that.
+// interpretDigest converts the result of HMGET to the reply that lua/bucket.lua would give. If the digest may have
+// expired, it returns nil, so that the script decides by the server's clock.
 func interpretDigest(c *call, value string, found bool) []int64 {
 	if !found {
 		return replyNoDigest
@@ -126,8 +128,9 @@ func interpretDigest(c *call, value string, found bool) []int64 {
 
 var replyNoDigest = []int64{0}
 
-// putDigestCall returns the call that writes the digest for the complete c. If a claim has seen that the bucket lives
-// long enough and was swept lately, the call is one HSETNX.
+// putDigestCall returns the call that writes the digest for the complete c. The call is a plain HSETNX if the cached
+// header shows that the bucket outlives the digest, and that its expired digests were removed recently. Otherwise it
+// runs lua/put_digest.lua.
 func (s *Store) putDigestCall(ctx context.Context, c *call, now time.Time) *call {
 	put, bucket := s.bucketCall(c, putDigestScript, s.layout)
 	put.args = [3]int64{c.retention, int64(c.fingerprint >> 32), int64(uint32(c.fingerprint))}
@@ -144,7 +147,8 @@ func (s *Store) putDigestCall(ctx context.Context, c *call, now time.Time) *call
 	return put
 }
 
-// interpretPutDigest gives the reply of lua/put_digest.lua if HSETNX has added the digest.
+// interpretPutDigest returns the reply that lua/put_digest.lua would give if HSETNX has added the digest. Otherwise it
+// returns nil, so that the script runs.
 func interpretPutDigest(_ *call, added string, _ bool) []int64 {
 	if added == "1" {
 		return replyNoDigest
@@ -152,7 +156,8 @@ func interpretPutDigest(_ *call, added string, _ bool) []int64 {
 	return nil
 }
 
-// headerCache keeps bucket headers from a claim until its complete. A missing header only costs a script.
+// headerCache keeps the bucket headers that claims have read, for their completes. If a header is missing, the complete
+// runs a script instead of HSETNX.
 type headerCache struct {
 	mu      sync.Mutex // guards entries
 	entries [1 << 16]header

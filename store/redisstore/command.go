@@ -42,7 +42,7 @@ func newTextCmd(ctx context.Context, args ...any) *textCmd {
 
 func (*textCmd) NoRetry() bool { return true }
 
-// chain is a command together with the commands of the attached calls, which are sent just before it.
+// chain is a call's command together with those of its attached calls (see compact.go), which are sent just before it.
 type chain struct {
 	redis.Cmder
 	before []redis.Cmder

@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-// With compact records, a call on a record carries calls on the record's digest, which are sent just before it in the
-// same pipeline. No command has two keys, because a cluster refuses those while it moves a slot.
+// With compact records, a key has two places in Redis: its full record, and its digest in a bucket. The calls that read
+// or write the digest are attached to the call for the full record, and are sent just before it in the same pipeline.
+// No command has two keys, because a cluster refuses those while it moves a slot.
 
 // doWithDigests is [Store.do] for calls whose result may depend on a compact record.
 func (s *Store) doWithDigests(ctx context.Context, calls []*call) {
@@ -34,8 +35,8 @@ func (s *Store) doWithDigests(ctx context.Context, calls []*call) {
 	s.finishReads(ctx, calls)
 }
 
-// attachWrites attaches the write of its digest to each complete, and returns those completes. If the marker cannot
-// be written, a complete writes a full record for the whole retention instead.
+// attachWrites attaches to each complete a call that writes its digest, and returns those completes. If the marker
+// cannot be written, a complete writes a full record for the whole retention instead.
 func (s *Store) attachWrites(ctx context.Context, completes []*call) (writes []*call) {
 	if len(completes) == 0 {
 		return nil
@@ -55,7 +56,7 @@ func (s *Store) attachWrites(ctx context.Context, completes []*call) (writes []*
 	return writes
 }
 
-// keepFullRecord changes a complete so that it needs no digest.
+// keepFullRecord makes a complete write a full record for the whole retention, and no digest.
 func (c *call) keepFullRecord() {
 	c.args[0], c.retention, c.fast, c.attached = c.retention, 0, nil, nil
 }
@@ -67,7 +68,8 @@ func (s *Store) finishWrites(ctx context.Context, writes []*call) {
 	var repairs, full []*call
 	var replies [][]int64
 	for _, c := range writes {
-		// If the claim was lost, so may the bucket have been. HSETNX has then created it without an expiry.
+		// If Redis has lost the claim, it may have lost the bucket too. HSETNX has then created the bucket without an
+		// expiry, so run the script, which sets one.
 		if put := c.attached[0]; put.sent == nil && put.reply != nil && !c.replied(replyCompleted) {
 			repairs = append(repairs, &call{op: c.op, script: put.script, name: put.name, owner: put.owner, args: put.args})
 		}
@@ -90,7 +92,7 @@ func (s *Store) finishWrites(ctx context.Context, writes []*call) {
 	}
 }
 
-// doAttached executes the attached calls that have no answer yet, by script, together with the calls in more.
+// doAttached executes the attached calls that have no answer yet as scripts, together with the calls in more.
 func (s *Store) doAttached(ctx context.Context, calls, more []*call) {
 	for _, c := range calls {
 		for _, a := range c.attached {
@@ -114,8 +116,8 @@ func (c *call) dependsOnDigest() bool {
 	return c.script == getScript && c.err == nil
 }
 
-// foundNoDone reports whether a complete has found neither its own claim nor a done record. With a digest, a claim
-// that it has found is that of a duplicate, and was about to be dropped.
+// foundNoDone reports whether a complete has found neither its own claim nor a done record. The key may still be done
+// by its digest: another owner's claim is then a duplicate's, which finishReads is about to delete.
 func (c *call) foundNoDone() bool { return c.replied(replyRecreated) || c.replied(replyLate) }
 
 // replied reports whether the call has succeeded with the same result code as reply.
@@ -182,22 +184,23 @@ func (c *call) applyDigests() bool {
 		c.reply = replyCompletedByOther
 	case len(c.reply) < getReplyLen || c.reply[0] != int64(store.StatusDone):
 		c.reply, c.steps = withFingerprint(replyDoneFor(left, left), fingerprint), ""
-	case left > c.reply[getExpiresIn]: // The recent record knows the owner, but not the retention.
+	case left > c.reply[getExpiresIn]: // The full record has the owner, but only the digest has the real expiry.
 		c.reply = slices.Clone(c.reply)
 		c.reply[getRetention], c.reply[getExpiresIn] = 0, left
 	}
 	return true
 }
 
-// failWith fails c, because the read of its marker or digest has failed. A complete has succeeded nevertheless.
+// failWith fails c, because the read of its marker or digest has failed. It leaves a complete successful, because that
+// has already written its record.
 func (c *call) failWith(read *call) {
 	if c.script != completeScript && c.err == nil {
 		c.err, c.sent, c.maybeApplied = read.err, read.sent, c.script == claimScript
 	}
 }
 
-// forgetDigests removes the digests of the record that c has forgotten, and reports whether there was or may have
-// been one. It always reads the marker, because the full record no longer covers for a layout that is new.
+// forgetDigests removes the digests of the key whose full record c has deleted, and reports whether there was or may
+// have been one. It always reads the marker from Redis, because a cached one may lack the layout of a recent digest.
 func (s *Store) forgetDigests(ctx context.Context, c *call) (found bool, _ error) {
 	if s.compat {
 		return false, nil

@@ -38,7 +38,7 @@
 // first claim or Check notices this, and the Store then uses scripts only. Both
 // kinds of Store can share records.
 //
-// Only the server measures time: clocks of clients are never used. Every record
+// Only the server measures time; "Compact records" below has the one exception. Every record
 // has an expiry. If the reply to a claim was lost, the claim is repeated, and the
 // server recognizes its owner ID. When the server is out of memory, claims fail, but
 // Settle, Renew and SaveSteps work. Errors never contain a password.
@@ -108,26 +108,28 @@
 //
 // # Compact records
 //
-// With [Options].Compact, a complete also writes a digest: the first 96 bits of the SHA-256 of the record's name,
-// with the expiry in whole seconds and the fingerprint. The full record then expires after 30 seconds, and Scan no
-// longer shows the key. A retention of at most 30 seconds, or of more than 10 years, gets a full record only.
+// With [Options].Compact, a complete writes a digest beside the full record described above: the first 96 bits of the
+// SHA-256 of the record's name, with the expiry in whole seconds and the fingerprint. The full record then expires
+// after 30 seconds, and Scan no longer shows the key. A retention of at most 30 seconds, or of more than 10 years, gets
+// a full record only.
 //
-// Digests are fields of hashes, called buckets, in the slot of their record: Options.Prefix, "done:{number}" and
-// another number. There are 16384 buckets, doubled until Options.Compact gives each at most 48 digests. A claim
-// adds HMGET to its pipeline, and a complete adds HSETNX. Four times in a retention, a complete runs a script
-// instead, which removes the bucket's expired digests and sets the bucket's expiry. An expiry is computed from the
-// server's clock, which the Store reads every 10 seconds.
+// Digests are fields of hashes, called buckets, in the slot of their record: their names are Options.Prefix, "done:", a
+// hash tag for that slot, and the bucket's number. There are 16384 buckets, doubled until Options.Compact gives each at
+// most 48 digests. A claim adds HMGET to its pipeline, and a complete adds HSETNX. Four times in a retention, a
+// complete runs a script instead, which removes the bucket's expired digests and sets the bucket's expiry. An expiry is
+// computed from the server's clock, which the Store reads every 10 seconds and advances by its own clock in between.
 //
 // Redis's used_memory is about 22 bytes for a digest, 31 with a fingerprint, and 190 for a bucket, and 200 for
 // each key of the last 30 seconds. Expired digests add an eighth on average. So a key takes 26 to 30 bytes from
 // 400,000 keys on, and 100,000 keys take 5 MB. With more than ten times the keys of Options.Compact, buckets can
 // exceed hash-max-listpack-entries; a key then takes about 75 bytes.
 //
-// The marker, Options.Prefix and "compact", lists the numbers of buckets in use, and lives as long as their digests.
-// Every Store reads it at most once in 10 seconds, after a claim, and looks for digests wherever it says. A
-// cluster has a marker for every 64 slots, with ":{number}" after the name. So Stores with and without the option,
-// or with different values, can share records, if all or none of them have a cluster client. If the marker is evicted
-// or deleted, Stores with another setting miss the digests until a complete has written it again.
+// The marker is a Redis key named Options.Prefix followed by "compact". It lists each bucket count that is in use, for
+// as long as there may be digests with that count. Every Store reads it after a claim, caches it for 10 seconds, and
+// looks for digests with each listed count. A cluster has a marker for every 64 slots, with ":{number}" after the name.
+// So Stores with and without the option, or with different values, can share records, if all or none of them have a
+// cluster client. If the marker is evicted or deleted, Stores with another setting miss the digests until a complete
+// has written it again.
 //
 // If Redis refuses to write a digest, the complete writes a full record for the whole retention. If the process ends
 // between the two steps, the key is done for 30 seconds only. Its message has not been acknowledged then. A complete

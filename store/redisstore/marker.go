@@ -7,26 +7,28 @@ import (
 )
 
 // A marker is a Redis key that lists the layouts in which compact records may exist. Every Store reads it, whatever
-// its options, and looks for digests in all those layouts. A Store enters its layout before it writes a digest.
+// its options, and looks for digests in all those layouts. A Store adds its layout to the marker before it writes a
+// digest.
 //
 // A Store need not read the marker for every call. A done key keeps its full record for recentLife after its digest
-// was written, so a marker or bucket that was read less than markerLife ago lacks no digest that matters yet.
+// was written, and the Store uses a marker for markerLife at most. So if an outdated marker makes the Store miss a
+// digest, the full record still says that the key is done.
 const (
 	recentLife = 30 * time.Second
 	markerLife = 10 * time.Second
 
-	markerSlack = time.Minute // is added to a layout's time in the marker, so that the marker is seldom written
+	markerSlack = time.Minute // extends a layout's expiry in the marker, so that the marker is seldom written
 )
 
-// marker is what a Store has read from a marker. It is never changed.
+// marker holds the content of the marker key, as a Store has read it. It is never changed.
 type marker struct {
 	layouts uint32    // one bit for each layout in use
-	until   int64     // when the Store's own layout leaves the marker, in the server's Unix milliseconds
+	until   int64     // when the Store's own layout expires from the marker, in the server's Unix milliseconds
 	clock   int64     // the server's time, in Unix milliseconds; 0 if layouts is 0
 	asked   time.Time // when the request was sent
 }
 
-// fresh reports whether m may be used. It asks the wall clock as well, because the monotonic clock stops while a
+// fresh reports whether m may be used. It checks the wall clock as well, because the monotonic clock stops while a
 // machine is suspended.
 func (m *marker) fresh(now time.Time) bool {
 	return m != nil && now.Sub(m.asked) < markerLife && now.Unix()-m.asked.Unix() <= int64(markerLife/time.Second)
@@ -38,7 +40,7 @@ func (m *marker) serverTime(now time.Time) int64 {
 }
 
 // markerFor returns where the Store keeps the marker for the named record. A cluster has a marker for every 64
-// slots, so that a record seldom depends on another master than its own.
+// slots, so that a record and its marker are nearly always on the same master.
 func (s *Store) markerFor(name string) (cached *atomic.Pointer[marker], firstSlot int) {
 	if !s.settings.cluster {
 		return &s.markers[0], 0
@@ -47,8 +49,9 @@ func (s *Store) markerFor(name string) (cached *atomic.Pointer[marker], firstSlo
 	return &s.markers[i], i * slotStride
 }
 
-// loadMarkers sets the marker of each call, and reads those from Redis that usable rejects, in one round trip. If a
-// call is about to write a digest, it also enters the Store's layout. It returns the reads that have failed.
+// loadMarkers gives each call its cached marker. If usable returns false for a call, it reads that marker from Redis,
+// all in one round trip. If such a call is about to write a digest, the read also adds the Store's layout to the
+// marker. It returns the failed reads, by the call that needed them.
 func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*call) bool) (failed map[*call]*call) {
 	var reads []*call
 	bySlot, byCall := map[int]*call{}, map[*call]*call{}
@@ -109,7 +112,8 @@ func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
 	return c
 }
 
-// interpretMarker gives the reply of lua/marker.lua if there is no marker.
+// interpretMarker returns the reply that lua/marker.lua would give if GET has found no marker. Otherwise it returns
+// nil, so that the script runs.
 func interpretMarker(_ *call, _ string, found bool) []int64 {
 	if found {
 		return nil

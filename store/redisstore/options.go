@@ -40,10 +40,10 @@ type Options struct {
 	// batches are always sent together.
 	NoPipelining bool
 
-	// Compact turns on compact records, which keep a done key in about 27 bytes instead of 200 but cannot
-	// list it. Set it to the number of done keys that you expect under Prefix: messages a second times the
-	// retention in seconds. Half or four times the true number works, too. You can set, change and
-	// remove it while consumers run; see "Compact records" in the package comment. Default 0: off.
+	// Compact turns on compact records, which keep a done key in about 27 bytes instead of 200. Scan then omits keys
+	// that have been done for more than 30 seconds. Set it to the number of done keys that you expect under Prefix:
+	// messages a second times the retention in seconds. Half or four times the true number works, too. You can set,
+	// change and remove it while consumers run; see "Compact records" in the package comment. Default 0: off.
 	Compact int
 }
 

@@ -1,5 +1,5 @@
--- Deletes a claim that was granted for a key whose digest says that it is done. An expiry of 0 deletes the record
--- without the right to DEL.
+-- Deletes a claim that was granted for a key whose digest says that it is done. It sets an expiry of 0, so that the
+-- Redis user needs no permission for DEL.
 -- KEYS   1 record
 -- ARGV   1 owner ID
 -- Result {1}

@@ -1,5 +1,5 @@
--- Reads a marker, and optionally enters a layout of compact records in it. The value of a marker is a list of
--- "layout:until ", where until is the time in milliseconds after which the layout holds no digest that counts.
+-- Reads a marker, and optionally adds a layout of compact records to it; see marker.go. The value of a marker is a list
+-- of "layout:until ", where until is the time in milliseconds after which all digests of the layout have expired.
 -- KEYS   1 marker
 -- ARGV   1 unused, 2 the caller's layout or -1, 3 how long that layout must stay in the marker; 0 only reads
 -- Result {now, layouts, until}: the server's time, one bit for each layout in use, and the end of the caller's layout

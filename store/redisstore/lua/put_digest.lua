@@ -1,5 +1,5 @@
 -- Writes a digest; if it exists, the later expiry wins. Four times in each retention, it also removes the bucket's
--- expired digests and extends the bucket's life far enough for the digests that plain commands add until then.
+-- expired digests and extends the bucket's expiry far enough for the digests that HSETNX adds until the next time.
 -- ARGV   2 retention, 3 and 4 the fingerprint as two 32-bit numbers
 local retention, seconds = tonumber(ARGV[2]), tonumber(time[1])
 local function seconds_after(ms) return math.ceil((now + ms) / 1000) end
@@ -14,7 +14,7 @@ if expiry <= ends and math.abs(seconds - swept) * 1000 < retention / 4 then
   return found
 end
 
--- The bucket's life never gets shorter, because other callers rely on the header that they have read.
+-- The bucket's expiry never moves earlier, because other callers rely on the header that they have read.
 ends = math.max(ends, expiry, seconds_after(retention * 5 / 4 + 2000))
 local fields, expired = redis.call('HGETALL', KEYS[1]), {}
 for i = 1, #fields, 2 do
