@@ -62,8 +62,9 @@ func javaLayout(skew int64) *layout {
 	}
 }
 
-// addJavaDurations gives a record the lease or retention that it has left, because Java consumers write neither. Its
-// expiry then never counts as lost. A Java consumer may also have completed a claim of ours.
+// addJavaDurations gives a record the lease or retention that it has left, because Java consumers write neither.
+// Otherwise package rule would treat its expiry as lost. A done record needs this even if it has our owner ID, because
+// a Java consumer may have completed our claim.
 func addJavaDurations(r *rule.Record, now int64) {
 	const most = int64(1) << 43 // 278 years in milliseconds, which still fits into a Duration
 	r.Expires = min(r.Expires, now+most)

@@ -14,8 +14,8 @@ const maxConflicts = 32
 
 var errConflict = errors.New("others keep changing the record")
 
-// claim executes claims. It first tries to insert their records, because most keys are new. If the last two batches
-// had keys with records, as during a replay, it reads first and so saves an INSERT that would fail.
+// claim executes claims. It first tries to insert their records, because most keys are new. If each of the last two
+// batches had a key that already had a row, as during a replay, it reads first and so saves an INSERT that would fail.
 func (s *Store) claim(ctx context.Context, calls []*call) {
 	if len(calls) == 0 {
 		return
@@ -35,9 +35,9 @@ func (s *Store) claim(ctx context.Context, calls []*call) {
 	}
 }
 
-// readAndWrite executes calls of any kind except those for steps: it reads their rows, decides, and writes. It repeats
-// this for the calls whose rows have changed meanwhile. Each round writes smaller batches, so that a row that keeps
-// failing does not fail the others.
+// readAndWrite executes any calls except those that save or load steps: it reads their rows, decides, and writes. It
+// repeats this for the calls whose rows have changed meanwhile. Each round writes smaller batches, so that a row that
+// keeps failing does not fail the others.
 func (s *Store) readAndWrite(ctx context.Context, calls []*call) {
 	for size := maxRows; len(calls) > 0; size = max(size/2, 1) {
 		slices.SortStableFunc(calls, s.compareKeys)
@@ -48,13 +48,13 @@ func (s *Store) readAndWrite(ctx context.Context, calls []*call) {
 	}
 }
 
-// write decides each of the sorted calls by its row, and writes the changed records, up to size in one statement. It
+// write calls decide for each of the sorted calls, and writes the changed records, up to size in one statement. It
 // returns the calls whose rows must be read again.
 func (s *Store) write(ctx context.Context, calls []*call, size int) (pending []*call) {
 	var writes, later []*call
 	for _, c := range calls {
 		switch {
-		case len(writes) > 0 && writes[len(writes)-1].columns == c.columns: // This call must see what that one writes.
+		case len(writes) > 0 && writes[len(writes)-1].columns == c.columns: // Same key: read again after that write.
 			later = append(later, c)
 		case s.decide(c):
 			writes = append(writes, c)
@@ -97,8 +97,9 @@ func (s *Store) decide(c *call) (changed bool) {
 	return c.record != old
 }
 
-// insertOrSwap writes the calls' new records, which either all have a row or all have none. If any row has changed
-// since it was read, it returns all calls: repeating those that have succeeded does no harm.
+// insertOrSwap writes the calls' new records: with an INSERT if none of the keys has a row, or with a compare-and-swap
+// if all have one. If any row has changed since it was read, it returns all calls: repeating those that have succeeded
+// does no harm.
 func (s *Store) insertOrSwap(ctx context.Context, calls []*call) (pending []*call, err error) {
 	pending, err = s.update(ctx, s.writeStatement(calls), calls)
 	if errorNumber(err) == erDuplicate {

@@ -24,11 +24,11 @@
 //
 // # Promises
 //
-// A new key is claimed with one INSERT and completed with one UPDATE. In every other case the
-// Store reads the row, decides, and writes the row only if it has not changed meanwhile
-// (compare-and-swap). So every change is atomic under every isolation level, and no row stays
-// locked between two statements, except in your transactions. A duplicate takes an INSERT that
-// fails and one SELECT; in a series of duplicates, only the SELECT. A refused claim writes nothing.
+// A new key is claimed with one INSERT. Its owner renews the claim, saves steps and completes it with one UPDATE each.
+// In every other case the Store reads the row, decides, and writes the row only if it has not changed meanwhile
+// (compare-and-swap). So every change is atomic under every isolation level, and no row stays locked between two
+// statements, except in your transactions. A duplicate takes an INSERT that fails and one SELECT; in a series of
+// duplicates, only the SELECT. A refused claim writes nothing.
 //
 // Only the server measures time: clocks of clients are never used. If the reply to a
 // claim was lost, the claim is repeated, and the server recognizes its owner ID. After a
@@ -78,12 +78,12 @@
 // columns. Run package sweep beside your consumers to remove expired rows. Until then
 // they count as absent and only cost disk space.
 //
-// The primary key is (scope, tag, id), and there is no other index. So keys that rise, such as order
-// numbers, are appended, and a table of any size is about as fast as an empty one. Random keys such as
-// UUIDs cost a page read and a page write each once the table is larger than the buffer pool.
+// The primary key is (scope, tag, id), and there is no other index. So rising keys, such as order numbers, are
+// appended, and a table of any size is about as fast as an empty one. Random keys such as UUIDs cost a page read and a
+// page write each once the table is larger than the buffer pool.
 //
 // A scope is the first 8 bytes of a hash of application and topic. The two names are saved once, in a
-// row with the status METADATA that does not expire for 100 years. A Store refuses a second pair of names with
+// row with the status METADATA, which is kept for 100 years. A Store refuses a second pair of names with
 // the same hash. If you delete that row, scans omit the scope's records until a consumer has saved it again, which
 // takes up to a minute.
 //

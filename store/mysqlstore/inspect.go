@@ -126,7 +126,7 @@ func (l *tableInfo) problem(want *layout) string {
 	return strings.Join(problems, ", ")
 }
 
-// changes returns the changes that give the table the expected columns, engine and indexes.
+// changes returns the changes that give the table the expected columns, engine and unique key.
 func (l *tableInfo) changes(want *layout) []change {
 	var changes []change
 	for _, c := range want.columns() {

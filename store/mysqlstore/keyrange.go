@@ -44,8 +44,8 @@ func (s *Store) rangeCondition(r keyRange) string {
 }
 
 // compareKey returns an SQL condition that compares the key columns with the given values, or TRUE if there are
-// none. The operator strict is for all columns but the last. Keep this nested form: for a row comparison such as
-// (a, b) > (x, y), and on MySQL 5.6 also for other forms, the server reads from the start of the table.
+// none. The operator last compares the last column, and strict all others. Keep this nested form: for a row comparison
+// such as (a, b) > (x, y), and on MySQL 5.6 also for other forms, the server reads from the start of the table.
 func (s *Store) compareKey(values []string, strict, last string) string {
 	text := "TRUE"
 	for i, value := range slices.Backward(values) {

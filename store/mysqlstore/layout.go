@@ -18,8 +18,8 @@ type layout struct {
 	schemaFile   string   // the name of the file with the CREATE TABLE statement
 	keyColumns   []string // the columns of the unique key, in its order
 	useKey       string   // an index hint that keeps an UPDATE from scanning, and so locking, a small table
-	ownColumn    string   // the column that an INSERT sets and only this layout has
-	swapColumns  []string // the columns that sql/swap.sql sets and only this layout has
+	ownColumn    string   // the one column of sql/insert.sql that differs between the two tables
+	swapColumns  []string // the columns of sql/swap.sql that differ between the two tables
 	expiryMargin string   // SQL for the time from the end of a lease to expire_time
 	leaseEnd     string   // SQL for the end of a claim's lease
 	state        string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED

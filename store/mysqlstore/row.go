@@ -30,11 +30,11 @@ func (r *row) targets() []any {
 
 func (r *row) exists() bool { return r.now != 0 }
 
-// expirySlack is by how many milliseconds a record may expire too late before its expiry counts as lost. It is longer
-// than any wait for a row lock.
+// expirySlack is how many milliseconds a row's expiry may lie beyond what its lease and retention allow. Such a row was
+// written while the SELECT waited for its lock. With a larger difference, package rule treats the expiry as lost.
 const expirySlack = 60_000
 
-// recordOf converts a row to the form that package rule decides on, and returns the time to decide at.
+// recordOf converts a row to the form that package rule decides on, and returns the current time for that decision.
 func (s *Store) recordOf(from *row) (r rule.Record, now int64) {
 	r, now = rule.Record{
 		Status: from.state, Attempts: from.attempts, Runs: from.runs, Lease: from.lease,
@@ -54,7 +54,7 @@ func (s *Store) recordOf(from *row) (r rule.Record, now int64) {
 	} else if !r.Valid() {
 		r.Status = ""
 	}
-	// A row that was written after the SELECT began seems to expire too late. Use the time of that write.
+	// If the row was written after the SELECT began, take the time of that write as now; see expirySlack.
 	if late := r.Expires - now - r.View(now).ExpiresIn.Milliseconds(); r.Valid() && late <= expirySlack {
 		now += late
 	}

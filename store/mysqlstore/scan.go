@@ -36,11 +36,11 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	return r, nil
 }
 
-// scanRangeRows is how many rows a page of a scan examines when it looks for a rare status.
+// scanRangeRows is how many rows a scan for running, retrying or dead records examines for one page.
 const scanRangeRows = 50_000
 
-// Scan lists records in the order of the table's key. The table has no other index, so a scan for a status reads
-// all records of the application, on the server and 50,000 for each page. See "Scans" in the package comment.
+// Scan lists records in the order of the table's key. To find running, retrying or dead records, the server reads all
+// records of the application, 50,000 for each page, unless you add the index from "Scans" in the package comment.
 func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	at, err := sqlrows.ParseCursor(q.After, len(s.layout.keyColumns))
 	if err = errors.Join(q.Validate(), err); err != nil {

@@ -127,7 +127,7 @@ type column struct {
 	length     int64  // in bytes, 0 for numbers
 	values     string // of an ENUM, such as ('A','B')
 	nullable   bool
-	hasDefault bool // or it is nullable
+	hasDefault bool // also true for a nullable column
 	definition string
 }
 

@@ -22,7 +22,7 @@ const (
 	// internalScope is the scope of heartbeats and metadata.
 	internalScope = "\x00\x00\x00\x00\x00\x00\x00\x00"
 
-	// scopeRefresh is how often a Store checks that the names are still there. Somebody may have emptied the table.
+	// scopeRefresh is how often a Store checks that the table still has the names, in case somebody has emptied it.
 	scopeRefresh = time.Minute
 )
 

@@ -48,7 +48,7 @@ func (s *Sharded) Sweep(ctx context.Context, after string, limit int) (store.Swe
 		defer mu.Unlock()
 		total.Examined += r.Examined
 		total.Removed += r.Removed
-		// Positions sort like their keys. Going on from the lowest skips no row of any shard.
+		// Positions sort like their keys, so continuing from the lowest one skips no row of any shard.
 		if r.Next != "" && (total.Next == "" || r.Next < total.Next) {
 			total.Next = r.Next
 		}
@@ -56,7 +56,7 @@ func (s *Sharded) Sweep(ctx context.Context, after string, limit int) (store.Swe
 		return err
 	})
 	if err != nil && swept && total.Next == "" {
-		total.Next = "start" // The pass has not ended, but the healthy shards begin again.
+		total.Next = "start" // An unknown position restarts the healthy shards without ending the pass.
 	}
 	return total, err
 }

@@ -43,7 +43,7 @@ func (s *Store) appendKey(text []byte, c *call) []byte {
 	return text
 }
 
-// appendKeys appends an SQL condition that matches only the rows of the calls. Calls in a row whose keys differ only
+// appendKeys appends an SQL condition that matches only the rows of the calls. Consecutive calls whose keys differ only
 // in the last column share one IN list.
 func (s *Store) appendKeys(text []byte, calls []*call) []byte {
 	last := len(s.layout.keyColumns) - 1
@@ -95,7 +95,8 @@ func (s *Store) addOwned(q *statement, c *call) {
 	q.add(" AND owner=?", c.owner[:])
 }
 
-// addForEach appends an expression that has a value of its own for each call's row.
+// addForEach appends an SQL expression that gives value(c) in the row of each call c: a constant if all values are
+// equal, and otherwise a CASE.
 func (s *Store) addForEach(q *statement, calls []*call, value func(*call) any) {
 	first := value(calls[0])
 	if !slices.ContainsFunc(calls, func(c *call) bool { return value(c) != first }) {
@@ -131,8 +132,8 @@ func (s *Store) completeStatement(calls []*call) *statement {
 	return q
 }
 
-// writeStatement returns the statement that writes the new records of the calls, which either all have a row or all
-// have none.
+// writeStatement returns the statement that writes the new records of the calls. Either all their keys have a row, or
+// none has.
 func (s *Store) writeStatement(calls []*call) *statement {
 	if calls[0].row.exists() {
 		return s.swapStatement(calls)
@@ -159,7 +160,7 @@ func (s *Store) insertStatement(calls []*call) *statement {
 			own = v.skew
 		}
 		q.add("?,?,?,?,?,?,?+?)", v.status, c.owner[:], v.attempts, v.lease, v.retention, own, clock, v.expireTime)
-		clock = now // One check of the session is enough.
+		clock = now // Only the first row needs the time expression that checks the session.
 	}
 	return q
 }

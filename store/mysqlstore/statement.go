@@ -117,7 +117,7 @@ func (p *preparedStatements) get(ctx context.Context, db *sql.DB, q *statement) 
 	}
 	defer p.preparing.Unlock()
 	stmt, err := db.PrepareContext(ctx, text)
-	if err != nil { // The SQL text then reports any lasting error.
+	if err != nil { // The caller sends SQL text instead, which fails too if the error persists.
 		p.refused(err)
 		return nil
 	}

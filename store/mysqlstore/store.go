@@ -27,10 +27,10 @@ type Store struct {
 	directSlots semaphore
 	prepared    preparedStatements
 	scopes      atomic.Pointer[scopeCache]
-	rangeRows   int // how many rows a page of a scan examines when it looks for a rare status
+	rangeRows   int // scanRangeRows, except in tests
 	resets      neterr.ResetLimiter
 
-	batchesWithRecords atomic.Int64 // how many of the latest batches of claims in a row had a key with a record
+	batchesWithRecords atomic.Int64 // consecutive batches of claims in which a key already had a row
 }
 
 var (

@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// maxDeleteRows is how many rows one DELETE names. With the longest keys it stays below the 4 MB that MySQL 5.6
-// accepts, and MariaDB would turn a list of 1,000 values into a subquery.
+// maxDeleteRows is the most keys in one DELETE. Even with the longest keys, the statement stays below the 4 MB that
+// MySQL 5.6 accepts. It must also be below 1,000, because MariaDB turns an IN list of that size into a subquery.
 const maxDeleteRows = 500
 
 // Sweep reads the next limit rows in the order of the key, without locks, and deletes the expired ones, up to 500 in
 // one statement. If a transaction has locked one of them for longer than innodb_lock_wait_timeout, Sweep leaves the
-// rest of these rows to the next pass.
+// expired rows that it has not yet deleted for the next pass.
 func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	if limit < 1 {
 		return store.SweepResult{},

@@ -32,7 +32,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	}
 	x := &transaction{store: s}
 	s.initCall(&x.record, opTransact, r.Key, r.Owner)
-	x.record.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // never written
+	x.record.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // only for decide
 	x.record.settlement = store.Settlement{
 		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
 	}
@@ -113,7 +113,7 @@ func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, e
 	for range maxConflicts {
 		s.decide(c)
 		if c.err != nil || c.claim.Result.State != store.Claimed {
-			c.claim.Result.ExpiryRestored = false // Nothing is written.
+			c.claim.Result.ExpiryRestored = false // The restored expiry is not written here.
 			return c.claim.Result, c.err
 		}
 		q := s.writeStatement([]*call{c})
@@ -261,8 +261,8 @@ func (x *transaction) rollback(ctx context.Context) {
 // handler's context may have no deadline, so a lost reply would otherwise block until TCP gives up.
 const endTimeout, readBackTimeout = 5 * time.Second, 5 * time.Second
 
-// committed is hasWritten outside the transaction. With the locking clause LOCK IN SHARE MODE it first waits for the
-// transaction to end on the server.
+// committed does the check of hasWritten outside the transaction. With the locking clause LOCK IN SHARE MODE it first
+// waits for the transaction to end on the server.
 func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
 	return readFromPrimary(ctx, x.store, func(conn *sql.Conn) (bool, error) {
 		return x.hasWritten(ctx, conn, lockingClause)

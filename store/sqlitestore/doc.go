@@ -13,7 +13,7 @@
 // The file must be on a local disk: SQLite needs shared memory between the processes,
 // which network file systems do not offer.
 //
-// Rows are stored in the order of their keys, so keys that rise, such as order numbers,
+// Rows are stored in the order of their keys, so rising keys, such as order numbers,
 // cost fewer writes than random ones.
 //
 // Run package sweep beside your consumers to remove expired records. This frees space

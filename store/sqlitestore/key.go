@@ -38,7 +38,7 @@ func formatPosition(k store.Key) string {
 	return sqlrows.FormatCursor(k.Application, k.Topic, k.Tag, k.ID)
 }
 
-// parsePosition undoes formatPosition. It returns the zero Key for "", and with an error.
+// parsePosition undoes formatPosition. It returns the zero Key if text is "" or invalid.
 func parsePosition(text string) (store.Key, error) {
 	at, err := sqlrows.ParseCursor(text, 4)
 	if err != nil || at == nil {

@@ -1,4 +1,4 @@
-// Package bloom is a blocked Bloom filter for the digests of keys. All bits of a key are in one cache line, so a
+// Package bloom is a blocked Bloom filter for the hashes of keys. All bits of a key are in one cache line, so a
 // lookup waits for memory only once. The filter needs no locks and cannot forget a key.
 package bloom
 
