@@ -43,7 +43,7 @@ func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 // 64 KiB of the body. An error means that there may be more messages: those found so far are returned with it.
 func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message, error) {
 	found, keyless, err := a.search(ctx, k, depth)
-	if errRecord := a.markConflicts(context.WithoutCancel(ctx), found); errRecord != nil { // ctx may be used up
+	if errRecord := a.markConflicts(context.WithoutCancel(ctx), found); errRecord != nil { // ctx may have ended
 		err = errors.Join(err, errRecord)
 	}
 	if keyless > 0 {

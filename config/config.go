@@ -173,7 +173,7 @@ func Default() Config {
 				MaxOpen:      16,
 				MaxLifetime:  30 * time.Minute,
 				DialTimeout:  5 * time.Second,
-				ReadTimeout:  10 * time.Second, // the sweeper's timeout for one step
+				ReadTimeout:  10 * time.Second, // the sweeper's timeout for one batch
 				WriteTimeout: 5 * time.Second,
 				Retries:      settings.MySQLRetries,
 				Skew:         settings.MySQLSkew,

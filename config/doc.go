@@ -162,7 +162,7 @@
 //
 //	store.sweep.enabled  true  delete expired records; with mysql and sqlite
 //	store.sweep.every    10s   shortest time for a pass through all records, up to 24h
-//	store.sweep.batch    5000  records examined in one step, 1 to 10000
+//	store.sweep.batch    5000  records examined at a time, 1 to 10000
 //
 //	defaults.lease              30s          how long a key stays blocked when its consumer dies
 //	defaults.max_consume_time   10m          time limit for one run of the handler

@@ -11,7 +11,7 @@ import (
 type Sweep struct {
 	Enabled bool          `yaml:"enabled"`
 	Every   time.Duration `yaml:"every"` // shortest time for a pass through all records
-	Batch   int           `yaml:"batch"` // records examined in one step
+	Batch   int           `yaml:"batch"` // records examined at a time
 }
 
 func (s Sweep) check(r *report) {

@@ -44,11 +44,12 @@ var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: rec
 	"library have no fingerprint", store.ErrInvalid)
 
 // addStepsFingerprint adds to a granted claim the fingerprint that earlier attempts have saved with their steps.
-// The first step would be too late to read it: a Verifier, or a handler that calls no step, could complete the key.
+// It cannot wait for the handler's first step, because a Verifier, or a handler that calls no step, could complete the
+// key before that.
 func (g *Guard) addStepsFingerprint(ctx context.Context, c *store.Claim) {
 	saved, err := g.store.LoadSteps(ctx, c.Key, c.Owner)
 	c.Result.Fingerprint = steps.Fingerprint(saved)
-	if err != nil { // The key is claimed, whatever the class of err says.
+	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}
 	}
 }

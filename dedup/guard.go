@@ -99,8 +99,8 @@ type Delivery struct {
 	Fallback    bool // the message has no business key, so Key is a default key; passed on to the [Event]
 
 	// Ordered is for a consumer that keeps order. After [Guard.MarkDead] this message then gets [ErrDeadLettered], so
-	// it cannot run after later messages when its offset is rewound. Other messages with its key still run. It costs
-	// one more store call for each attempt after the key's first. Leave it false in shadow mode.
+	// it cannot run after later messages when its offset is rewound. Other messages with its key still run. A
+	// fingerprint costs one more store call for each attempt after the key's first. Leave it false in shadow mode.
 	Ordered bool
 
 	// Properties is optional. It returns a property or header of the message, or "", for [Event.Property].
@@ -112,9 +112,9 @@ type Delivery struct {
 	Message uint64
 
 	// Fingerprint is optional; make it with [FingerprintOf]. The record keeps it, and a later message with the same
-	// key and another fingerprint is a conflict: see [Policy].OnConflict. 0 matches everything, in a message and in a
-	// record. A key that is not done accepts any fingerprint, unless it has saved steps. It costs one more store call
-	// for each attempt after the key's first. With a store that shares its records with Java, it must be 0.
+	// key and another fingerprint is a conflict: see [Policy].OnConflict. A message or a record with the fingerprint 0
+	// never conflicts. A key that is not done accepts any fingerprint, unless it has saved steps. It costs one more
+	// store call for each attempt after the key's first. With a store that shares its records with Java, it must be 0.
 	Fingerprint store.Fingerprint
 
 	// MaxWait is how long the delivery waits instead of being deferred: for a busy key, for a Verifier that

@@ -13,7 +13,7 @@ const heartbeatTimeout = 3 * time.Second
 // consumer then sends no other until resume is called. For other types, pauseHeartbeats does nothing.
 //
 // A broker that handles a heartbeat after its connection has closed takes the consumer back into the group. Nobody
-// reads that consumer's share of the queues until the broker gives it up, two minutes later.
+// reads that consumer's share of the queues until the broker removes it, two minutes later.
 func pauseHeartbeats(c any) (resume func()) {
 	mu := heartbeatMutex(c)
 	if mu == nil {
@@ -34,7 +34,7 @@ func pauseHeartbeats(c any) (resume func()) {
 }
 
 // heartbeatMutex returns the mutex that a push consumer holds from sending a heartbeat until its answer, or nil for
-// other types. It takes reflection, because the client does not export the mutex.
+// other types. It uses reflection, because the client does not export the mutex.
 func heartbeatMutex(c any) *sync.Mutex {
 	v := reflect.ValueOf(c)
 	for _, name := range []string{"defaultConsumer", "client", "hbMutex"} {

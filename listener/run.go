@@ -142,7 +142,7 @@ func (l *base) stop(c Stopper) error {
 	return nil
 }
 
-// shutDown stops a push consumer between two of its heartbeats, so that the brokers see it leave for good.
+// shutDown stops a push consumer between two of its heartbeats, so that no late heartbeat adds it to the group again.
 func shutDown(c Stopper) error {
 	resume := pauseHeartbeats(c)
 	defer resume()

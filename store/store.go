@@ -97,7 +97,8 @@ type Settlement struct {
 	Retention time.Duration // Complete, DeadLetter: how long the record is kept; required for both
 	Ran       bool          // Release: the handler was started; if not, the attempt does not count
 
-	// Fingerprint is stored by a Complete. If a key is completed twice, its record has either of the two.
+	// Fingerprint is stored by a Complete. If a key is completed twice, its record keeps either of the two
+	// fingerprints.
 	Fingerprint Fingerprint
 
 	Result CompleteResult // the answer to a Complete, if Err is nil

@@ -7,11 +7,11 @@ import "context"
 type Sweeper interface {
 	// Sweep examines up to limit records of each database and removes the expired ones. It starts at the position
 	// after, which is the Next of an earlier result, possibly from another process. An empty or unknown position
-	// means the start. The calls from the start to an empty Next are a pass, which removes every record that had
-	// expired when it began, except those that a transaction has locked. The order is up to the store.
+	// means the start. A pass is the series of calls from the start until Next is empty. It removes every record that
+	// had expired when it began, except those that a transaction has locked. The order is up to the store.
 	//
-	// Several calls may run at once. The result counts even with an error: a Next that is not empty tells where to
-	// go on. A limit below 1 is ErrInvalid.
+	// Several calls may run at once. The result is valid even with an error: continue at Next, or repeat the call if
+	// Next is empty. A limit below 1 is ErrInvalid.
 	Sweep(ctx context.Context, after string, limit int) (SweepResult, error)
 }
 
@@ -19,5 +19,5 @@ type Sweeper interface {
 type SweepResult struct {
 	Examined int    // records that were read, including the removed ones; it may be an estimate
 	Removed  int    // expired records that were removed
-	Next     string // where to go on, in up to 8,000 printable ASCII characters; empty at the end of a pass
+	Next     string // where to continue, in up to 8,000 printable ASCII characters; empty at the end of a pass
 }

@@ -40,7 +40,7 @@ const (
 	oursName    = "ours"
 	layeredName = "layered" // ours, with Redis in front of MySQL
 	compactName = "compact" // ours, with compact records in Redis
-	fullSuffix  = "-full"   // behind one of these names: the same consumer on a prefilled store
+	fullSuffix  = "-full"   // appended to one of these names: the same consumer on a prefilled store
 
 	risingKeys = "rising"
 	randomKeys = "uuid"

@@ -18,7 +18,7 @@ func (s workload) named(c *candidate) workload {
 	id := rand.Text()[:5]
 	s.Candidate, s.Group, s.Table, s.Prefix = c.kind(), orderGroup, "dedupbench_"+id, id+":"
 	if c.isFull() {
-		s.RedisDatabase = 1 // so that the others really begin with an empty database
+		s.RedisDatabase = 1 // keeps database 0 empty for the other consumers
 	}
 	return s
 }
@@ -103,7 +103,7 @@ func (b fullBench) runOnce(ctx context.Context, s settings, c *candidate) error 
 	t.run(ctx, s.Time/5)
 	warmKeys, _ := t.counts()
 	t.original = func(int) int { return mathrand.IntN(warmKeys) }
-	if c.isFull() && s.Store == inRedis && !s.Fingerprint { // Only older keys are compact.
+	if c.isFull() && s.Store == inRedis && !s.Fingerprint { // Repeat prefilled keys; new ones have full records.
 		t.original = func(int) int { return mathrand.IntN(s.Prefill) - t.first }
 	}
 	f, err := full.measure(ctx, v, t)

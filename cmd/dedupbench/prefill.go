@@ -84,8 +84,8 @@ func (f *fullStore) open(ctx context.Context, s workload) (records store.Store, 
 }
 
 // complete claims and completes keys as a consumer does. In a store with a sweeper, a seventh of them expire at once,
-// which is the share that a sweep.Loop finds in a pass. They are stretches of keys all over the table, so that a short
-// run gets its part of the reading as well as of the removing.
+// which is the share that a sweep.Loop finds in a pass. These are ranges of keys spread over the whole table, so that
+// even a short run reads and removes rows in the usual ratio.
 func (f *fullStore) complete(ctx context.Context, records store.Store, first, end int) (err error) {
 	const stretch = 512
 	var claims []store.Claim
@@ -114,8 +114,8 @@ func (f *fullStore) complete(ctx context.Context, records store.Store, first, en
 }
 
 // sweep removes one expired record for each key that t adds beyond its first skip keys. It returns their number when
-// stop is closed and it has caught up. The steps are those of a sweep.Loop, whose own pace suits minutes and not
-// the seconds of a run.
+// stop is closed and it has caught up. It makes the same calls as a sweep.Loop, which cannot be used here: the loop
+// takes minutes to adjust its speed, and a run lasts seconds.
 func (f *fullStore) sweep(ctx context.Context, t *traffic, skip int, stop <-chan struct{}) (removed int, err error) {
 	for stopped := false; f.sweeper != nil && ctx.Err() == nil; {
 		if keys, _ := t.counts(); removed < keys-skip {

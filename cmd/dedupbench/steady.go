@@ -42,7 +42,7 @@ func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 		background.Go(func() { _ = loop.Run(ctx) }) // Run only fails if it is called twice
 	}
 	t.failureRate = 0.001
-	t.original = func(n int) int { // any of about the keys of the last retention period
+	t.original = func(n int) int { // picks a random key from roughly the last retention period
 		share := min(1, s.Retention.Seconds()/time.Since(t.began).Seconds())
 		return n - 1 - int(rand.Float64()*share*float64(n))
 	}

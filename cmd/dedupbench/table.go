@@ -65,7 +65,7 @@ func (s *settings) table(out io.Writer) {
 		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
 }
 
-// printTable prints rows, of which the first is the head, as aligned Markdown.
+// printTable prints rows, of which the first is the header, as aligned Markdown.
 func printTable(out io.Writer, rows [][]string) {
 	w := tabwriter.NewWriter(out, 0, 0, 0, ' ', tabwriter.Debug|tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
 	for _, cells := range slices.Insert(rows, 1, slices.Repeat([]string{"--:"}, len(rows[0]))) {

@@ -129,7 +129,7 @@ func (t *traffic) handle(_ context.Context, m *primitive.MessageExt) error {
 	_, key := parseBody(m.Body)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if key >= len(t.done) { // The body has no sign, so this was a negative number.
+	if key >= len(t.done) { // A negative key, done before first, is read back as a large number.
 		t.again++
 		return nil
 	}

@@ -20,7 +20,7 @@ type workload struct {
 	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
 	Candidate, Profile       string
 
-	// Only the subcommands without a broker set the following fields. They have no variables.
+	// Only the subcommands without a broker set the following fields. They have no environment variables.
 	Keys          string        // risingKeys or randomKeys
 	Fingerprint   bool          // records have a fingerprint
 	Retention     time.Duration // 0 for the default

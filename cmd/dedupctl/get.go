@@ -196,7 +196,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	return nil
 }
 
-// warnOfOmitted says so if the store cannot list all done keys of the selection.
+// warnOfOmitted prints a warning if the store cannot list all done keys of the selection.
 func (op *operator) warnOfOmitted(ctx context.Context, a *admin.Admin, selection admin.Selection) {
 	if a.OmitsDone(ctx, selection) {
 		fmt.Fprintln(op.stderr, "dedupctl: the store keeps compact records, so of the done keys only those of the last"+

@@ -106,7 +106,7 @@ func (op *operator) selectEntries(
 		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.openBroker(ctx) == nil {
 			return op.findByMessages(ctx, store.Key{Topic: ks.Topic, ID: ks.ID}, limits)
 		}
-		if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.Tag != "" }) { // These come from a list.
+		if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.Tag != "" }) { // Tags are found by a scan.
 			op.warnOfOmitted(ctx, a, ks.Selection)
 		}
 		return a, entries, err

@@ -76,13 +76,13 @@ func forecastRedis(ctx context.Context, c config.Config, s store.Store, applicat
 	}), err
 }
 
-// typicalRecord describes the done records of a topic by one from the sample, if there is one. The retention comes
+// typicalRecord describes a topic's done records, using one from the sample if there is one. The retention comes
 // from c if that lists the topic, because the record may be older than the latest change of the retention.
 func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.Record {
 	r := sizing.Record{Key: sizing.ExampleKey(sizing.IDLength), Retention: c.PolicyOf(config.Topic{}).Retention}
 	if i := slices.IndexFunc(sample, func(r store.Record) bool { return r.Key.Topic == topic }); i >= 0 {
 		r.Key, r.Fingerprint = sample[i].Key, sample[i].Fingerprint != 0
-		if c.Store.Redis.Compact == 0 { // the full record beside a digest has a short retention of its own
+		if c.Store.Redis.Compact == 0 { // with compact records, a listed record shows only a retention of 30 seconds
 			r.Retention = cmp.Or(sample[i].Retention, r.Retention)
 		}
 	}

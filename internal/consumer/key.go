@@ -99,7 +99,8 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err er
 	return refusal(m, r, err)
 }
 
-// refusal makes the error of a message that cannot run permanent, if MissingKey says so or no retry is left.
+// refusal returns the error for a message that cannot run. The error is permanent, so that the message becomes a dead
+// letter, if MissingKey asks for that or no retry is left.
 func refusal(m *Message, r *Topic, err error) error {
 	if r.MissingKey == key.MissingDeadLetter || m.Last {
 		return dedup.Permanent(neverRanError{err})

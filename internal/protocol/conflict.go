@@ -24,8 +24,8 @@ func (m *Machine) foundDone(now time.Duration, recorded store.Fingerprint) Actio
 	return m.end(Skipped, nil)
 }
 
-// refuseConflict releases a key that another message has begun. It ignores SkipConflicts, because a message may be
-// acknowledged only if its key is done.
+// refuseConflict releases a key whose saved steps have another fingerprint. It ignores SkipConflicts, because a message
+// may be acknowledged only if its key is done.
 func (m *Machine) refuseConflict(now time.Duration) Action {
 	m.Result.Conflict = true
 	return m.releaseUnused(now, ErrConflict)

@@ -59,8 +59,8 @@ func (f Forecast) Rate() (rate float64) {
 }
 
 // Peak returns the most bytes that a server will use until the longest retention is over, and when it first uses more
-// than limit; full is 0 if it never does. The server uses used bytes now, and holds this share of all records.
-// Memory that the counted records do not explain is taken for other data, which stays as it is.
+// than limit; full is 0 if it never does. The argument used is the server's current memory use in bytes, and share is
+// its fraction of all records. Peak assumes that memory beyond the counted records is other data, which does not grow.
 func (f Forecast) Peak(used, limit, share float64) (peak float64, full time.Duration) {
 	const steps = 200
 	var longest time.Duration
@@ -93,8 +93,9 @@ func (f Forecast) bytesAfter(after time.Duration) (old, added float64) {
 	return old, added
 }
 
-// rate returns the records a second of the latest minute. A daily peak does not last: if records are kept for a day
-// or more, the rate is lowered by as much as this time of day was above the average yesterday.
+// rate returns the records a second of the latest minute. If records are kept for a day or more, a daily peak must not
+// count as the rate of the whole day. So rate subtracts the amount by which the traffic at this time yesterday exceeded
+// the daily average.
 func (t *traffic) rate() float64 {
 	perMinute := t.lastMinute
 	if t.parts[0].Lifetime.Minutes() >= day {

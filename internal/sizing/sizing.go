@@ -57,8 +57,9 @@ func (r Record) JavaRedis() []Part {
 	}
 }
 
-// CompactRedis returns the parts of a compact record: its digest, the same until its bucket is swept, and the full
-// record of the first seconds. Buckets that are nearly empty take up to 3 MB more in all.
+// CompactRedis returns the parts of a compact record: its digest during the retention, the expired digest until a later
+// write removes it, and the full record of the first 30 seconds. Buckets that are nearly empty take up to 3 MB more in
+// all.
 func (r Record) CompactRedis() []Part {
 	digest, recent := 24+r.fingerprint(9), r
 	recent.Retention = min(r.Retention, 30*time.Second)
@@ -84,8 +85,8 @@ func (r Record) MySQL(risingKeys bool) []Part {
 // SQLite returns the parts of a record in SQLite, whose pages are about as full with keys in any order.
 func (r Record) SQLite() []Part { return r.swept((55 + r.keyBytes() + r.fingerprint(8)) / 0.74) }
 
-// swept returns the parts of a row: the row, and the same until it is removed. Package sweep lets up to a seventh of
-// the rows expire before it removes them, and the file keeps that size.
+// swept returns the parts of a row: the row during the retention, and the expired row until the sweeper removes it.
+// Package sweep lets up to a seventh of the rows expire before it removes them, and the file keeps that size.
 func (r Record) swept(bytes float64) []Part {
 	return []Part{{bytes, r.Retention}, {bytes, r.Retention / 7}}
 }

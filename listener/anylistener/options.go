@@ -29,7 +29,8 @@ type Topic struct {
 	SameKeyAs []string
 
 	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
-	// message whose key is done with another value is not skipped in silence: see Policy.OnConflict and docs/keys.md.
+	// message whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
+	// and docs/keys.md.
 	Fingerprint key.Func
 }
 

@@ -17,9 +17,9 @@ import (
 // filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to layeredstore as
 // Options.Filter. Its methods are safe for concurrent use.
 //
-// It learns which keys other processes have done by scanning the store again. That takes at most a hundredth of the
-// time, so with millions of records it may be hours. Until then a duplicate of such a key costs a transaction instead
-// of a read. Package redisfilter has no such delay.
+// It learns which keys other processes have done by scanning the store again. After each scan it waits 100 times as
+// long as the scan took, which can be hours with millions of records. Until then a duplicate of such a key costs a
+// transaction instead of a read. Package redisfilter has no such delay.
 type Manager struct {
 	index   store.Inspector
 	minKeys uint64 // the smallest capacity of a filter, in keys

@@ -27,8 +27,8 @@ type ManagerOptions struct {
 	// If the filter would have to be larger, it keeps its size: more new keys cost a read then.
 	MaxBytes uint64
 
-	// Every is how often Run measures the filter, and how often at most it scans the store, 1 to 5 minutes; 0 means
-	// 1 minute.
+	// Every is how often Run measures the filter, and the shortest time between two scans of the store: 1 to 5 minutes;
+	// 0 means 1 minute.
 	Every time.Duration
 
 	// MinExpiresIn leaves out records that expire sooner than this. If records are kept for 7 days, 5 days leave

@@ -7,8 +7,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// restFactor is how many times as long as a scan took the Manager waits before it scans for the keys of other
-// processes again.
+// restFactor limits the load on the database: after a scan, the Manager waits this many times the scan's duration
+// before it scans again for the keys of other processes.
 const restFactor = 100
 
 // refresh adds the database's done keys to the Bloom filter, and creates a replacement if it is nearly full. The

@@ -52,7 +52,7 @@ type doneKey struct {
 	since   time.Time // when the index recorded the key, or earlier
 	expires time.Time // when the index's record expires, or earlier; zero if not known yet
 
-	fingerprint store.Fingerprint // that of the index's record; known if expires is
+	fingerprint store.Fingerprint // of the index's record; not known yet if expires is zero
 }
 
 // doneWithUnknownExpiry returns a doneKey whose expiry and fingerprint are yet to be read from the index.

@@ -93,7 +93,7 @@ func (r *Reconciler) Run(ctx context.Context) error {
 	return nil
 }
 
-// restFactor is how many times as long as its scan the pause after a pass is, at least. Redis and MySQL read all
+// restFactor sets the shortest pause after a pass: this many times the duration of its scan. Redis and MySQL read all
 // records to find the overdue ones, and a reconciler must not keep a large store busy.
 const restFactor = 4
 

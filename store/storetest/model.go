@@ -18,7 +18,7 @@ type (
 		key, owner  int
 		ran         bool
 		steps       store.Steps
-		fingerprint store.Fingerprint // below 64
+		fingerprint store.Fingerprint // below 64, so that it fits into a bit set
 	}
 	answer struct {
 		lost        bool // the reply was lost, so the call may or may not have been applied

@@ -39,8 +39,8 @@ type Harness struct {
 	// with the Java original.
 	NoFingerprints bool
 
-	// Compact says that the store keeps a done key as a digest only. Such a record has no owner, is not shown by
-	// Scan, and has an expiry that is exact to a few seconds only.
+	// Compact says that the store keeps only a hash of a done key, as redisstore can. Such a record has no owner ID,
+	// Scan does not show it, and its expiry may be off by a few seconds.
 	Compact bool
 
 	Hooks

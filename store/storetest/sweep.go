@@ -79,7 +79,8 @@ var sweepCases = []Case{{
 	},
 }}
 
-// sweep makes one call. Only FakeTime shows a broken limit, because a real store may have several databases.
+// sweep calls Sweep once. It checks the limit only with FakeTime, because a real store may have several databases, and
+// the limit applies to each.
 func (x *tester) sweep(after string, limit int) store.SweepResult {
 	if x.err != nil {
 		return store.SweepResult{}

@@ -3,9 +3,10 @@
 // count as absent.
 //
 // Start with [New] and run [Loop.Run] beside the consumer, in every process. Only one of them sweeps at a time. It
-// saves its progress in the store, and another goes on from there when it ends, fails or hangs.
+// saves its progress in the store, and another process continues from there if this one stops, fails or hangs.
 //
-// The loop walks through all records in passes and sets its own pace: it spreads a pass over the time in which a
-// seventh of the records expire or are added. So it reads about seven records for each that it removes, whatever the
-// retention and the message rate are. When nothing expires, it slows down to 1,000 records a second.
+// The loop reads all records again and again, one batch at a time; one such round is a pass. It adjusts its speed so
+// that a pass lasts as long as it takes for a seventh of the records to expire or to be added. So it reads about seven
+// records for each that it removes, whatever the retention and the message rate are. When nothing expires, it slows
+// down to 1,000 records a second.
 package sweep

@@ -39,10 +39,10 @@ type Loop struct {
 type Stats struct {
 	Removed  int64 // expired records
 	Passes   int64 // how often this loop has reached the end of the records
-	Failures int   // failed steps since the last success
-	Err      error // of the latest step, nil if it succeeded
+	Failures int   // failed batches since the last success
+	Err      error // of the latest batch, nil if it succeeded
 
-	// Lag is how far the current pass is behind its plan, whichever process sweeps. It grows while sweeping is too
+	// Lag is how far the current pass is behind its schedule, whichever process sweeps. It grows while sweeping is too
 	// slow, fails or hangs, and before Run is called.
 	Lag time.Duration
 }
@@ -62,9 +62,8 @@ func New(s store.Sweeper, o Options) (*Loop, error) {
 	return &Loop{sweeper: s, shared: shared, id: store.NewOwner().String(), options: o, pass: pass{began: time.Now()}}, nil
 }
 
-// Run sweeps until ctx ends, then returns nil; a step in progress is cancelled. A failed
-// step is repeated after a second, then after twice as long each time, up to 10 s. Run
-// returns an error if the loop is running already.
+// Run sweeps until ctx ends, then returns nil; a batch in progress is cancelled. A failed batch is repeated after a
+// second, then after twice as long each time, up to 10 s. Run returns an error if the loop is running already.
 func (l *Loop) Run(ctx context.Context) error {
 	if !l.running.CompareAndSwap(false, true) {
 		return errors.New("sweep: the loop is running already: call Run only once")
@@ -88,7 +87,7 @@ func (l *Loop) Stats() Stats {
 	return s
 }
 
-// stepIfDue makes the next step if it is this loop's turn and the step is due. It returns how long to sleep.
+// stepIfDue sweeps the next batch if that is due and no other loop is sweeping. It returns how long to sleep.
 func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	if l.shared != nil && time.Since(l.syncedAt) >= syncEvery {
 		l.sync(ctx)
@@ -105,7 +104,7 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	if failures > 0 {
 		return sleep.Jitter(min(syncEvery, firstRetryDelay<<min(failures-1, 20)))
 	}
-	// A store may examine less than a batch at a time, which must not slow it down.
+	// Shorten the pause if the store has examined less than a batch, so that such a store is swept as fast as others.
 	return min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))
 }
 

@@ -18,15 +18,15 @@ const (
 
 // Options limit how much a [Loop] works. The zero value works.
 type Options struct {
-	// Batch is how many records of each database one step examines, 1 to 10,000; default 5,000. Lower it if steps time
-	// out, or to limit the speed: at most 100 batches are examined in a second.
+	// Batch is how many records of each database are examined at a time, 1 to 10,000; default 5,000. Lower it if
+	// batches time out, or to limit the speed: at most 100 batches are examined in a second.
 	Batch int
 
-	// Every is the shortest time that is planned for a pass through all records, 1 ms to 24 h; default 10 s. Large
-	// stores take longer by themselves.
+	// Every is the shortest time that is planned for a pass through all records, 1 ms to 24 h; default 10 s. For a
+	// large store, the loop plans longer passes by itself.
 	Every time.Duration
 
-	// Timeout is how long a step may take, 1 ms to 1 h; default 10 s.
+	// Timeout is how long one batch may take, 1 ms to 1 h; default 10 s.
 	Timeout time.Duration
 
 	// Logger gets a line when sweeping fails with a new error, when it works again, and when it falls 15 minutes

@@ -7,15 +7,16 @@ import (
 )
 
 const (
-	// passesPerRetention is how often a record is examined in its life. More passes leave fewer expired records in
-	// the store, and cost more reads.
+	// passesPerRetention is how often a record is examined before it expires. More passes leave fewer expired records
+	// in the store, and cost more reads.
 	passesPerRetention = 7
 
-	// slowestPace is the longest time that a pass plans for one record, so that a quiet store is still watched.
+	// slowestPace is the longest time that a pass plans for one record. It keeps the loop reading while nothing
+	// expires, so that the loop notices when records begin to expire.
 	slowestPace = time.Millisecond
 
-	// removalCost is how many examined records cost the database as much as one removed record. With rising keys the
-	// expired records lie side by side, and this weight spreads their removal over more of the pass.
+	// removalCost is the database's work for removing a record, in units of the work for examining one. With rising
+	// keys the expired records lie side by side, and this weight spreads their removal over more of the pass.
 	removalCost = 10
 )
 
@@ -61,12 +62,12 @@ func (p *pass) foundBacklog() bool {
 // store that is still filling.
 func (p *pass) next(o Options) pass {
 	took, kept := time.Since(p.began), float64(p.Done.kept())
-	period := float64(max(2*took, time.Minute)) // The first pass cannot tell a rate.
+	period := float64(max(2*took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
 		planned := max(p.Period, o.Every)
 		changed := max(p.Done.Removed, p.Done.Examined-p.Last.kept(), 1)
 		period = float64(max(took, planned)) * kept / passesPerRetention / float64(changed)
-		period = min(period, float64(max(2*planned, time.Minute))) // One quiet night must not slow down the next day.
+		period = min(period, float64(max(2*planned, time.Minute))) // Slow down gradually: traffic may return.
 	}
 	period = min(period, kept*float64(slowestPace))
 	return pass{Last: p.Done, Period: max(time.Duration(period), 1), began: time.Now()}

@@ -9,18 +9,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The loops of one store share their progress in a metadata entry. They need no lock, because it does no harm if two
+// The loops of one store share their progress in a metadata item. They need no lock, because it does no harm if two
 // of them sweep the same records for a few seconds.
 const (
 	progressGroup     = "sweep"
 	progressRetention = 7 * 24 * time.Hour
 
-	syncEvery     = 10 * time.Second // how often a loop reads the entry, and its owner saves it
-	takeOverAfter = 3 * syncEvery    // the age of the entry at which another loop becomes its owner
-	stopTimeout   = time.Second      // for saving the entry when the loop stops
+	syncEvery     = 10 * time.Second // how often a loop reads the item, and the sweeping loop saves it
+	takeOverAfter = 3 * syncEvery    // the age of the item at which another loop starts sweeping
+	stopTimeout   = time.Second      // for saving the item when the loop stops
 )
 
-// progress is the content of the metadata entry.
+// progress is the content of the metadata item.
 type progress struct {
 	Owner    string // the loop that sweeps
 	Released bool   // the owner has stopped or fails, so another loop may take over at once
@@ -29,7 +29,7 @@ type progress struct {
 }
 
 // sync finds out whether another loop is sweeping, and otherwise saves the progress of this one. If the store does not
-// answer, this loop sweeps, because a full database may refuse the entry until records are removed.
+// answer, this loop sweeps, because a full database may refuse to save the progress until records are removed.
 func (l *Loop) sync(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
@@ -70,7 +70,7 @@ func (l *Loop) save(ctx context.Context, release bool) error {
 	})
 }
 
-// handOver lets another loop go on at once from where this one stops.
+// handOver saves the progress, so that another loop continues at once where this one stops.
 func (l *Loop) handOver(ctx context.Context) {
 	if l.syncedAt.IsZero() || l.syncErr != nil || l.standby {
 		return
