@@ -113,7 +113,7 @@ func (g *Guard) refuseDeadLetter(ctx context.Context, a *attempt, c *store.Claim
 		c.Result = store.ClaimResult{State: store.DeadLettered}
 		err = single.Of(g.store).DeadLetter(ctx, a.key, a.owner, a.machine.Config.Retention)
 	}
-	if err != nil { // The key is claimed, whatever the class of err says.
+	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}
 	}
 }

@@ -113,11 +113,12 @@
 // after 30 seconds, and Scan no longer shows the key. A retention of at most 30 seconds, or of more than 10 years, gets
 // a full record only.
 //
-// Digests are fields of hashes, called buckets, in the slot of their record: their names are Options.Prefix, "done:", a
-// hash tag for that slot, and the bucket's number. There are 16384 buckets, doubled until Options.Compact gives each at
-// most 48 digests. A claim adds HMGET to its pipeline, and a complete adds HSETNX. Four times in a retention, a
-// complete runs a script instead, which removes the bucket's expired digests and sets the bucket's expiry. An expiry is
-// computed from the server's clock, which the Store reads every 10 seconds and advances by its own clock in between.
+// Digests are fields of hashes, called buckets, in the slot of their record. A bucket's name is Options.Prefix,
+// "done:", a hash tag for that slot, and the bucket's number. There are 16384 buckets, doubled until Options.Compact
+// gives each at most 48 digests. A claim adds HMGET to its pipeline, and a complete adds HSETNX. Four times in a
+// retention, a complete runs a script instead, which removes the bucket's expired digests and sets the bucket's expiry.
+// An expiry is computed from the server's clock, which the Store reads every 10 seconds and advances by its own clock
+// in between.
 //
 // Redis's used_memory is about 22 bytes for a digest, 31 with a fingerprint, and 190 for a bucket, and 200 for
 // each key of the last 30 seconds. Expired digests add an eighth on average. So a key takes 26 to 30 bytes from
