@@ -30,16 +30,19 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 	if err != nil {
 		return err
 	}
-	const batch = 32
+	batch, writers := 32, f.Callbacks
+	if f.Candidate == handName { // Concurrent batches would leave pages half empty, which Java's single INSERTs do not.
+		batch, writers = 1000, 1
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	before := v.size(ctx, f.workload)
 	var taken atomic.Int64
 	var callers backport.WaitGroup
-	for range f.Callbacks {
+	for range writers {
 		callers.Go(func() {
 			for ctx.Err() == nil {
-				first := int(taken.Add(batch)) - batch
+				first := int(taken.Add(int64(batch))) - batch
 				if first >= records {
 					return
 				}
