@@ -39,8 +39,9 @@ func (s workload) orderID(n int) string {
 type traffic struct {
 	settings
 	callback    listener.Callback
-	first       int     // the number of its first key
-	failureRate float64 // the share of handler calls that fail
+	running     chan struct{} // a semaphore, so that retries do not add to the number of callbacks
+	first       int           // the number of its first key
+	failureRate float64       // the share of handler calls that fail
 	began       time.Time
 
 	// original returns which of the n keys so far a duplicate repeats, or a negative number for a key that was done
@@ -55,7 +56,7 @@ type traffic struct {
 
 // newTraffic connects the consumer that s names to its store, until ctx ends.
 func newTraffic(ctx context.Context, s settings, first int) (*traffic, error) {
-	t := &traffic{settings: s, first: first, began: time.Now()}
+	t := &traffic{settings: s, first: first, began: time.Now(), running: make(chan struct{}, s.Callbacks)}
 	protect, err := newCallbackFactory(ctx, s.workload, new(roundTrips))
 	if err == nil {
 		t.callback, err = protect(s.workload, t.handle)
@@ -109,7 +110,9 @@ func (t *traffic) nextBatch() (batch []*primitive.MessageExt, earlier int) {
 
 // deliver passes a batch to the callback. If that fails, it starts a goroutine that delivers the batch again later.
 func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, retries *backport.WaitGroup) {
+	t.running <- struct{}{}
 	result, err := t.callback(ctx, batch...)
+	<-t.running
 	if err == nil && result == consumer.ConsumeSuccess || batch[0].ReconsumeTimes == listener.DefaultMaxReconsumeTimes {
 		return
 	}
