@@ -30,6 +30,7 @@ import (
 )
 
 func main() {
+	listener.LogTo(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError + 4})))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
@@ -58,7 +59,6 @@ func run(ctx context.Context, args []string, out, log io.Writer) int {
 		fmt.Fprintf(log, "dedupbench %s:\n%v\n", args[0], err)
 		return 2
 	}
-	listener.LogTo(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError + 4})))
 	switch args[0] {
 	case consumeCommand:
 		err = measure(ctx, loads[0], out, log)

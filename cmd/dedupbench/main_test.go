@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"os"
 	"regexp"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,6 +22,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == workerCommand {
 		os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
+	listener.LogTo(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
 }
 
