@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // ordersPerSecond is less than what chaos sends elsewhere: each is a transaction
@@ -120,8 +123,28 @@ func (s *shop) audit(j *checker, group string) (b books, wrong []logEntry) {
 		}
 	}
 	b.sold = s.sold()
-	b.done = s.number("SELECT COUNT(*) FROM dedup_record WHERE status = 'CONSUMED' AND application = '" + group + "'")
+	b.done = s.doneRecords(group)
 	return b, wrong
+}
+
+// doneRecords returns how many keys of an application are done.
+func (s *shop) doneRecords(application string) (n int) {
+	s.t.Helper()
+	records, err := mysqlstore.New(s.db, mysqlstore.Options{})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for q := (store.Query{Application: application, Status: store.StatusDone, Limit: 1000}); ; {
+		page, err := records.Scan(s.t.Context(), q)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		n += len(page.Records)
+		if page.Next == "" {
+			return n
+		}
+		q.After = page.Next
+	}
 }
 
 // bookings are how many rows there are of each order.
