@@ -54,6 +54,7 @@ const (
 	erOutOfRangeResult = 1690
 	erPacketTooLarge   = 1153
 	erBinlogFormat     = 1665
+	erSafeUpdates      = 1175
 )
 
 // serverErrors classifies MySQL errors by their number. Every statement of this package is its own
@@ -104,6 +105,7 @@ var serverErrors = map[uint16]struct {
 	erNoTable:          {store.NotRetryable, false},
 	erNoVariable:       {store.NotRetryable, false},
 	erBinlogFormat:     {store.NotRetryable, false},
+	erSafeUpdates:      {store.NotRetryable, false},
 	1347:               {store.NotRetryable, false}, // not a table
 	1364:               {store.NotRetryable, false}, // a column without a default
 	1048:               {store.NotRetryable, false}, // a column that cannot be NULL
@@ -258,6 +260,7 @@ var remedies = map[uint16]string{
 	erNoTable:      "call Migrate, or run the statement of Schema",
 	erNoDatabase:   "name a database after the / in the DSN",
 	erBinlogFormat: rowFormat,
+	erSafeUpdates:  "add sql_safe_updates=0 to the DSN",
 	erNoVariable:   "remove the DSN parameter that this server does not know",
 }
 

@@ -48,9 +48,10 @@ func javaLayout(skew int64) *layout {
 		swapColumns:  []string{"skew_ms", "mark"},
 		expiryMargin: "skew_ms",
 		leaseEnd:     "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
+		hasDurations: "TRUE", // Java consumers write none.
 		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
-			" WHEN 'CONSUMING' THEN IF(mark = '', 'CONSUMING', mark) ELSE 'CORRUPT' END",
+			" WHEN 'CONSUMING' THEN IF(mark = X'', 'CONSUMING', mark) ELSE 'CORRUPT' END",
 		expiry:      "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} + retention_ms, expire_time)",
 		fingerprint: "0",
 		scanStatuses: map[store.Status][]string{
@@ -69,7 +70,7 @@ func addJavaDurations(r *rule.Record, now int64) {
 	const most = int64(1) << 43 // 278 years in milliseconds, which still fits into a Duration
 	r.Expires = min(r.Expires, now+most)
 	switch {
-	case r.Status == rule.Consumed:
+	case !isUnfinished(r.Status):
 		r.Retention = max(r.Retention, r.Expires-now)
 	case r.Owner.IsZero():
 		r.Lease = r.Expires - now

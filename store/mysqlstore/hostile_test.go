@@ -209,3 +209,21 @@ func wantNoSecret(t *testing.T, err error, secret string) {
 		}
 	}
 }
+
+func TestAClaimWithoutItsDurationsIsCorruptAndCanBeForgotten(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		s := migrated(t, db, mysqlstore.Options{})
+		for _, damage := range []string{"lease_ms = NULL", "retention_ms = 0"} {
+			k := newKey()
+			claims(t, s, request(k, store.NewOwner()), 1)
+			executes(t, db, "UPDATE %s SET %s WHERE %s", s.Table(), damage, s.Where(k))
+			answers(t, s, k, store.Corrupt)
+			if err := s.Forget(within(t, ample), k); err != nil {
+				t.Fatalf("forget with %s: %v", damage, err)
+			}
+			claims(t, s, request(k, store.NewOwner()), 1)
+		}
+	})
+}

@@ -63,7 +63,7 @@ func (c columnInfo) satisfies(want column) bool {
 func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
 	where := s.whereTable()
 	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
-	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, ''), TABLE_TYPE = 'VIEW' FROM information_schema.TABLES"+
+	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW' FROM information_schema.TABLES"+
 		where).Scan(&l.engine, &l.view)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -85,8 +85,8 @@ func (s *Store) whereTable() string {
 func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
 	query := "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0)," +
 		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES'," +
-		" COLUMN_DEFAULT IS NOT NULL OR EXTRA <> '', LOCATE('auto_increment', EXTRA) > 0," +
-		" COALESCE(CHARACTER_SET_NAME, ''), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)" +
+		" COLUMN_DEFAULT IS NOT NULL OR LENGTH(EXTRA) > 0, LOCATE('auto_increment', EXTRA) > 0," +
+		" COALESCE(CHARACTER_SET_NAME, SPACE(0)), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)" +
 		" FROM information_schema.COLUMNS" + where
 	var name string
 	var c columnInfo

@@ -22,6 +22,7 @@ type layout struct {
 	swapColumns  []string // the columns of sql/swap.sql that differ between the two tables
 	expiryMargin string   // SQL for the time from the end of a lease to expire_time
 	leaseEnd     string   // SQL for the end of a claim's lease
+	hasDurations string   // SQL that is false for a claim that is corrupt because it lacks a duration
 	state        string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED
 	expiry       string   // SQL for the time from which the record counts as absent
 	fingerprint  string   // SQL for the fingerprint, or 0
@@ -38,6 +39,7 @@ var native = layout{
 	swapColumns:  []string{"fingerprint"},
 	expiryMargin: "retention_ms",
 	leaseEnd:     "(expire_time - retention_ms)",
+	hasDurations: "IFNULL(lease_ms, 0) > 0 AND retention_ms > 0",
 	state:        "status",
 	expiry:       "expire_time",
 	fingerprint:  "IFNULL(fingerprint, 0)",
@@ -96,6 +98,7 @@ func (l *layout) fill(text, table string) string {
 		"{sameKey}", joinEach(l.keyColumns, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = new_?", ", "),
 		"{useKey}", l.useKey, "{ownColumn}", l.ownColumn, "{expiryMargin}", l.expiryMargin, "{leaseEnd}", l.leaseEnd,
 		"{state}", l.state, "{expiry}", l.expiry, "{absent}", "{expiry} <= {now}", "{fingerprint}", l.fingerprint,
+		"{hasDurations}", l.hasDurations,
 		"{record}", recordColumns, "{clock}", now, "{nowIfAutocommit}", nowIfAutocommit, "{now}", nowIfSafeSession,
 	)
 	for range 3 { // The replacements contain placeholders themselves, nested at most two levels deep.

@@ -52,6 +52,30 @@ func TestNoSettingOfTheServerHasRecordsLost(t *testing.T) {
 	})
 }
 
+// sql_safe_updates refuses an UPDATE that joins several rows, and EMPTY_STRING_IS_NULL would turn an empty tag into NULL.
+// Check uses keys without a tag, and takes two of them over together.
+func TestCheckPassesUnderUnusualSettings(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, address string) {
+		params := "sql_safe_updates=1"
+		if isOn(t, "MariaDB") {
+			params += "&sql_mode=%27EMPTY_STRING_IS_NULL%27"
+		}
+		db := pool(t, address, params)
+		for _, open := range []func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
+			mysqlstore.New, mysqlstore.NewJavaCompatible,
+		} {
+			s, err := open(db, mysqlstore.Options{Table: table(t, db)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(s.Migrate(within(t, ample)), s.Check(within(t, ample))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
 // keepsItsRecords takes keys through their lives in s, and looks at each step in seen. It
 // calls between before each.
 func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {

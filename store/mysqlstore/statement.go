@@ -23,6 +23,9 @@ func (q *statement) add(text string, args ...any) {
 	for _, arg := range args {
 		before, after, _ := strings.Cut(text, "?")
 		q.text, text = append(q.text, before...), after
+		if value, ok := arg.([]byte); ok && len(value) == 0 {
+			arg = sqlText("X''") // With MariaDB's sql_mode EMPTY_STRING_IS_NULL, an empty argument would be NULL.
+		}
 		if sql, ok := arg.(sqlText); ok {
 			q.text = append(q.text, sql...)
 		} else {
