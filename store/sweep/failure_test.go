@@ -62,8 +62,8 @@ func TestEveryProcessShowsThatTheSweeperIsTooSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		b := newTable(t, 6000, time.Minute, false)
-		b.takes = time.Second // for 5000 records
 		sweeping, _ := start(t, b, logTo(new(bytes.Buffer)))
+		b.change(func() { b.takes = time.Second }) // for 5000 records
 		watching, stop := start(t, b, logTo(&log))
 		neverRun, _ := sweep.New(b, sweep.Options{})
 		time.Sleep(time.Hour)
@@ -74,6 +74,18 @@ func TestEveryProcessShowsThatTheSweeperIsTooSlow(t *testing.T) {
 			}
 		}
 		wantLines(t, log.String(), `WARN msg="sweep: expired records are removed too slowly`)
+	})
+}
+
+func TestAFirstPassThatNeverEndsHasALag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newTable(t, 3000, day, false)
+		b.takes = 2 * time.Second // for 5000 records
+		l, _ := start(t, b, logTo(new(bytes.Buffer)))
+		time.Sleep(9 * time.Hour)
+		if got := l.Stats(); got.Passes != 0 || got.Lag != time.Hour {
+			t.Errorf("got %+v, want no pass and a lag of an hour", got)
+		}
 	})
 }
 

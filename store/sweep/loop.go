@@ -42,8 +42,8 @@ type Stats struct {
 	Failures int   // failed batches since the last success
 	Err      error // of the latest batch, nil if it succeeded
 
-	// Lag is how far the current pass is behind its schedule, whichever process sweeps. It grows while sweeping is too
-	// slow, fails or hangs, and before Run is called.
+	// Lag is how far the current pass is behind its schedule, whichever process sweeps. It is 0 until the pass is late
+	// by its planned duration. It grows while sweeping is too slow, fails or hangs, and before Run is called.
 	Lag time.Duration
 }
 
@@ -83,7 +83,7 @@ func (l *Loop) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats
-	s.Lag = max(0, time.Since(l.pass.due(l.options)))
+	s.Lag = l.pass.lag(l.options)
 	return s
 }
 

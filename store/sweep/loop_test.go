@@ -86,6 +86,49 @@ func TestTheDefaultsKeepUpWithFewReads(t *testing.T) {
 	}
 }
 
+func TestAHealthyLargeTableHasNoLag(t *testing.T) {
+	for name, unswept := range map[string]time.Duration{"in its first pass": 6 * time.Hour, "while it fills": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newTable(t, 200, 6*time.Hour, true)
+				b.takes = 4800 * time.Millisecond // enough for five passes in a retention
+				time.Sleep(unswept)
+				l, _ := start(t, b, sweep.Options{})
+				for range 12 * 6 {
+					time.Sleep(10 * time.Minute)
+					if lag := l.Stats().Lag; lag > settings.SweepLagAlarm/3 {
+						t.Fatalf("got a lag of %v after %v, want none near the alert", lag, time.Since(b.began))
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAQuietNightDoesNotSlowDownTheMorning(t *testing.T) {
+	for _, random := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const rate, shift = 1000, time.Hour // a short day and a short night
+			b := newTable(t, 0, 2*shift, random)
+			b.written = func(since time.Duration) float64 {
+				return rate * (since/(2*shift)*shift + min(since%(2*shift), shift)).Seconds()
+			}
+			start(t, b, sweep.Options{Batch: settings.MaxSweepBatch})
+			mostLeft := 0
+			for range 6 * 60 {
+				time.Sleep(shift / 60)
+				_, _, left := b.counts()
+				mostLeft = max(mostLeft, left)
+			}
+			extra := float64(mostLeft) / (rate * shift.Seconds())
+			t.Logf("random keys %v: at most %.2f extra records", random, extra)
+			if extra > 0.5 {
+				t.Error("want at most 0.5 extra records")
+			}
+		})
+	}
+}
+
 func TestManyProcessesThatRestartSweepLikeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTable(t, 5000, time.Hour, false)

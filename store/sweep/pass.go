@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -18,6 +19,14 @@ const (
 	// removalCost is the database's work for removing a record, in units of the work for examining one. With rising
 	// keys the expired records lie side by side, and this weight spreads their removal over more of the pass.
 	removalCost = 10
+
+	// maxSlowdown limits how much longer a pass is planned than the one before. It keeps the passes short during a
+	// quiet night, because the records of the previous day begin to expire in the morning.
+	maxSlowdown = 1.3
+
+	// longestFirstPass is how long the first pass may take at most before it has a lag. It never ends if records are
+	// added faster than they are examined.
+	longestFirstPass = 8 * time.Hour
 )
 
 // counts are the records of one pass.
@@ -53,6 +62,13 @@ func (p *pass) due(o Options) time.Time {
 	return p.began.Add(time.Duration(progress * float64(max(p.Period, o.Every))))
 }
 
+// lag returns how far the pass is behind its schedule, less an allowance. A pass may be late by its whole period,
+// which only doubles the expired records. The first pass has no period, so it is measured against slowestPace.
+func (p *pass) lag(o Options) time.Duration {
+	allowed := cmp.Or(p.Period, min(time.Duration(p.Done.kept())*slowestPace, longestFirstPass))
+	return max(0, time.Since(p.due(o))-allowed)
+}
+
 // foundBacklog reports whether far more records have expired than the plan expected.
 func (p *pass) foundBacklog() bool {
 	return p.Done.Removed > 2*p.Last.Removed && p.Done.Removed > p.Done.Examined/5
@@ -64,10 +80,9 @@ func (p *pass) next(o Options) pass {
 	took, kept := time.Since(p.began), float64(p.Done.kept())
 	period := float64(max(2*took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
-		planned := max(p.Period, o.Every)
+		length := float64(max(took, p.Period, o.Every))
 		changed := max(p.Done.Removed, p.Done.Examined-p.Last.kept(), 1)
-		period = float64(max(took, planned)) * kept / passesPerRetention / float64(changed)
-		period = min(period, float64(max(2*planned, time.Minute))) // Slow down gradually: traffic may return.
+		period = min(length*kept/passesPerRetention/float64(changed), max(maxSlowdown*length, float64(time.Minute)))
 	}
 	period = min(period, kept*float64(slowestPace))
 	return pass{Last: p.Done, Period: max(time.Duration(period), 1), began: time.Now()}
