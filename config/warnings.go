@@ -31,6 +31,10 @@ func (c Config) checkCombinations(r *report) {
 	for i, t := range c.Topics {
 		path := fmt.Sprintf("topics[%d]", i)
 		c.checkKey(path+".key", t, r)
+		if t.Fingerprint == "" && c.PolicyOf(t).OnConflict != c.PolicyOf(Topic{}).OnConflict {
+			r.warn(path+".on_conflict", "%s: has no effect, because the topic has no fingerprint; set one such as "+
+				"json:order.amount", t.OnConflict)
+		}
 		if t.KeyWithoutTag && c.Store.SharesWithJava() {
 			r.wrong(path+".key_without_tag", "true", "leave it out: the Java consumers have the tag in their keys and would "+
 				"run finished messages again")

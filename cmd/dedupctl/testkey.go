@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
 // testKeyFlags are the flags of "dedupctl config test-key".
@@ -58,6 +60,24 @@ func (t *tool) printKey(fl testKeyFlags) error {
 	if err != nil {
 		return err
 	}
+	if err := checkFingerprint(c, fl.testMessage); err != nil {
+		return fmt.Errorf("correct the fingerprint of topic %s, or the message: %w", fl.topic, err)
+	}
 	_, err = fmt.Fprintln(t.stdout, k)
+	return err
+}
+
+// checkFingerprint returns an error if the fingerprint of a configured topic fails on the message. A missing field
+// is an error too, because it may be misspelt.
+func checkFingerprint(c config.Config, m testMessage) error {
+	topic := c.Topics[slices.Index(topicNames(c), m.topic)]
+	f, err := topic.ParseFingerprint()
+	if f == nil {
+		return err
+	}
+	_, missing, err := consumer.FingerprintValue(f, m.fields(c))
+	if missing {
+		return fmt.Errorf("a field of %s is missing", topic.Fingerprint)
+	}
 	return err
 }

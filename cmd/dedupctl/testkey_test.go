@@ -9,7 +9,8 @@ import (
 
 func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 	t.Parallel()
-	conf := file(t, strings.Replace(valid, `topics: [`, `topics: [{name: refunds, key: "{keys}-{property:region}"}, {name: plain}, `, 1))
+	conf := file(t, strings.Replace(valid, `topics: [`, `topics: [{name: refunds, key: "{keys}-{property:region}"}, {name: plain}, `+
+		`{name: paid, key: keys, fingerprint: "json:order"}, `, 1))
 	body := file(t, `{"order":{"no":"A 1"}}`)
 	for _, row := range []struct {
 		args string
@@ -22,7 +23,10 @@ func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 		{"-topic orders -body " + file(t, `{"order":{"nr":"A1"}}`), 1, "json:order.no finds nothing"},
 		{"-topic orders -body " + file(t, `A1`), 1, "not JSON"},
 		{"-topic plain -body " + body, 1, "give topic plain a key"},
-		{"-topic oders -body " + body, 2, "take refunds, plain, orders only"},
+		{"-topic oders -body " + body, 2, "take refunds, plain, paid, orders only"},
+		{"-topic paid -keys 7 -body " + body, 1, "it finds an object"},
+		{"-topic paid -keys 7", 1, "correct the fingerprint of topic paid"},
+		{"-topic paid -keys 7 -body " + file(t, `{"order":1}`), 0, "billing:paid::7\n"},
 		{"-topic orders -body nowhere.json", 1, "-body: "},
 		{"-topic orders -property region", 2, "want NAME=VALUE"},
 	} {

@@ -41,6 +41,14 @@ func (m testMessage) forKafka() *kgo.Record {
 	return r
 }
 
+// fields returns the message as a key expression sees it. The headers of a Kafka record serve as properties.
+func (m testMessage) fields(c config.Config) *key.Message {
+	return &key.Message{
+		Topic: m.topic, Tag: m.tag, Keys: m.keys, WholeKeys: c.UsesKafka(), Body: m.body,
+		Source: kafkalistener.Record{Record: m.forKafka()},
+	}
+}
+
 // key returns the key that the configured consumers would compute for the message, or an error that says why the
 // message has no business key.
 func (m testMessage) key(c config.Config) (store.Key, error) {
@@ -77,9 +85,7 @@ func (m testMessage) kafkaKey(c config.Config) (_ store.Key, found bool, _ error
 	if err != nil {
 		return store.Key{}, false, err
 	}
-	id, err := find(&key.Message{
-		Topic: m.topic, Keys: m.keys, WholeKeys: true, Body: m.body, Source: kafkalistener.Record{Record: m.forKafka()},
-	})
+	id, err := find(m.fields(c))
 	return store.Key{Application: c.Application, Topic: m.topic, ID: id}, id != "", err
 }
 

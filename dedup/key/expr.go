@@ -157,7 +157,7 @@ func (t *compiled) key(m *Message) (string, error) {
 	last := len(t.pieces) - 1
 	for i, piece := range t.pieces {
 		value, err := piece(m)
-		if err != nil || value == "" {
+		if err != nil || value == "" && !m.AllowMissing {
 			return "", err
 		}
 		key = append(key, t.texts[i]...)

@@ -14,6 +14,10 @@ type Message struct {
 	// WholeKeys says that blanks in Keys do not separate several keys.
 	WholeKeys bool
 
+	// AllowMissing makes a [Template] leave a missing piece empty and keep the others. Listeners set it for a
+	// fingerprint, never for a key.
+	AllowMissing bool
+
 	// Source has the properties, or the headers of a Kafka record. Package listener puts the
 	// whole *primitive.MessageExt here, and package kafkalistener its Record.
 	Source interface{ GetProperty(name string) string }

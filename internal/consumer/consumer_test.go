@@ -111,13 +111,15 @@ func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
 		runs          int64
 		logged        string
 	}{
-		"a missing amount is a conflict":   {consumer.Topic{}, ten, none, consumer.DeadLetter, 1, "conflict=true"},
-		"an added amount is a conflict":    {consumer.Topic{}, none, ten, consumer.DeadLetter, 1, "finds nothing"},
-		"two missing amounts are equal":    {consumer.Topic{}, none, none, consumer.Acknowledge, 1, "finds nothing"},
-		"a failure uses up a retry":        {consumer.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
-		"a failure with MissingDeadLetter": {consumer.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
-		"a failure runs in shadow mode":    {consumer.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot be computed"},
-		"a panic uses up a retry":          {consumer.Topic{Fingerprint: func(*key.Message) (string, error) { panic("bug") }}, ten, ten, consumer.Retry, 0, "panic"},
+		"a missing amount is a conflict":    {consumer.Topic{}, ten, none, consumer.DeadLetter, 1, "conflict=true"},
+		"an added amount is a conflict":     {consumer.Topic{}, none, ten, consumer.DeadLetter, 1, "counts as empty"},
+		"two missing amounts are equal":     {consumer.Topic{}, none, none, consumer.Acknowledge, 1, "counts as empty"},
+		"an optional field hides no change": {consumer.Topic{Fingerprint: key.Template("{json:coupon}/{json:amount}")}, ten, `{"amount":99}`, consumer.DeadLetter, 1, "counts as empty"},
+		"an optional field is no conflict":  {consumer.Topic{Fingerprint: key.Template("{json:amount}/{json:coupon}")}, ten, `{"amount":"10","coupon":null}`, consumer.Acknowledge, 1, "counts as empty"},
+		"a failure uses up a retry":         {consumer.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
+		"a failure with MissingDeadLetter":  {consumer.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
+		"a failure runs in shadow mode":     {consumer.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot be computed"},
+		"a panic uses up a retry":           {consumer.Topic{Fingerprint: func(*key.Message) (string, error) { panic("bug") }}, ten, ten, consumer.Retry, 0, "panic"},
 	} {
 		c.topic.Name = "orders"
 		if c.topic.Fingerprint == nil {

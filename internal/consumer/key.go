@@ -62,8 +62,17 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) erro
 	return c.fillFingerprint(d, m, r)
 }
 
-// emptyFingerprint is the fingerprint of a message in which the topic's fingerprint function finds nothing.
-var emptyFingerprint = dedup.FingerprintOf("")
+// FingerprintValue returns the value that a fingerprint function finds in a message, and whether a field is missing.
+// The value then has the other fields, so that an optional field does not hide a changed amount.
+func FingerprintValue(f key.Func, m *key.Message) (value string, missing bool, err error) {
+	if value, err = callKey(f, m); value != "" || err != nil {
+		return value, false, err
+	}
+	partial := *m
+	partial.AllowMissing = true
+	value, err = callKey(f, &partial)
+	return value, true, err
+}
 
 // fillFingerprint computes the fingerprint of a message if its topic has one. A failure is treated like that of a key
 // function: the message does not run, except in shadow mode.
@@ -71,7 +80,11 @@ func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) e
 	if r.Fingerprint == nil {
 		return nil
 	}
-	value, err := callKey(r.Fingerprint, &m.Fields)
+	value, missing, err := FingerprintValue(r.Fingerprint, &m.Fields)
+	if missing {
+		c.warnOnce(m, "a field of the topic's fingerprint is missing in a message, and counts as empty: "+
+			"correct the fingerprint unless the field is optional")
+	}
 	switch {
 	case err == nil:
 		d.Fingerprint = dedup.FingerprintOf(value)

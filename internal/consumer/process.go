@@ -66,10 +66,6 @@ func (c *Consumer[M]) NewBatch(messages []M) *Batch[M] {
 			c.warnOnce(m, "a message has no business key ("+keyExpression(r)+"): it runs, and runs again if the producer "+
 				"sends it again: correct the key, or set key.MissingDeadLetter")
 		}
-		if d.Fingerprint == emptyFingerprint {
-			c.warnOnce(m, "the topic's fingerprint finds nothing in a message: all such messages count as equal: "+
-				"use fields that every message has")
-		}
 	}
 	return b
 }
