@@ -143,7 +143,9 @@ compile_oldest() {
 }
 broker_tests_and_compile() { side_by_side broker_tests compile_oldest; }
 
-lowest_drivers() { GOWORK=off go_test -parallel 4 -run '^TestContract(WithADefault.*)?$' "${driver_packages[@]}"; }
+lowest_drivers() {
+  GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' "${driver_packages[@]}"
+}
 lowest_others() { GOWORK=off go_test "${other_packages[@]}"; }
 lowest_versions() { side_by_side lowest_drivers lowest_others; }
 old_service() { go_test -run TestAnOldService ./scripts/install; }

@@ -106,12 +106,15 @@ func (s *Store) abandonClaim(o claimID, pending <-chan struct{}) {
 	s.abandoned.add(o)
 	s.background.Go(func() {
 		<-pending
-		c := s.abandoned.finish(o)
-		if c == nil {
-			return
+		if c := s.abandoned.finish(o); c != nil {
+			s.doDetached(c) // If the release fails, the key is free when the lease expires.
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), s.options.MinLease/3)
-		defer cancel()
-		s.do(ctx, []*call{c}) // If the release fails, the key is free when the lease expires.
 	})
+}
+
+// doDetached executes calls for which no caller waits.
+func (s *Store) doDetached(calls ...*call) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.options.MinLease/3)
+	defer cancel()
+	s.do(ctx, calls)
 }

@@ -60,6 +60,7 @@ func (s *Store) attachReads(ctx context.Context, c *call, skip layout) {
 		cmd := newBucketCmd(ctx, read.name, read.owner)
 		if l == s.layout && c.script == claimScript {
 			cmd.headers, cmd.bucket = s.headers, bucket
+			s.headers.put(bucket, "") // If this read fails, an older header may be that of a bucket that was lost.
 		}
 		read.lookUp, read.fast, read.interpret = true, cmd, interpretDigest
 		c.attached = append(c.attached, read)

@@ -108,8 +108,11 @@ func (s *Store) doAttached(ctx context.Context, calls, more []*call) {
 // dependsOnDigest reports whether a digest would change the result of c, which has been executed.
 func (c *call) dependsOnDigest() bool {
 	switch c.script {
-	case claimScript: // A server that is out of memory must still report done keys.
-		return c.err == nil && !c.replied(replyDone) || errorCode(c.err) == "OOM"
+	case claimScript:
+		if c.err != nil { // A master that refuses writes must still report done keys.
+			return slices.Contains([]string{"OOM", "MISCONF", "NOREPLICAS"}, errorCode(c.err))
+		}
+		return !c.replied(replyDone)
 	case completeScript:
 		return c.foundNoDone()
 	}
@@ -158,7 +161,11 @@ func (s *Store) finishReads(ctx context.Context, calls []*call) {
 			drops = append(drops, &call{op: c.op, script: dropClaimScript, name: c.name, owner: c.owner})
 		}
 	}
-	s.do(ctx, drops) // If this fails, the next claim after the lease drops the record.
+	s.do(ctx, drops)
+	// The callers will not release these claims, which would outlive their digests.
+	if failed := batcher.Filter(drops, (*call).unanswered); len(failed) > 0 {
+		s.background.Go(func() { s.doDetached(failed...) })
+	}
 }
 
 // applyDigests changes the result of c to "done" if an attached read has found a digest, and reports whether it has.

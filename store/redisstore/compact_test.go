@@ -5,6 +5,7 @@ package redisstore_test
 import (
 	"context"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -33,7 +34,7 @@ type compactFleet struct {
 }
 
 func newCompactFleet(t *testing.T, client redis.UniversalClient) *compactFleet {
-	return &compactFleet{t: t, client: client, prefix: prefix + store.NewOwner().String()[24:] + ":"}
+	return &compactFleet{t: t, client: client, prefix: prefix + store.NewOwner().String()[:12] + ":"}
 }
 
 func (f *compactFleet) open(compact int) opened {
@@ -105,6 +106,10 @@ func TestContractWithCompactRecords(t *testing.T) {
 		"a server": func(t *testing.T) redis.UniversalClient { return shared(t) },
 		"a cluster": func(t *testing.T) redis.UniversalClient {
 			return connectCluster(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), nil)
+		},
+		"sentinels": func(t *testing.T) redis.UniversalClient {
+			addrs := testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL")
+			return connectSentinels(t, addrs, testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER"))
 		},
 		"scripts alone and a default client": func(t *testing.T) redis.UniversalClient {
 			client := connect(t, testserver.Shared(t, "DEDUP_TEST_REDIS"), defaults)
@@ -297,6 +302,61 @@ func TestCompactRecordsOnAServerThatFails(t *testing.T) {
 	answers(t, f.open(0), keys[4], store.Done)
 	_, err := s.Claim(ctx, request(newKey(), owner))
 	wantFailure(t, err, refusedClass(), "OOM")
+}
+
+// The server has lost a bucket, and the next HMGET fails, as during a restart.
+func TestAHeaderFromBeforeALossLeavesNoBucketWithoutExpiry(t *testing.T) {
+	t.Parallel()
+	f, ctx, down := newCompactFleet(t, shared(t)), within(t, ample), new(atomic.Bool)
+	s, keys := f.open(fewKeys), keysInOneBucket(f, 3)
+	f.client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
+		return io.EOF, down.Load() && cmd.Name() == "hmget"
+	}})
+	f.runOnce(s, keys[0])
+	f.runOnce(s, keys[1])
+	f.client.Del(ctx, s.BucketOf(keys[0]))
+	down.Store(true)
+	f.runOnce(s, keys[2])
+	if left := f.client.PTTL(ctx, s.BucketOf(keys[2])).Val(); left < time.Hour {
+		t.Errorf("the bucket lives for %v, want an hour", left)
+	}
+}
+
+// The claim would outlive the digest, and then look like that of a consumer that has crashed.
+func TestADuplicateThatIsCancelledLeavesNoClaim(t *testing.T) {
+	t.Parallel()
+	f, k := newCompactFleet(t, shared(t)), newKey()
+	s := f.open(fewKeys)
+	f.runOnce(s, k)
+	f.pack(k)
+	ctx, cancel := context.WithCancel(within(t, ample))
+	f.client.AddHook(afterHook{func(error) { cancel() }})
+	if v, err := s.Claim(ctx, request(k, store.NewOwner())); v.State != store.Done {
+		t.Errorf("claim: got %+v, %v, want done", v, err)
+	}
+	if err := s.Wait(within(t, ample)); err != nil {
+		t.Fatal(err)
+	}
+	if left := f.client.Get(t.Context(), f.name(k)).Val(); left != "" {
+		t.Errorf("got the record %q, want none", left)
+	}
+}
+
+func TestAServerThatRefusesWritesReportsPackedKeysAsDone(t *testing.T) {
+	t.Parallel()
+	client, k := private(t), newKey()
+	f := newCompactFleet(t, client)
+	f.runOnce(f.open(fewKeys), k)
+	f.pack(k)
+	if err := client.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []opened{f.open(fewKeys), f.open(0)} {
+		if r, err := s.Get(within(t, ample), k); r.Status != store.StatusDone {
+			t.Errorf("get: got %+v, %v, want done", r, err)
+		}
+		answers(t, s, k, store.Done)
+	}
 }
 
 func TestTheRightsForCompactRecordsAreCheckedAndEnough(t *testing.T) {

@@ -136,6 +136,13 @@
 // between the two steps, the key is done for 30 seconds only. Its message has not been acknowledged then. A complete
 // that is repeated after 30 seconds answers CompletedByOther, because a digest has no owner ID.
 //
+// A claim on a key that has only its digest is granted, and dropped again before Claim answers Done. If the process
+// or the server fails in between, the claim stays until the next duplicate after its lease. The key counts as done
+// while the digest lives, and afterwards as retrying until the attempt retention ends.
+//
+// If a bucket is evicted or deleted between a claim and its complete, HSETNX creates it without an expiry. The next
+// complete in that bucket sets one.
+//
 // # Scans
 //
 // Give records a database, or better a server, of their own, or scan seldom: a scan

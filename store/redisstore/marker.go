@@ -68,7 +68,7 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 		read := bySlot[firstSlot]
 		byCall[c] = read
 		if c.retention > 0 {
-			read.args[1] = max(read.args[1], c.retention+markerSlack.Milliseconds())
+			read.script, read.args[1] = markerScript, max(read.args[1], c.retention+markerSlack.Milliseconds())
 		}
 	}
 	if len(reads) == 0 {
@@ -99,9 +99,10 @@ func (s *Store) HasCompactRecords(ctx context.Context) (bool, error) {
 	return err == nil && answer[1] != 0, err
 }
 
-// markerCall returns the call that reads a marker. Without compact records, that is one GET.
+// markerCall returns the call that reads a marker. Without compact records, that is one GET. The script
+// has no flags, because a server that refuses writes refuses every script with flags.
 func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
-	c := &call{op: "read marker", script: markerScript, name: s.options.Prefix + "compact"}
+	c := &call{op: "read marker", script: markerScript.plain, name: s.options.Prefix + "compact"}
 	c.args[0] = int64(s.layout)
 	if s.settings.cluster {
 		c.name += ":{" + slotNumbers()[firstSlot] + "}"

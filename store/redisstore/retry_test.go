@@ -45,7 +45,7 @@ func (a afterHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func (a afterHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		err := next(ctx, cmds)
-		if onRecords(cmds[0]) {
+		if onRecords(cmds[0]) || cmds[0].Name() == "hmget" {
 			a.after(err)
 		}
 		return err
