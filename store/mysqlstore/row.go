@@ -106,7 +106,7 @@ func (s *Store) readRows(ctx context.Context, calls []*call) error {
 	c, fragments := calls[0], s.statements.read
 	q := statement{prepare: true}
 	q.add(fragments[0])
-	s.addKey(&q, c)
+	s.addKey(&q, c.columns[:len(s.layout.keyColumns)])
 	q.add(fragments[1] + " FOR UPDATE")
 	return s.send(ctx, &q, func(on sender) error { return s.scanRows(ctx, on, calls) })
 }

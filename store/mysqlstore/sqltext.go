@@ -80,19 +80,29 @@ func (s *Store) appendEach(text []byte, calls []*call, appendOne func([]byte, *c
 	return text
 }
 
-// addKey appends a condition that matches only the call's row.
-func (s *Store) addKey(q *statement, c *call) {
-	values := &c.columns
-	for i, name := range s.layout.keyColumns {
+// addKey appends a condition that the first key columns have the given values.
+func (s *Store) addKey(q *statement, values []string) {
+	for i, value := range values {
 		q.separate(i, " AND ")
-		q.add("?=?", sqlText(name), []byte(values[i]))
+		q.add("?=?", sqlText(s.layout.keyColumns[i]), []byte(value))
 	}
 }
 
-// addOwned appends a condition that matches the call's row only if the row has the call's owner ID.
-func (s *Store) addOwned(q *statement, c *call) {
-	s.addKey(q, c)
-	q.add(" AND owner=?", c.owner[:])
+// addOwned appends a condition that matches each call's row only if the row has the call's owner ID. Consecutive calls
+// whose keys differ only in the last column share the comparison of the others, which saves the server time.
+func (s *Store) addOwned(q *statement, calls []*call) {
+	last := len(s.layout.keyColumns) - 1
+	for i, c := range calls {
+		if i > 0 && slices.Equal(c.columns[:last], calls[i-1].columns[:last]) {
+			q.add(" OR ")
+		} else {
+			q.separate(i, ") OR ")
+			s.addKey(q, c.columns[:last])
+			q.add(" AND (")
+		}
+		q.add("?=? AND owner=?", sqlText(s.layout.keyColumns[last]), []byte(c.columns[last]), c.owner[:])
+	}
+	q.add(")")
 }
 
 // addForEach appends an SQL expression that gives value(c) in the row of each call c: a constant if all values are
@@ -106,7 +116,7 @@ func (s *Store) addForEach(q *statement, calls []*call, value func(*call) any) {
 	q.add("CASE")
 	for _, c := range calls {
 		q.add(" WHEN owner=? AND ", c.owner[:]) // The owner ID goes first, because it differs most often.
-		s.addKey(q, c)
+		s.addKey(q, c.columns[:len(s.layout.keyColumns)])
 		q.add(" THEN ?", value(c))
 	}
 	q.add(" END")
@@ -124,10 +134,7 @@ func (s *Store) completeStatement(calls []*call) *statement {
 		s.addForEach(q, calls, func(c *call) any { return nullIf(int64(c.settlement.Fingerprint), 0) })
 	}
 	q.add(fragments[2])
-	for i, c := range calls {
-		q.separate(i, " OR ")
-		s.addOwned(q, c)
-	}
+	s.addOwned(q, calls)
 	q.add(fragments[3])
 	return q
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
@@ -38,7 +37,7 @@ func (s *Store) sweep(ctx context.Context, after []string, limit int) (result st
 		return result, s.noConn(err)
 	}
 	defer conn.Close()
-	var expired [][]string
+	var expired []*call
 	err = onPrimary(ctx, conn, func() (err error) {
 		result, expired, err = s.findExpired(ctx, conn, after, limit)
 		return err
@@ -48,7 +47,7 @@ func (s *Store) sweep(ctx context.Context, after []string, limit int) (result st
 	}
 	fragments := s.statements.sweep
 	for keys := range slices.Chunk(expired, maxDeleteRows) {
-		statement := fragments[0] + s.keysCondition(keys) + fragments[1] + strconv.Itoa(len(keys))
+		statement := string(s.appendKeys([]byte(fragments[0]), keys)) + fragments[1] + strconv.Itoa(len(keys))
 		deleted, err := execute(ctx, conn, statement)
 		if isLockTimeout(err) {
 			break
@@ -65,14 +64,15 @@ func (s *Store) sweep(ctx context.Context, after []string, limit int) (result st
 // findExpired examines up to limit rows after a key, and returns the keys of the expired ones in their order.
 func (s *Store) findExpired(
 	ctx context.Context, conn *sql.Conn, after []string, limit int,
-) (result store.SweepResult, expired [][]string, err error) {
+) (result store.SweepResult, expired []*call, err error) {
 	r, err := s.nextRange(ctx, conn, after, limit, "TRUE")
 	if err != nil {
 		return result, nil, err
 	}
-	fragments, key := s.statements.findExpired, make([]string, len(s.layout.keyColumns))
+	var key rowKey
+	fragments, targets := s.statements.findExpired, sqlrows.Targets(key[:len(s.layout.keyColumns)])
 	query := fragments[0] + s.rangeCondition(r) + fragments[1] + strconv.Itoa(limit) + fragments[2]
-	err = sqlrows.ForEach(ctx, conn, query, sqlrows.Targets(key), func() { expired = append(expired, slices.Clone(key)) })
+	err = sqlrows.ForEach(ctx, conn, query, targets, func() { expired = append(expired, &call{columns: key}) })
 	if err != nil {
 		return result, nil, err
 	}
@@ -82,22 +82,4 @@ func (s *Store) findExpired(
 	err = conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+s.table()+" WHERE "+s.rangeCondition(r)).Scan(&result.Examined)
 	result.Examined = max(result.Examined, len(expired)) // Under READ COMMITTED the two queries may see different rows.
 	return result, expired, err
-}
-
-// keysCondition returns an SQL condition for the rows with the given keys. Neighbours that differ only in the last
-// column share one IN list, which keeps the statement, and so the binary log, short.
-func (s *Store) keysCondition(keys [][]string) string {
-	var groups []string
-	for len(keys) > 0 {
-		last := len(keys[0]) - 1
-		prefix := keys[0][:last]
-		var values []string
-		for len(keys) > 0 && slices.Equal(keys[0][:last], prefix) {
-			values = append(values, string(appendHex(nil, keys[0][last])))
-			keys = keys[1:]
-		}
-		groups = append(groups,
-			s.keyPrefixCondition(prefix)+" AND "+s.layout.keyColumns[last]+" IN ("+strings.Join(values, ",")+")")
-	}
-	return strings.Join(groups, " OR ")
 }
