@@ -145,7 +145,7 @@ full_sql() {
     -load '-contenders hand-full,hand,ours,ours-full' -load "-batch 32 -time $((10 * percent))ms" \
     -load '-rate 1000 -binlog MIXED' -load '-rate 1000 -binlog ROW -contenders hand-full,ours-full' "${@:4}"
   start "$2" "$3" "${fast[@]}"
-  full_store "$1" "${flags[@]}" -contenders ours,ours-full -keys uuid -batch 32
+  full_store "$1" "${flags[@]}" -contenders ours,ours-full -keys uuid -load '' -load '-batch 32'
   publish "$1" docs/benchmarks.md <"$work/$1"
 }
 
