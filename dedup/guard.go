@@ -99,8 +99,8 @@ type Delivery struct {
 	Fallback    bool // the message has no business key, so Key is a default key; passed on to the [Event]
 
 	// Ordered is for a consumer that keeps order. After [Guard.MarkDead] this message then gets [ErrDeadLettered], so
-	// it cannot run after later messages when its offset is rewound. Other messages with its key still run. A
-	// fingerprint costs one more store call for each attempt after the key's first. Leave it false in shadow mode.
+	// it cannot run after later messages when its offset is rewound. Other messages with its key still run. It costs
+	// one more store call for each attempt after the key's first. Leave it false in shadow mode.
 	Ordered bool
 
 	// Properties is optional. It returns a property or header of the message, or "", for [Event.Property].

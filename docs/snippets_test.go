@@ -44,7 +44,7 @@ import (
 // They are compiled and never run.
 var _ = []any{
 	topics, wrap, configured, keys, tags, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
-	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker,
+	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
 func check(err error) {

@@ -139,7 +139,7 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 		return r.class, r.retry
 	}
 	switch {
-	case isBadSession(err), errors.Is(err, errConflict):
+	case isBadSession(err), errors.Is(err, errContention):
 		return store.NotApplied, true
 	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
 		return store.MaybeApplied, false

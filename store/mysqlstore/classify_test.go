@@ -27,7 +27,7 @@ var (
 	open      = []uint16{1053, 1180, 1317, 1927} // unknown, and worth a repeat at once
 	permanent = []uint16{
 		1044, 1045, 1046, 1048, 1049, 1054, 1060, 1061, 1062, 1064, 1071, 1075, 1091, 1118, 1130, 1136, 1138, 1142, 1143,
-		1146, 1153, 1193, 1227, 1251, 1264, 1265, 1292, 1347, 1364, 1366, 1406, 1524, 1665, 1690, 1698, 1820, 1862,
+		1146, 1153, 1175, 1193, 1227, 1251, 1264, 1265, 1292, 1347, 1364, 1366, 1406, 1524, 1665, 1690, 1698, 1820, 1862,
 	}
 )
 
@@ -68,7 +68,7 @@ func TestWhatIsNoAnswerHasAClass(t *testing.T) {
 		again bool
 	}{
 		"context ended before the call": {mysqlstore.NotSent(context.Canceled), store.NotApplied, false},
-		"record keeps changing":         {mysqlstore.ErrConflict, store.NotApplied, true},
+		"record keeps changing":         {mysqlstore.ErrContention, store.NotApplied, true},
 		"certificate refused":           {&tls.CertificateVerificationError{Err: errors.New("old")}, store.NotRetryable, false},
 		"unknown authority":             {x509.UnknownAuthorityError{}, store.NotRetryable, false},
 		"server speaks no TLS":          {tls.RecordHeaderError{}, store.NotRetryable, false},

@@ -9,10 +9,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-// maxConflicts is how often others may change a record between a call's read and its write before the call fails.
-const maxConflicts = 32
+// maxLostWrites is how often others may change a record between a call's read and its write before the call fails.
+const maxLostWrites = 32
 
-var errConflict = errors.New("others keep changing the record")
+var errContention = errors.New("others keep changing the record")
 
 // claim executes claims. It first tries to insert their records, because most keys are new. If each of the last two
 // batches had a key that already had a row, as during a replay, it reads first and so saves an INSERT that would fail.
@@ -108,9 +108,9 @@ func (s *Store) insertOrSwap(ctx context.Context, calls []*call) (pending []*cal
 		return nil, err
 	}
 	for _, c := range pending {
-		c.conflicts++
-		if c.conflicts%maxConflicts == 0 {
-			c.err = errors.Join(errConflict, err)
+		c.lostWrites++
+		if c.lostWrites%maxLostWrites == 0 {
+			c.err = errors.Join(errContention, err)
 		}
 	}
 	return batcher.Filter(pending, func(c *call) bool { return c.err == nil }), nil

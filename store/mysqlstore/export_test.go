@@ -19,8 +19,8 @@ func (s *Store) Where(k store.Key) string {
 
 // What the tests of classify need.
 var (
-	Classify    = classify
-	ErrConflict = errConflict
+	Classify      = classify
+	ErrContention = errContention
 )
 
 // NoConnection marks the error of getting a connection.

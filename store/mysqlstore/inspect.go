@@ -63,8 +63,8 @@ func (c columnInfo) satisfies(want column) bool {
 func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
 	where := s.whereTable()
 	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
-	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW' FROM information_schema.TABLES"+
-		where).Scan(&l.engine, &l.view)
+	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW'"+
+		" FROM information_schema.TABLES"+where).Scan(&l.engine, &l.view)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

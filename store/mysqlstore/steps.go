@@ -95,7 +95,7 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 		return err
 	}
 	calls := []*call{&x.record}
-	if err := x.write(ctx, x.store.saveStepsStatement(calls)); err != errConflict {
+	if err := x.write(ctx, x.store.saveStepsStatement(calls)); err != errContention {
 		return err
 	}
 	if err := x.store.readBackSteps(ctx, x.tx, calls); err != nil {

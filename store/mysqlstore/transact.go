@@ -110,7 +110,7 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 // was just deleted would lock its gap against new keys while the handler runs.
 func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, error) {
 	s, c := x.store, &x.record
-	for range maxConflicts {
+	for range maxLostWrites {
 		s.decide(c)
 		if c.err != nil || c.claim.Result.State != store.Claimed {
 			c.claim.Result.ExpiryRestored = false // The restored expiry is not written here.
@@ -122,7 +122,7 @@ func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, e
 		if err == nil {
 			return c.claim.Result, nil
 		}
-		if err == errConflict || errorNumber(err) == erDuplicate {
+		if err == errContention || errorNumber(err) == erDuplicate {
 			err = x.retry(ctx, func() error { return s.readRows(ctx, []*call{c}) })
 		}
 		switch {
@@ -135,7 +135,7 @@ func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, e
 			return store.ClaimResult{}, err
 		}
 	}
-	return store.ClaimResult{}, errConflict
+	return store.ClaimResult{}, errContention
 }
 
 // begin starts the transaction and calls first in it. If first fails, the transaction is rolled back.
@@ -169,7 +169,7 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 	}
 }
 
-// write executes a statement in the transaction. It returns errConflict if the statement changes no row.
+// write executes a statement in the transaction. It returns errContention if the statement changes no row.
 func (x *transaction) write(ctx context.Context, q *statement) (err error) {
 	var changed int64
 	stmt := x.store.prepared.get(ctx, nil, q)
@@ -180,7 +180,7 @@ func (x *transaction) write(ctx context.Context, q *statement) (err error) {
 		changed, err = rowsAffected(x.tx.ExecContext(ctx, q.String()))
 	}
 	if err == nil && changed == 0 {
-		return errConflict
+		return errContention
 	}
 	return err
 }

@@ -23,7 +23,7 @@ const (
 	bucketLoad = 48 // the highest average of digests in a bucket; Redis keeps hashes of up to 512 fields small
 	digestSize = 12 // bytes
 
-	maxPackedRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.
+	maxCompactRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.
 )
 
 // layoutFor returns the smallest layout for that many records.

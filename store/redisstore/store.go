@@ -159,7 +159,7 @@ func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement)
 			c.fingerprint = t.Fingerprint
 		}
 		ms := t.Retention.Milliseconds()
-		if s.layout != noLayout && t.Retention > s.recent && t.Retention <= maxPackedRetention {
+		if s.layout != noLayout && t.Retention > s.recent && t.Retention <= maxCompactRetention {
 			c.retention, ms = ms, s.recent.Milliseconds()
 		}
 		var text [bufferSize]byte

@@ -60,6 +60,6 @@ func (l *Loop) Gauges() []store.Gauge {
 	return []store.Gauge{
 		{Name: "sweep_removed_total", Help: "Expired records that were removed.", Value: float64(s.Removed)},
 		{Name: "sweep_lag_seconds", Help: "How far the sweeper is behind its plan.", Value: s.Lag.Seconds()},
-		{Name: "sweep_failures", Help: "Failed steps of the sweeper since its last success.", Value: float64(s.Failures)},
+		{Name: "sweep_failures", Help: "Failed batches of the sweeper since its last success.", Value: float64(s.Failures)},
 	}
 }

@@ -1,6 +1,8 @@
 //go:build go1.26
 
-package sizing_test
+// These tests compare the estimates of package sizing with real stores. They have a folder of their own, because
+// otherwise SQLite would enter the go.sum of every module that depends on that package.
+package calibration_test
 
 import (
 	"crypto/sha256"
@@ -29,6 +31,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
+const day = 24 * time.Hour
+
 // tolerance is how far an estimate may be from the measurement. docs/stores.md states it.
 const tolerance = 0.15
 
@@ -51,7 +55,7 @@ func must(t *testing.T, err error) {
 // forRecords runs a test with short keys, and with long keys and fingerprints.
 func forRecords(t *testing.T, name string, test func(*testing.T, sizing.Record)) {
 	for _, r := range []sizing.Record{
-		{Key: sizing.ExampleKey(20), Retention: day},
+		{Key: sizing.ExampleKey(20), Retention: 24 * time.Hour},
 		{Key: sizing.ExampleKey(200), Retention: day, Fingerprint: true},
 	} {
 		t.Run(fmt.Sprintf("%s, %d bytes", name, len(r.Key.ID)), func(t *testing.T) { test(t, r) })
