@@ -79,7 +79,7 @@
 // they count as absent and only cost disk space.
 //
 // The primary key is (scope, tag, id), and there is no other index. So rising keys, such as order numbers, are
-// appended, and a table of any size is about as fast as an empty one. Random keys such as UUIDs cost a page read and a
+// appended, and their inserts read no pages, however large the table. Random keys such as UUIDs cost a page read and a
 // page write each once the table is larger than the buffer pool.
 //
 // A scope is the first 8 bytes of a hash of application and topic. The two names are saved once, in a
