@@ -164,13 +164,18 @@ scale() {
     END { print "" }' docs/benchmarks.md "$work/full-mariadb" | publish scale docs/layers.md
 }
 
-# full_redis MARK NAME CONSUMERS measures compact records without and with fingerprints.
+# full_redis MARK NAME CONSUMERS [FLAG...] measures compact records without and with fingerprints, and then with the
+# flags, if there are any. Each measurement begins with an empty server, because other keys distort the sizes.
 full_redis() {
   start "$2" redis --maxmemory 0 --auto-aof-rewrite-percentage 0
   local flags=(-redis "$address" -prefill $((50000 * percent)) -compact $((50000 * percent)) -batch 32)
+  local flush=(redis-cli -h "${address%:*}" -p "${address#*:}" flushall)
   flags+=(-time $((10 * percent))ms)
   full_store "$1" "${flags[@]}" -contenders "$3" -load '' -load '-dup 100'
+  "${flush[@]}" >/dev/null
   full_store "$1" "${flags[@]}" -contenders ours,compact-full -fingerprint
+  "${flush[@]}" >/dev/null
+  [ $# = 3 ] || full_store "$1" "${flags[@]}" "${@:4}"
   publish "$1" docs/benchmarks.md <"$work/$1"
 }
 
@@ -208,7 +213,7 @@ for part in "${@:-consumers}"; do
       scale
       ;;
     mysql) full_sql full-mysql MySQL newest_mysql ;;
-    redis) full_redis full-redis Redis ours-full,ours,compact,compact-full ;;
+    redis) full_redis full-redis Redis ours,compact,compact-full -contenders ours-full ;;
     redis8) DEDUP_SERVICES_REDIS=redis full_redis full-redis8 Redis ours,compact-full ;;
     valkey) DEDUP_SERVICES_REDIS=valkey full_redis full-valkey Valkey ours,compact-full ;;
     steady) steady mysql redis ;;
