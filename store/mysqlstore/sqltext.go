@@ -80,7 +80,7 @@ func (s *Store) appendEach(text []byte, calls []*call, appendOne func([]byte, *c
 	return text
 }
 
-// addKey appends a condition that the first key columns have the given values.
+// addKey appends an SQL condition that compares the leading key columns with the given values.
 func (s *Store) addKey(q *statement, values []string) {
 	for i, value := range values {
 		q.separate(i, " AND ")

@@ -12,7 +12,7 @@ import (
 // firstRetryDelay is the delay after the first failed step. It doubles with each further failure.
 const firstRetryDelay = time.Second
 
-// record counts the outcome of a step, logs changes of the error, and returns the number of failures in a row.
+// record adds the result of one batch to the stats, logs a changed error, and returns the failures in a row.
 func (l *Loop) record(ctx context.Context, removed int, err error) int {
 	l.mu.Lock()
 	was := l.stats
