@@ -1,5 +1,5 @@
 # The pattern "work" stands for the packages of all modules in go.work. CONTRIBUTING.md explains the targets.
-.PHONY: test lint integration bench tidy generate cross
+.PHONY: test lint integration matrix bench tidy generate cross
 
 test:
 	go test -short work
@@ -9,6 +9,9 @@ lint:
 
 integration:
 	scripts/test.sh
+
+matrix:
+	scripts/matrix.sh
 
 bench:
 	scripts/bench.sh

@@ -13,7 +13,7 @@ updates:
     groups:
       go: {patterns: ["*"]}
 
-  # The libraries require the lowest versions that work, because every requirement raises that of their users.
+  # We raise the requirements of the libraries by hand, because every requirement raises that of their users.
   # This entry turns their security updates off, too; the alerts remain.
   - package-ecosystem: gomod
     directories: [/, /config/openkafka, /listener/kafkalistener, /metrics/*]

@@ -41,16 +41,14 @@ func decode(tree map[string]any, c *Config, r *report) error {
 			v.Set(path, zero{})
 		}
 	}
-	// Viper's Unmarshal is not used, because its decoder comes from different modules in different versions of viper.
-	decoder, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
-		Result: c, TagName: "yaml", SquashTagOption: "inline", Squash: true,
-		MatchName:  func(key, field string) bool { return key == field },
-		DecodeHook: mapstructure.DecodeHookFuncValue(convert),
+	err := v.Unmarshal(c, func(decoder *mapstructure.DecoderConfig) {
+		// Viper's own settings are replaced, because they would convert a value of the wrong type without an error.
+		*decoder = mapstructure.DecoderConfig{
+			TagName: "yaml", SquashTagOption: "inline", Squash: true,
+			MatchName:  func(key, field string) bool { return key == field },
+			DecodeHook: mapstructure.DecodeHookFuncValue(convert),
+		}
 	})
-	if err != nil {
-		return err
-	}
-	err = decoder.Decode(v.AllSettings())
 	c.fillDerived(v, topics)
 	return reportMismatches(err, r)
 }

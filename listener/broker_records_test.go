@@ -125,7 +125,7 @@ var breakables = map[string]struct {
 	},
 	"MySQL": {
 		func(t testing.TB) breakable {
-			return testserver.NewestMySQL(t, "--innodb-flush-log-at-trx-commit=1")
+			return testserver.SQL(t, "--innodb-flush-log-at-trx-commit=1")
 		},
 		(*testEnv).keepRecordsInMySQL,
 	},

@@ -19,7 +19,7 @@ import (
 
 // Tx runs the handler in a transaction of the database that has both its records and
 // the orders: an order is there exactly if its record is. With MySQL and MariaDB only
-// the constructor of the store differs; sample/internal/orm has handlers that use sqlx and GORM.
+// the constructor of the store differs; sample/recipes/orm has handlers that use sqlx and GORM.
 func ExampleDedupConcurrentListener_Tx() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "listener-example-")

@@ -238,7 +238,7 @@ func (l *base) Each(h Handler) Callback {
 //
 // The store must be a [store.Transactor], such as mysqlstore, and h must write only through
 // tx. Anything else that h does, such as a call to another service, can happen again.
-// [dedup.Guard.DoTx] tells which fields of the policy count. sample/internal/orm has handlers
+// [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
 // Up to Options.Parallel messages of a batch run at once; each has its own outcome.

@@ -87,7 +87,7 @@ func benchOrderDB(b *testing.B, w *wire) *orderDB {
 	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", testserver.Shared(b, "DEDUP_TEST_MARIADB"), "dedup"
 	config.InterpolateParams = true
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
-	testserver.DialWith(config, w.dial)
+	config.DialFunc = w.dial
 	connector, err := mysql.NewConnector(config)
 	if err != nil {
 		b.Fatal(err)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -32,18 +31,6 @@ type orderDB struct {
 	orders  string // table: a row for each order
 	stock   string // table: rows that many orders share
 	entries string // table: has a unique index and nothing in it
-}
-
-// onDatabases runs a test on both kinds of servers that mysqlstore is for.
-func onDatabases(t *testing.T, test func(t *testing.T, address string)) {
-	for _, server := range []struct{ name, env string }{
-		{"MariaDB", "DEDUP_TEST_MARIADB"}, {"MySQL", "DEDUP_TEST_NEWEST_MYSQL"},
-	} {
-		t.Run(server.name, func(t *testing.T) {
-			t.Parallel()
-			test(t, testserver.Shared(t, server.env))
-		})
-	}
 }
 
 // openOrderDB opens one with this isolation level, or with the server's.

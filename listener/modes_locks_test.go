@@ -6,6 +6,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 // What a row lock and an optimistic lock do not do.
@@ -31,7 +33,7 @@ func (m *orderDB) ok(err error) {
 
 func TestADuplicateWaitsForARowLockAndIsRefusedThen(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
 		m.expect("a")
 		first := m.begun()
@@ -62,7 +64,7 @@ func (m *orderDB) missing(tx *sql.Tx, no string) {
 
 func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.execute("ALTER TABLE " + m.orders + " DROP PRIMARY KEY, ADD KEY (no)")
 		first, second := m.begun(), m.begun()
@@ -81,7 +83,7 @@ func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 
 func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "REPEATABLE-READ")
 		first, second := m.begun(), m.begun()
 		m.missing(first, "a")
@@ -105,7 +107,7 @@ func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 
 func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
 			"a row lock": (*orderDB).rowLock, "a condition": (*orderDB).condition, "a version": (*orderDB).versions,
 		} {
@@ -131,7 +133,7 @@ func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
 // No state says which message has been added already.
 func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
 			"a row lock": func(m *orderDB) delivery {
 				return m.byHand(func(ctx context.Context, tx *sql.Tx, no string) error {
@@ -172,7 +174,7 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 
 func TestAStateThatComesBackLetsALateDuplicateThrough(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {
 			mode func(*orderDB) delivery
 			want int
@@ -198,7 +200,7 @@ func TestAStateThatComesBackLetsALateDuplicateThrough(t *testing.T) {
 
 func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.expect("a")
 		first, second := m.begun(), m.begun()
@@ -221,7 +223,7 @@ func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 
 func TestAConditionDoesNotTellADoneOrderFromAMissingOne(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
 		m.ok(m.condition()(t.Context(), "a")) // before the order is there
 		m.expect("a")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -33,7 +34,7 @@ func failsLate(effect delivery) delivery {
 
 func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		m.copies(m.besideThe(failsLate(m.byHand(m.book))), all, 4)
@@ -43,7 +44,7 @@ func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 
 func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
 		m.expect(all...)
 		callee := m.byHand(func(ctx context.Context, tx *sql.Tx, key string) error {
@@ -60,7 +61,7 @@ func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 
 func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m, all := openOrderDB(t, address, ""), numbers(60)
 		m.expect(all...)
 		for i, no := range all {

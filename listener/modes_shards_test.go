@@ -18,7 +18,7 @@ import (
 func openShards(t *testing.T) (even, odd *orderDB, records *mysqlstore.Sharded) {
 	t.Helper()
 	even = openOrderDB(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
-	odd = openOrderDB(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "")
+	odd = openOrderDB(t, testserver.SQL(t).Addr(), "")
 	pick := func(k store.Key) int { return int(k.ID[len(k.ID)-1]) % 2 }
 	records, err := mysqlstore.NewSharded(pick, even.records, odd.records)
 	if err != nil {

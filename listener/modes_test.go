@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -167,7 +168,7 @@ func affected(r sql.Result, err error) (int64, error) {
 
 func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
 			"a record beside the effect": (*orderDB).beside,
 			"one local transaction":      (*orderDB).together,
@@ -190,7 +191,7 @@ func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 // Without it nobody would know that the test above delivers copies at all.
 func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m, all := openOrderDB(t, address, ""), numbers(sized(50, 200))
 		m.expect(all...)
 		m.copies(m.byHand(m.book), all, 8)
@@ -200,7 +201,7 @@ func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
 
 func TestOneLocalTransactionIsExactUnderEveryIsolationLevel(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {
 			t.Run(level, func(t *testing.T) {
 				t.Parallel()

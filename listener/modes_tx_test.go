@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
 // What a record in the business transaction does not do, and how handlers are
@@ -17,7 +19,7 @@ import (
 
 func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m, all, stumble := openOrderDB(t, address, ""), numbers(50), failOnce()
 		m.expect(all...)
 		m.copies(m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
@@ -29,7 +31,7 @@ func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 
 func TestACallFromATransactionHappensAgainWhenItIsRolledBack(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
 		m.expect("a")
 		calls := 0
@@ -51,7 +53,7 @@ func TestACallFromATransactionHappensAgainWhenItIsRolledBack(t *testing.T) {
 // The server takes back the statement that waited too long, and nothing else.
 func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		t.Run("over a Connector", func(t *testing.T) {
 			m := openOrderDB(t, address, "")
 			m.meetLock(true, errBack)
@@ -100,7 +102,7 @@ func (m *orderDB) meetLock(ignore bool, want error) {
 // database alone. Under REPEATABLE READ late versions of MariaDB notice.
 func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
 		meeting := make(chan bool)
 		d := m.togetherWith(func(ctx context.Context, tx *sql.Tx, _ string) error {
@@ -137,7 +139,7 @@ func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.
 
 func TestADuplicateThatWaitsHoldsAConnection(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
 		var d delivery
 		var copies sync.WaitGroup
@@ -165,7 +167,7 @@ func TestADuplicateThatWaitsHoldsAConnection(t *testing.T) {
 
 func TestARowThatManyShareHoldsThemUpUnlessItIsWrittenLast(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {
 			sharedFirst bool
 			want        error

@@ -37,9 +37,9 @@ func newPrimary(t *testing.T, server *testserver.SQLServer) *primary {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testserver.DialWith(o, func(ctx context.Context, network, _ string) (net.Conn, error) {
+	o.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, *p.addr.Load())
-	})
+	}
 	connector, err := mysql.NewConnector(o)
 	if err != nil {
 		t.Fatal(err)
@@ -112,39 +112,32 @@ func (c *heartbeatCounter) Heartbeat(ctx context.Context, p store.Heartbeat) ([]
 
 func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(testing.TB, ...string) *testserver.SQLServer{
-		"MariaDB": testserver.MariaDB, "MySQL": testserver.NewestMySQL,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			old, lagging := start(t), start(t)
-			p := newPrimary(t, lagging)
-			records := p.records(t)
-			p.move(old)
-			must(t, records.Migrate(t.Context()))
-			l, pulses := watchedIn(t, records)
-			eventually(t, "heartbeats", func() bool { return pulses() >= 2 })
+	old, lagging := testserver.SQL(t), testserver.SQL(t)
+	p := newPrimary(t, lagging)
+	records := p.records(t)
+	p.move(old)
+	must(t, records.Migrate(t.Context()))
+	l, pulses := watchedIn(t, records)
+	eventually(t, "heartbeats", func() bool { return pulses() >= 2 })
 
-			old.Kill()
-			old.Restart()
-			before := pulses()
-			eventually(t, "heartbeats after the restart", func() bool { return pulses() >= before+2 })
-			select {
-			case loss := <-l.losses:
-				t.Errorf("after a restart: got %v, want no loss", loss)
-			default:
-			}
+	old.Kill()
+	old.Restart()
+	before := pulses()
+	eventually(t, "heartbeats after the restart", func() bool { return pulses() >= before+2 })
+	select {
+	case loss := <-l.losses:
+		t.Errorf("after a restart: got %v, want no loss", loss)
+	default:
+	}
 
-			p.move(lagging)
-			old.Kill() // a connection that was in use during the move would stay with it
-			select {
-			case loss := <-l.losses:
-				if loss.Missing < 2 || !loss.Replaced {
-					t.Errorf("got %+v, want missing heartbeats and another server", loss)
-				}
-			case <-time.After(30 * time.Second):
-				t.Error("the failover was not told")
-			}
-		})
+	p.move(lagging)
+	old.Kill() // a connection that was in use during the move would stay with it
+	select {
+	case loss := <-l.losses:
+		if loss.Missing < 2 || !loss.Replaced {
+			t.Errorf("got %+v, want missing heartbeats and another server", loss)
+		}
+	case <-time.After(30 * time.Second):
+		t.Error("the failover was not told")
 	}
 }

@@ -13,6 +13,8 @@
 #   steady                       those two at the same time
 #   full                         all of these but consumers; each starts and stops servers of its own
 #
+# The parts with MySQL, Redis 8 or Valkey need micromamba, as scripts/matrix.sh does.
+#
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, DEDUP_BENCH_MESSAGES (20000) the messages in a
 # run, and DEDUP_BENCH_TIME (2s) the time for each row of the table of transactions. DEDUP_BENCH_PERCENT (100)
 # scales the records and the times of the parts of "full"; below 5, MySQL has too few expired records.
@@ -29,6 +31,7 @@ for part in "$@"; do
 done
 
 scripts/services.sh fetch
+mysql='mysql-9.6' # an entry of scripts/matrix.sh
 work=$(mktemp -d)
 trap 'rm -rf "$work"; scripts/services.sh alone' EXIT
 go build -o "$work/dedupbench" ./cmd/dedupbench
@@ -130,6 +133,7 @@ END
 # start NAME SERVER OPTION... starts a server for this part alone, and sets address and servers.
 start() {
   local started
+  [ -z "${DEDUP_SERVICES_ENTRY:-}" ] || scripts/services.sh fetch
   started=$(scripts/services.sh alone "${@:2}")
   address=${started% *} servers="$1 ${started#* }"
 }
@@ -194,7 +198,7 @@ steady() {
   local store flags pids=() names=''
   for store in "$@"; do
     if [ "$store" = mysql ]; then
-      start MySQL newest_mysql "${durable[@]}"
+      DEDUP_SERVICES_ENTRY=$mysql start MySQL mysql "${durable[@]}"
       flags=(-store mysql -mysql "$address")
     else
       start Redis redis --maxmemory 0
@@ -222,10 +226,10 @@ for part in "${@:-consumers}"; do
       full_sql full-mariadb MariaDB mariadb -redis "$address" -load "$layered" -load "$layered -batch 32"
       scale
       ;;
-    mysql) full_sql full-mysql MySQL newest_mysql ;;
+    mysql) DEDUP_SERVICES_ENTRY=$mysql full_sql full-mysql MySQL mysql ;;
     redis) full_redis full-redis Redis ours,compact,compact-full -contenders ours-full ;;
-    redis8) DEDUP_SERVICES_REDIS=redis full_redis full-redis8 Redis ours,compact-full ;;
-    valkey) DEDUP_SERVICES_REDIS=valkey full_redis full-valkey Valkey ours,compact-full ;;
+    redis8) DEDUP_SERVICES_ENTRY=redis-8.8 full_redis full-redis8 Redis ours,compact-full ;;
+    valkey) DEDUP_SERVICES_ENTRY=valkey-9.1 full_redis full-valkey Valkey ours,compact-full ;;
     steady) steady mysql redis ;;
     steady-*) steady "${part#steady-}" ;;
   esac

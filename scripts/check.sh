@@ -34,21 +34,24 @@ check_scripts() {
   ! command -v shellcheck >/dev/null || shellcheck "${scripts[@]}"
 }
 
-# lint covers all modules in one run, so that their common dependencies are analyzed once. Each clone has its own cache:
-# cached findings name the files of the clone that made them, and in another clone their //nolint lines are not found.
-lint() {
-  local folder patterns=()
+# lint FOLDER covers all modules of a workspace in one run, so that their common dependencies are analyzed once.
+# Each clone has its own cache: cached findings name the files of the clone that made them, and in another clone
+# their //nolint lines are not found.
+lint() (
+  local folder root=$PWD patterns=()
+  cd "$1"
   while read -r folder; do patterns+=("$folder/..."); done < <(go list -m -f '{{.Dir}}')
-  GOLANGCI_LINT_CACHE=$PWD/bin/lint-cache GOGC=400 GOMEMLIMIT=6GiB scripts/tool.sh golangci-lint run "${patterns[@]}"
-}
+  export GOLANGCI_LINT_CACHE=$root/bin/lint-cache GOGC=400 GOMEMLIMIT=6GiB
+  "$root/scripts/tool.sh" golangci-lint run "${patterns[@]}"
+)
 
 step 'no machine paths, no notes' 'remove the path; do what the note says or delete it' \
   absent '/(work|root|home|tmp)/|TO[D]O|FIX[M]E'
 step 'shell scripts' 'see the message; a line has 120 characters at most' check_scripts
 step 'tidy' 'make tidy' scripts/tidy.sh -diff
-step 'golangci-lint' 'see the message; silence one line with //nolint:LINTER // reason' lint
+step 'golangci-lint' 'see the message; silence one line with //nolint:LINTER // reason' lint .
+step 'golangci-lint, recipes' 'see the message' lint sample/recipes
 step 'api.txt, links, pages' 'see the message; scripts/gate/main.go lists the checks' go run ./scripts/gate
-step 'tested versions' 'DEDUP_TEST_NEWEST_REDIS=1 scripts/test.sh writes docs/versions.md' test -s docs/versions.md
 [ "${1:-}" = lint ] || step 'short tests' 'run the failing package alone: go test -short ./PACKAGE' \
   env DEDUP_TEST_SERVERS=none go test -short -vet=off work
 

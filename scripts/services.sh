@@ -1,30 +1,30 @@
 #!/usr/bin/env bash
-# The real servers behind the integration tests: RocketMQ in three clusters; Redis in three
-# ways: a single server, a cluster of three masters, and a master with a replica under three
-# sentinels; MariaDB, MySQL 5.6 and the newest MySQL, each with a database "dedup"; Kafka. Prometheus
-# and Chromium are only installed: tests start their own.
+# The real servers behind the integration tests: RocketMQ in two clusters; Redis as a single server, as a cluster of
+# three masters, and as a master with a replica under three sentinels; MariaDB with a database "dedup"; Kafka.
+# Prometheus and Chromium are only installed: tests start their own. All come from the distribution's packages or
+# from their makers' Maven artifacts.
 #
-# Each RocketMQ cluster has its own name server. The open cluster is one 5.3 broker without access control.
-# Cluster 4 is 4.9 with ACL 1.0, and cluster 5 is 5.5 with ACL 2.0 and a proxy. These two have the masters
-# broker-a and broker-b and the administrator rootadmin with the secret adminsecret1. They create no topic or
-# group by themselves. services/broker-b.conf tells how a test makes retention run.
+# Each RocketMQ cluster has its own name server. The open cluster is one broker without access control. Cluster 5
+# is RocketMQ 5 with ACL 2.0, and cluster 4 of the version matrix is RocketMQ 4 with ACL 1.0. These two have the
+# masters broker-a and broker-b and the administrator rootadmin with the secret adminsecret1. They create no topic
+# or group by themselves. services/broker-b.conf tells how a test makes retention run.
 #
 #   services.sh up             install what is missing, start what is not running, wait until it works
-#   services.sh fetch          only install what is missing
+#   services.sh fetch          only install what is missing; exit 69 if a download fails
 #   services.sh down           stop what "up" started, and nothing else
 #   services.sh status         show what runs; exit 1 unless everything works
 #   services.sh env [strict]   print the export lines for "go test"; strict: a missing server fails
-#   services.sh versions       print the version of each server, such as "MariaDB 10.11"
+#   services.sh versions       print the version of each server, such as "MariaDB 10.11.14"
 #   services.sh alone [SERVER OPTION...]
-#                              for benchmarks: start or restart a separate mariadb, newest_mysql or redis with more
+#                              for benchmarks: start or restart a separate mariadb, mysql or redis with more
 #                              options, and print its address and version; without SERVER, stop and delete them
 #
-# Set DEDUP_SERVICES_REDIS=redis or =valkey to start or stop only the Redis servers, in their newest version
-# of Redis or Valkey. They run beside the others.
+# Set DEDUP_SERVICES_ENTRY to an entry of scripts/matrix.sh, such as mysql-8.4, to apply a command to the servers of
+# that entry instead. They run beside the others.
 #
 # The servers write only to .services/ in this tree, and listen on loopback. Their ports begin at
 # DEDUP_SERVICES_PORT (name server +0, broker +9 +11 +12, Redis +20, cluster +30 to +35, master and
-# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51 +52, Kafka +60 +61, RocketMQ 4 +70 to +78,
+# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, Kafka +60 +61, RocketMQ 4 +70 to +78,
 # RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block from 21000 if that is not set.
 # Servers that are already there are never touched.
 set -euo pipefail
@@ -32,17 +32,18 @@ export LC_ALL=C.UTF-8
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 conf=$root/scripts/services
-data=$root/.services
-alone_data=$data/alone
+downloads=$root/.services
+data=$downloads # has a folder for each process
 server_options=() # more options for the server that "alone" starts
-prometheus=$data/prometheus
+prometheus=$downloads/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
 # The services, in the order in which they start. They start concurrently unless "prerequisite" says otherwise.
-services=(redis cluster sentinel namesrv namesrv4 namesrv5 broker5 broker4 broker kafka mariadb proxy5)
+services=(redis cluster sentinel namesrv namesrv5 broker5 broker kafka mariadb)
 
 say() { printf 'services: %s\n' "$*" >&2; }
 die() { say "$@"; exit 1; }
+unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 
 # shellcheck source=scripts/services/redis.sh
 . "$conf/redis.sh"
@@ -52,22 +53,15 @@ die() { say "$@"; exit 1; }
 . "$conf/kafka.sh"
 # shellcheck source=scripts/services/mysql.sh
 . "$conf/mysql.sh"
-# shellcheck source=scripts/services/newest.sh
-. "$conf/newest.sh"
-! has_mysql || services+=(mysql)
-! has_newest || services+=(newest_mysql)
+# shellcheck source=scripts/services/entry.sh
+. "$conf/entry.sh"
 
-redis=${DEDUP_SERVICES_REDIS:-}
-if [ -n "$redis" ]; then
-  [ -x "$newest/$redis/redis-server" ] ||
-    die "no newest $redis: set DEDUP_SERVICES_REDIS to redis or valkey, and run 'services.sh up' without it first"
-  services=(redis cluster sentinel) data=$data/newest_$redis PATH=$newest/$redis:$PATH
-  unset DEDUP_SERVICES_PORT # that block of ports belongs to the main set of servers
-fi
+entry=${DEDUP_SERVICES_ENTRY:-}
+[ -z "$entry" ] || select_entry "$entry"
 
 use_base() {
   base=$1 namesrv_port=$1 broker_port=$(($1 + 11)) redis_port=$(($1 + 20))
-  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51)) newest_mysql_port=$(($1 + 52))
+  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51))
   kafka_port=$(($1 + 60)) namesrv4_port=$(($1 + 70)) namesrv5_port=$(($1 + 80)) proxy5_port=$(($1 + 90))
 }
 
@@ -123,7 +117,7 @@ listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 block_is_free() {
   local offset
-  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 52 60 61 {70..78} {80..88} 90 91; do
+  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 60 61 {70..78} {80..88} 90 91; do
     ! listening $(($1 + offset)) || return 1
   done
 }
@@ -226,18 +220,20 @@ await() {
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 
+# install_packages PACKAGE... installs packages of the distribution. Without arguments it does nothing.
+install_packages() {
+  [ $# -gt 0 ] || return 0
+  say "installing $*"
+  logged apt as_root apt-get update -qq
+  logged apt as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
+}
+
 install_missing() {
   local missing=()
   command -v redis-server >/dev/null || missing+=(redis-server)
   command -v redis-cli >/dev/null || missing+=(redis-tools)
-  find_java >/dev/null || missing+=(default-jdk-headless)
-  [ -d "$lib" ] && [ -d "$lib4" ] && [ -d "$lib5" ] && [ -d "$kafka_lib" ] || command -v mvn >/dev/null ||
-    missing+=(maven)
-  command -v gcc >/dev/null || missing+=(gcc)
-  [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
   command -v mariadbd >/dev/null || missing+=(mariadb-server-core)
   command -v mariadb >/dev/null || missing+=(mariadb-client-core)
-  ! has_mysql || [ -d "$mysql_home" ] || command -v npm >/dev/null || missing+=(npm)
   if ! command -v chromedriver >/dev/null; then
     # Ubuntu's package only installs a snap, which fails in a container.
     if grep -qis ubuntu /etc/os-release; then
@@ -247,10 +243,7 @@ install_missing() {
       missing+=(chromium chromium-driver)
     fi
   fi
-  [ ${#missing[@]} -gt 0 ] || return 0
-  say "installing ${missing[*]}"
-  logged apt as_root apt-get update -qq
-  logged apt as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
+  install_packages "${missing[@]}"
 }
 
 # fetch_prometheus unpacks the distribution's package. Installing it would start a server.
@@ -277,20 +270,30 @@ logged() {
   die "failed: $*"
 }
 
-# fetch installs and downloads the missing servers. It takes a file lock that is held until the script ends.
+# download WHAT COMMAND... is like logged, but a failure has its own exit code. The last line then names the download
+# and quotes the first error of the command.
+download() {
+  local reason
+  (logged download "${@:2}") && return
+  reason=$(grep -m 1 -E 'ERROR|does not exist|nothing provides|critical' "$data/download.log") ||
+    reason=$(tail -n 1 "$data/download.log")
+  unavailable "cannot download $1: ${reason:0:300}"
+}
+
+# fetch installs and downloads the missing servers. It takes a file lock that is held until the script ends, so that
+# two sets of servers cannot choose the same ports.
 fetch() {
   mkdir -p "$data"
-  exec 9>"$data/lock"
+  exec 9>"$downloads/lock"
   flock -w 600 9 || die "another 'services.sh up' has been running for ten minutes"
+  if [ -n "$entry" ]; then
+    fetch_entry
+    return
+  fi
   install_missing
   fetch_rocketmq
   fetch_jars "$kafka_lib" kafka.xml
-  fetch_mysql
   fetch_prometheus
-  if ! has_newest; then
-    fetch_newest
-    ! has_newest || services+=(newest_mysql)
-  fi
 }
 
 up() {
@@ -311,15 +314,15 @@ up() {
 
 down() {
   [ -d "$data" ] || return 0
-  exec 9>"$data/lock"
+  exec 9>"$downloads/lock"
   flock -w 600 9 || die "a 'services.sh up' has been running for ten minutes"
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
-  stop kafka proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql newest_mysql
+  stop kafka proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql
   stop namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
 }
 
 alone() {
-  services=(mariadb newest_mysql redis) data=$alone_data server_options=("${@:2}")
+  services=(mariadb mysql redis) data=$downloads/alone server_options=("${@:2}")
   unset DEDUP_SERVICES_PORT # that block of ports belongs to the main set of servers
   if [ $# = 0 ]; then
     stop "${services[@]}"
@@ -332,8 +335,7 @@ alone() {
   stop_timeout=$start_timeout stop "$1"
   start "$1" "$1"
   await "$1"
-  echo "$(addresses "$1") $(if [ "$1" = redis ]; then redis-server --version; else sql_version "$(ports "$1")"; fi |
-    grep -m 1 -oE '[0-9]+\.[0-9]+\.[0-9]+' | sed -n 1p)"
+  echo "$(addresses "$1") $(version_of "$1" | cut -d ' ' -f 2)"
 }
 
 status() {
@@ -358,46 +360,50 @@ pids() {
   for member in $(members "$1"); do pid_of "$member"; done | paste -s -d ' '
 }
 
-print_env() {
-  known_base
-  any_alive || die "nothing runs; start it with scripts/services.sh up"
-  echo "export DEDUP_TEST_REDIS=$(addresses redis)"
-  echo "export DEDUP_TEST_REDIS_CLUSTER=$(addresses cluster)"
-  echo "export DEDUP_TEST_REDIS_SENTINEL=$(addresses sentinel)"
-  echo "export DEDUP_TEST_REDIS_MASTER=$master_name"
-  [ "${1:-}" != strict ] || echo "export DEDUP_TEST_STRICT=1"
-  if [ -n "$redis" ]; then
-    printf 'export PATH=%q\n' "$PATH" # for servers that tests start
-    return
-  fi
-  echo "export DEDUP_TEST_NAMESRV=$(addresses namesrv)"
-  echo "export DEDUP_TEST_ROCKETMQ4=$(addresses namesrv4)"
-  echo "export DEDUP_TEST_ROCKETMQ5=$(addresses namesrv5)"
-  echo "export DEDUP_TEST_ROCKETMQ5_PROXY=$(addresses proxy5)"
-  printf 'export DEDUP_TEST_ROCKETMQ5_JARS=%q\n' "$lib5"
-  echo "export DEDUP_TEST_KAFKA=$(addresses kafka)"
-  echo "export DEDUP_TEST_MARIADB=$(addresses mariadb)"
-  ! has_mysql || echo "export DEDUP_TEST_MYSQL=$(addresses mysql)"
-  ! has_mysql || printf 'export DEDUP_TEST_MYSQL_HOME=%q\n' "$mysql_home"
-  ! has_newest || echo "export DEDUP_TEST_NEWEST_MYSQL=$(addresses newest_mysql)"
-  ! has_newest || printf 'export DEDUP_TEST_NEWEST_MYSQL_HOME=%q\n' "$newest/mysql"
-  printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus"
-  printf 'export DEDUP_TEST_JAVA=%q\nexport DEDUP_TEST_JAVA_JARS=%q\n' "$(find_java)" "$lib"
+# variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
+variables_of() {
+  case $1 in
+    redis | namesrv | kafka | mariadb) echo "${1^^}=$(addresses "$1")" ;;
+    cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
+    sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
+    broker)
+      echo "BROKER_VERSION=${rocketmq_lib##*-}"
+      printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$rocketmq_lib"
+      ;;
+    namesrv4 | namesrv5) echo "ROCKETMQ$(cluster_of "$1")=$(addresses "$1")" ;;
+    proxy5) echo "ROCKETMQ5_PROXY=$(addresses "$1")" ;;
+    mysql) printf 'MYSQL=%s\nMYSQL_HOME=%q\n' "$(addresses "$1")" "$conda_prefix" ;;
+  esac
 }
 
-# versions prints the major and minor version of each server. The patch level changes too often to be listed.
-versions() {
-  local server
+print_env() {
+  local service
   known_base
   any_alive || die "nothing runs; start it with scripts/services.sh up"
-  {
-    for server in redis-server "$newest"/*/redis-server; do "$server" --version; done
-    printf 'RocketMQ %s\n' "${lib##*-}" "${lib4##*-}" "${lib5##*-}"
-    echo "Kafka ${kafka_lib##*-}"
-    echo "MariaDB $(sql_version "$mariadb_port")"
-    ! has_mysql || echo "MySQL $(sql_version "$mysql_port")"
-    ! has_newest || echo "MySQL $(sql_version "$newest_mysql_port")"
-  } | sed -E 's/^([A-Za-z]+)[^0-9]* v?=?([0-9]+\.[0-9]+).*/\1 \2/' | sort -V
+  for service in "${services[@]}"; do variables_of "$service"; done | sed 's/^/export DEDUP_TEST_/'
+  [ "${1:-}" != strict ] || echo "export DEDUP_TEST_STRICT=1"
+  case $entry in
+    '') printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus" ;;
+    redis-* | valkey-*) printf 'export PATH=%q\n' "$PATH" ;; # for servers that tests start
+  esac
+}
+
+# version_of SERVICE prints the product and its version. It prints nothing for name servers, sentinels and the like.
+version_of() {
+  case $1 in
+    redis) redis-server --version | sed -E 's/ server v=([0-9.]+).*/ \1/' ;;
+    broker*) echo "RocketMQ ${rocketmq_lib##*-}" ;;
+    kafka) echo "Kafka ${kafka_lib##*-}" ;;
+    mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
+    mysql) echo "MySQL $(sql_version "$mysql_port" | cut -d - -f 1)" ;;
+  esac
+}
+
+versions() {
+  local service
+  known_base
+  any_alive || die "nothing runs; start it with scripts/services.sh up"
+  for service in "${services[@]}"; do version_of "$service"; done | sort -u
 }
 
 case ${1:-} in

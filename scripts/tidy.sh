@@ -26,3 +26,6 @@ while read -r folder; do
   go mod edit "${drop[@]}" "$copy/go.mod"
   cp "$copy/go.mod" "$copy/go.sum" .
 done <<<"$folders"
+
+# The recipes are outside go.work and have a replace line of their own.
+go -C "$root/sample/recipes" mod tidy "$@"

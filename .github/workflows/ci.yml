@@ -4,20 +4,52 @@ on:
     branches: [main]
   pull_request:
   workflow_call: # by release.yml
+    inputs:
+      strict:
+        description: fail if an entry of the version matrix cannot be downloaded
+        type: boolean
 permissions:
   contents: read
 jobs:
   ci:
     runs-on: ubuntu-latest
-    container: debian:12 # whose mirror has the newest servers, too
-    timeout-minutes: 60
+    container: debian:12
+    timeout-minutes: 90
     steps:
+      - run: apt-get update && apt-get install -y ca-certificates
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
       - run: bash .ci/run
+        env:
+          DEDUP_MATRIX_STRICT: ${{ inputs.strict && '1' || '' }}
+  oldest: # the real Go 1.24, and rocketmq-client-go v2.1.2
+    runs-on: ubuntu-latest
+    container: debian:12
+    timeout-minutes: 20
+    env:
+      GOTOOLCHAIN: local
+      GOWORK: "off"
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.24"
+      - run: scripts/test.sh install
+      - run: go build ./...
+      - name: Run the old service
+        shell: bash
+        run: |
+          scripts/services.sh up
+          servers=$(scripts/services.sh env strict)
+          eval "$servers"
+          go test -v -run TestAnOldService ./scripts/install -oldclient
   portable:
     strategy:
       fail-fast: false

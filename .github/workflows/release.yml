@@ -13,6 +13,8 @@ concurrency: release
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
+    with:
+      strict: true
   vulnerabilities:
     uses: ./.github/workflows/vulnerabilities.yml
   release:

@@ -23,3 +23,6 @@ jobs:
           cache-dependency-path: "**/go.sum"
       # This checks all modules with the newest versions that one of them requires, as dedupctl is released.
       - run: scripts/tool.sh govulncheck work
+      - run: scripts/tool.sh govulncheck -C sample/recipes ./...
+      # This checks the lowest versions, which a new consumer gets. SECURITY.md says why package config is left out.
+      - run: GOWORK=off scripts/tool.sh govulncheck ./dedup/... ./listener/... ./store/...

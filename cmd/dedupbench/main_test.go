@@ -70,15 +70,16 @@ func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
 	}
 }
 
-var onServers = []struct{ store, env string }{
-	{inRedis, "DEDUP_TEST_REDIS"}, {inMySQL, "DEDUP_TEST_MARIADB"}, {inMySQL, "DEDUP_TEST_MYSQL"},
+// sharedStores returns the address of the shared server for each kind of store.
+func sharedStores(t *testing.T) map[string]string {
+	return map[string]string{inRedis: testserver.Shared(t, "DEDUP_TEST_REDIS"), inMySQL: testserver.SharedSQL(t)}
 }
 
 func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
-	for _, c := range onServers {
-		t.Run(c.env, func(t *testing.T) {
+	for kind, address := range sharedStores(t) {
+		t.Run(kind, func(t *testing.T) {
 			code, rows, log := runBenchmark(t, "-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"),
-				"-store", c.store, "-"+c.store, testserver.Shared(t, c.env), "-batch", "4")
+				"-store", kind, "-"+kind, address, "-batch", "4")
 			if code != 0 || len(rows) != 5 { // with two lines of the head
 				t.Fatalf("got exit code %d and %v, want 0 and three consumers\n%s", code, rows, log)
 			}
@@ -113,9 +114,10 @@ func TestTransactionsTakePartWithAndWithoutLayers(t *testing.T) {
 
 func TestAFullTableLosesAsManyRecordsAsItGains(t *testing.T) {
 	t.Parallel()
+	server := testserver.SQL(t, "--log-bin=binlog", "--server-id=1")
 	var out, log bytes.Buffer
 	code := run(t.Context(), []string{
-		"full", "-store", "mysql", "-mysql", testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "-prefill", "2500",
+		"full", "-store", "mysql", "-mysql", server.Addr(), "-prefill", "2500",
 		"-time", "200ms", "-rate", "500", "-reps", "1", "-callbacks", "8", "-after-prefill", "true",
 		"-load", "-contenders hand-full,ours,ours-full -binlog ROW",
 	}, &out, &log)
@@ -153,12 +155,12 @@ func tableRows(text, column string) map[string]map[string]string {
 
 func TestASteadyStateLosesAndRepeatsNothing(t *testing.T) {
 	t.Parallel()
-	for _, c := range onServers[:2] {
-		t.Run(c.store, func(t *testing.T) {
+	for kind, address := range sharedStores(t) {
+		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			var out, log bytes.Buffer
 			code := run(t.Context(), []string{
-				"steady", "-store", c.store, "-" + c.store, testserver.Shared(t, c.env), "-fingerprint",
+				"steady", "-store", kind, "-" + kind, address, "-fingerprint",
 				"-time", "3s", "-retention", "1500ms", "-dup", "20", "-callbacks", "8", "-rate", "2000",
 			}, &out, &log)
 			last := tableRows(out.String(), "time")["3s"]
@@ -195,10 +197,10 @@ func TestTrafficCountsLostAndRepeatedKeys(t *testing.T) {
 }
 
 func TestTheRecordsOfARunAreRemoved(t *testing.T) {
-	for _, c := range onServers {
-		t.Run(c.env, func(t *testing.T) {
-			address, id := testserver.Shared(t, c.env), store.NewOwner().String()
-			s := workload{Store: c.store, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
+	for kind, address := range sharedStores(t) {
+		t.Run(kind, func(t *testing.T) {
+			id := store.NewOwner().String()
+			s := workload{Store: kind, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
 			v, err := openServers(t.Context(), s, false)
 			if err != nil {
 				t.Fatal(err)

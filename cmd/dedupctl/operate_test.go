@@ -122,16 +122,14 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 	fixture{file: file(t, "store: {redis: {cluster: true, addrs: ["+testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")+"]}}")}.
 		answers(t, "doctor", `(?s)(ok +clock.*){3}`)
 
-	for _, server := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_MYSQL", "DEDUP_TEST_NEWEST_MYSQL"} {
-		f, _, table, run := inMySQL(t, server)
-		run("ALTER TABLE " + table + " DROP PRIMARY KEY")
-		fixture{file: f}.answers(t, "doctor", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`, `ok +persistence`, "neither semi")
-	}
+	f, _, table, run := inMySQL(t)
+	run("ALTER TABLE " + table + " DROP PRIMARY KEY")
+	fixture{file: f}.answers(t, "doctor", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`, `ok +persistence`, "neither semi")
 }
 
 // inMySQL is inUse with a table of its own, and a way to run statements.
-func inMySQL(t *testing.T, server string) (f string, s store.Store, table string, run func(string)) {
-	address := testserver.Shared(t, server)
+func inMySQL(t *testing.T) (f string, s store.Store, table string, run func(string)) {
+	address := testserver.SharedSQL(t)
 	open := func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") }
 	table = newTable(t, open)
 	f, s = inUse(t, "type: mysql, mysql: {address: '"+address+"', database: dedup, username: root, migrate: true, table: "+table+"}")
@@ -165,10 +163,12 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	f, s := inUse(t, "redis: {addrs: ['"+redis.Addr()+"']}")
 	reads(f, s, "DEDUP_STORE_REDIS_USERNAME=oncall", "DEDUP_STORE_REDIS_PASSWORD=password")
 
-	f, s, table, run := inMySQL(t, "DEDUP_TEST_MARIADB")
-	run("GRANT SELECT ON " + table + " TO " + table + "@'127.0.0.1' IDENTIFIED BY 'password'")
-	defer run("DROP USER " + table + "@'127.0.0.1'")
-	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+table, "DEDUP_STORE_MYSQL_PASSWORD=password")
+	f, s, table, run := inMySQL(t)
+	user := table[:20] // MySQL allows 32 characters.
+	run("CREATE USER " + user + "@'127.0.0.1' IDENTIFIED BY 'password'")
+	defer run("DROP USER " + user + "@'127.0.0.1'")
+	run("GRANT SELECT ON " + table + " TO " + user + "@'127.0.0.1'")
+	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+user, "DEDUP_STORE_MYSQL_PASSWORD=password")
 }
 
 // withDeadKeys returns the file of a store with so many dead keys of the application g.

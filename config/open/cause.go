@@ -63,8 +63,6 @@ var redisCauses = slices.Concat([]cause{
 }, tlsCauses("store.redis.tls."), []cause{
 	{hungUp, "store.redis.tls.enabled", "the server hung up: it expects TLS, or is a proxy whose Redis is down"},
 	{hasText("are unreachable: "), "store.redis.addrs", noSentinel},
-	{sentinelsUnreachable, "store.redis.sentinel", // An old go-redis only logs the sentinels' own errors.
-		"the sentinels are down, refuse the password or do not know this master, and the log of go-redis says which"},
 	{hasText("redis: invalid reply"), "store.redis.addrs", "the server at this address is not Redis"},
 	{either(is(context.DeadlineExceeded), as[net.Error]), "store.redis.addrs", noAnswer},
 })

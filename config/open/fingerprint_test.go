@@ -27,7 +27,7 @@ func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 	compact.Store.Redis.Prefix, compact.Store.Redis.Compact = "open-"+store.NewOwner().String()+":", 1000
 	cluster.Store.Redis.Addrs = strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")
 	cluster.Store.Redis.Cluster = true
-	mysql := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"))
+	mysql := atMySQL(t, testserver.SharedSQL(t))
 	tables(t, mysql)
 	rows["compact Redis"], rows["Redis Cluster"], rows["MySQL"] = compact, cluster, storeCase{mysql, nil}
 	for name, row := range rows {

@@ -3,7 +3,6 @@ package open
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -19,7 +18,6 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -128,11 +126,7 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 		}
 	}
 	if encryption != nil {
-		o.TLSConfig = rand.Text() // Old versions of the driver take TLS settings only by a registered name.
-		if err := mysql.RegisterTLSConfig(o.TLSConfig, encryption); err != nil {
-			return nil, fmt.Errorf("store.mysql.tls: %w", err)
-		}
-		backport.SetField(o, "TLS", encryption) // New versions prefer this field, which the DSN may have set.
+		o.TLS = encryption
 	}
 	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
@@ -187,7 +181,7 @@ func mysqlCauses(c config.MySQL) []cause {
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
 		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), is(driver.ErrBadConn), as[net.Error]),
-			address, noAnswer}, // An old driver reports a silent handshake as ErrBadConn.
+			address, noAnswer},
 	)...)
 }
 

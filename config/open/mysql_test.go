@@ -43,18 +43,13 @@ func tables(t *testing.T, c config.Config) *sql.DB {
 	return db
 }
 
-func onSQLServers(t *testing.T, test func(t *testing.T, c config.Config)) {
-	for name, env := range map[string]string{"MariaDB": "DEDUP_TEST_MARIADB", "MySQL": "DEDUP_TEST_NEWEST_MYSQL"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, atMySQL(t, testserver.Shared(t, env)))
-		})
-	}
+func onSQL(t *testing.T, test func(t *testing.T, c config.Config)) {
+	testserver.OnSQL(t, func(t *testing.T, address string) { test(t, atMySQL(t, address)) })
 }
 
 func TestADatabaseIsMadeReadyIfTheConfigurationSaysSo(t *testing.T) {
 	t.Parallel()
-	onSQLServers(t, func(t *testing.T, c config.Config) {
+	onSQL(t, func(t *testing.T, c config.Config) {
 		tables(t, c)
 		c.Store.MySQL.Migrate = false
 		fails(t, c, "store.mysql.migrate")
@@ -74,7 +69,7 @@ func TestADatabaseIsMadeReadyIfTheConfigurationSaysSo(t *testing.T) {
 
 func TestEveryStatementThatMendsATableIsTold(t *testing.T) {
 	t.Parallel()
-	onSQLServers(t, func(t *testing.T, c config.Config) {
+	onSQL(t, func(t *testing.T, c config.Config) {
 		db := tables(t, c)
 		c.Store.MySQL.Migrate, c.Store.MySQL.JavaCompatible = false, true
 		_, err := db.Exec("CREATE TABLE " + c.Store.MySQL.Table + ` (
@@ -98,7 +93,7 @@ func TestEveryStatementThatMendsATableIsTold(t *testing.T) {
 
 func TestRecordsOfTheJavaOriginalAreInItsTable(t *testing.T) {
 	t.Parallel()
-	onSQLServers(t, func(t *testing.T, c config.Config) {
+	onSQL(t, func(t *testing.T, c config.Config) {
 		db := tables(t, c)
 		c.Store.MySQL.JavaCompatible = true
 		works(t, c)
@@ -112,7 +107,7 @@ func TestRecordsOfTheJavaOriginalAreInItsTable(t *testing.T) {
 
 func TestAConsumerWithItsRecordsInADatabase(t *testing.T) {
 	t.Parallel()
-	onSQLServers(t, func(t *testing.T, c config.Config) {
+	onSQL(t, func(t *testing.T, c config.Config) {
 		db := tables(t, c)
 		b := rmqtest.Start(t, rmqtest.Options{})
 		c.RocketMQ.NameServers, c.RocketMQ.DelayLevels = []string{b.NameServer()}, b.DelayLevels()

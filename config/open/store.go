@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -155,8 +154,8 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		Protocol:              2, // RESP3 costs more and gives nothing here
 		MaxRetries:            3,
 		MaxRedirects:          3,
+		DialerRetries:         1,
 	}
-	backport.SetField(o, "DialerRetries", 1)
 	if c.Cluster {
 		o.MaxRetries = 0 // the cluster client retries through MaxRedirects; both would multiply
 	}

@@ -229,10 +229,6 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 	started := func(args ...string) func(*testing.T) string {
 		return func(t *testing.T) string { return testserver.Redis(t, args...).Addr() }
 	}
-	sentinelsDown := "problem: every sentinel (is down|does not answer)"
-	if sentinelErrorsHidden {
-		sentinelsDown = "problem: store.redis.sentinel: the sentinels are down, refuse the password or do not know"
-	}
 	cluster := func(s *config.Store) { s.Redis.Cluster = true }
 	mysql := func(s *config.Store) {
 		s.Type, s.MySQL.Address, s.MySQL.Database, s.MySQL.Username = "mysql", s.Redis.Addrs[0], "dedup", "root"
@@ -249,7 +245,7 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 			"problem: Redis does not answer in time"},
 		{"an unknown host", fixed("no-such-host.invalid:6379"), nil, "problem: the (host name of|DNS lookup for) Redis"},
 		{"the sentinels are down", fixed(nobody), func(s *config.Store) { s.Redis.Sentinel.MasterName = "records" },
-			sentinelsDown},
+			"problem: every sentinel (is down|does not answer)"},
 		{"the nodes are down", fixed(nobody), cluster, "problem: a node of the Redis cluster is down"},
 		{"a wrong password", started("--requirepass", secret), func(s *config.Store) { s.Redis.Password = "other" },
 			"problem: .*refused the user or the password.*; check store.redis.password"},
@@ -302,26 +298,15 @@ func TestSentinels(t *testing.T) {
 
 	unknown := c
 	unknown.Store.Redis.Sentinel.MasterName = "others"
-	fails(t, unknown, sentinelSetting("store.redis.sentinel.master_name"))
+	fails(t, unknown, "store.redis.sentinel.master_name")
 
 	refused := c
 	refused.Store.Redis.Sentinel.Password = secret + "!"
-	fails(t, refused, sentinelSetting("store.redis.sentinel.password"))
+	fails(t, refused, "store.redis.sentinel.password")
 
 	absent := c
 	absent.Store.Redis.Addrs = []string{"127.0.0.1:1"}
-	failsWithin(t, 2*time.Second, absent, sentinelSetting("store.redis.addrs"))
-}
-
-// sentinelErrorsHidden is true if go-redis does not return why the sentinels gave no master.
-var sentinelErrorsHidden = regexp.MustCompile(`^9\.[5-7]\.`).MatchString(redis.Version())
-
-// sentinelSetting returns the setting that an error names if the exact one is wrong.
-func sentinelSetting(exact string) string {
-	if sentinelErrorsHidden {
-		return "store.redis.sentinel"
-	}
-	return exact
+	failsWithin(t, 2*time.Second, absent, "store.redis.addrs")
 }
 
 func TestTheTestSentinelsWork(t *testing.T) {
@@ -330,5 +315,5 @@ func TestTheTestSentinelsWork(t *testing.T) {
 	c.Store.Redis.Sentinel.MasterName = testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER")
 	works(t, c)
 	c.Store.Redis.Sentinel.MasterName = "others"
-	fails(t, c, sentinelSetting("store.redis.sentinel.master_name"))
+	fails(t, c, "store.redis.sentinel.master_name")
 }

@@ -1,5 +1,5 @@
-// Package backport lets this module compile with Go 1.24 and with old versions of its dependencies. It has the
-// functions of newer standard libraries, and sets options that only newer clients have.
+// Package backport lets this module compile with Go 1.24 and with rocketmq-client-go v2.1.2. It has the
+// functions of newer standard libraries, and the option that only a newer client has.
 package backport
 
 import (

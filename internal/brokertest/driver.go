@@ -96,8 +96,6 @@ type Broker struct {
 	// Ordered says that the listener handles one message of a queue at a time, and retries it in place. The scenarios
 	// about parallel handlers are left out.
 	Ordered bool
-	// OnlyIDHeader says that IDHeader is the only header that reaches the listener.
-	OnlyIDHeader bool
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

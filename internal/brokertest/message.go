@@ -36,15 +36,13 @@ func messageScenarios(b Broker) []scenario {
 		extreme("a message that is not ASCII", true, func() Message {
 			m := Order("dead 订单 é 😀")
 			m.Body = []byte("已支付\x00\xff")
-			if !b.OnlyIDHeader {
-				m.Headers["备注"], m.Headers["dedup-note"] = "payé 😀", "mine"
-			}
+			m.Headers["备注"] = "payé 😀"
+			m.Headers["dedup-note"] = "mine"
 			return m
 		}),
-	}
-	if !b.OnlyIDHeader {
-		most := func() Message { return withHeaders(Order("dead"), b.MaxHeaders) }
-		all = append(all, extreme("a message with the most headers", true, most))
+		extreme("a message with the most headers", true, func() Message {
+			return withHeaders(Order("dead"), b.MaxHeaders)
+		}),
 	}
 	if b.EmptyBodies {
 		all = append(all, scenario{name: "an empty body has no key", run: emptyBodyHasNoKey},

@@ -22,11 +22,10 @@ import (
 )
 
 type scenario struct {
-	name    string
-	short   bool // the scenario also runs when Broker.Short is set
-	trims   bool // the scenario calls Driver.Trim
-	headers bool // the scenario needs other headers than IDHeader
-	run     func(*Fixture)
+	name  string
+	short bool // the scenario also runs when Broker.Short is set
+	trims bool // the scenario calls Driver.Trim
+	run   func(*Fixture)
 }
 
 // Run runs the scenarios as parallel subtests. They wait most of the time, so give go test a high -parallel.
@@ -39,7 +38,7 @@ func Run(t *testing.T, b Broker) {
 		all = append(all, parallelScenarios()...)
 	}
 	for _, s := range all {
-		if (s.short || !b.Short) && !(s.headers && b.OnlyIDHeader) {
+		if s.short || !b.Short {
 			t.Run(s.name, func(t *testing.T) {
 				t.Parallel()
 				s.run(NewFixture(t, b.New(t, s.trims)))

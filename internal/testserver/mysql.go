@@ -8,35 +8,50 @@ import (
 	"testing"
 )
 
-// MySQL is like [MariaDB], but starts Oracle's MySQL 5.6 in strict mode. The server must be in the folder that
-// DEDUP_TEST_MYSQL_HOME names; scripts/services.sh downloads it.
-func MySQL(t testing.TB, args ...string) *SQLServer {
-	t.Helper()
-	return mysqld(t, "DEDUP_TEST_MYSQL_HOME",
-		append([]string{redoLog, "--sql-mode=NO_ENGINE_SUBSTITUTION,STRICT_TRANS_TABLES"}, args...))
-}
+// IsMySQL reports whether the SQL server under test is MySQL, which is the case if DEDUP_TEST_MYSQL has its address.
+// Otherwise it is MariaDB. scripts/matrix.sh repeats on MySQL the tests of every file that calls
+// [SharedSQL], [OnSQL] or [SQL].
+func IsMySQL() bool { return os.Getenv("DEDUP_TEST_MYSQL") != "" }
 
-// NewestMySQL is like [MariaDB], but starts MySQL 9.7 or later. The server must be in the folder that
-// DEDUP_TEST_NEWEST_MYSQL_HOME names; scripts/services.sh downloads it.
-func NewestMySQL(t testing.TB, args ...string) *SQLServer {
+// SharedSQL returns the address of the shared SQL server under test; see [IsMySQL] and [Shared].
+func SharedSQL(t testing.TB) string {
 	t.Helper()
-	return mysqld(t, "DEDUP_TEST_NEWEST_MYSQL_HOME",
-		append([]string{"--innodb-redo-log-capacity=8M", "--skip-log-bin", "--mysqlx=OFF", "--secure-file-priv="}, args...))
-}
-
-// mysqld starts the MySQL server from the folder that the environment variable env names. The server gets a
-// copy of the subfolder data/mysql, which holds a newly initialized data folder.
-func mysqld(t testing.TB, env string, args []string) *SQLServer {
-	t.Helper()
-	skipIfDisabled(t)
-	home := os.Getenv(env)
-	if home == "" {
-		noServer(t, "set "+env+" to the folder of mysqld, or run scripts/test.sh, which fetches it")
+	if IsMySQL() {
+		return Shared(t, "DEDUP_TEST_MYSQL")
 	}
-	folders := []string{"--basedir=" + home, "--lc-messages-dir=" + filepath.Join(home, "share")}
-	return startSQL(t, os.DirFS(filepath.Join(home, "data", "mysql")), func(options []string) *exec.Cmd {
-		cmd := exec.Command(filepath.Join(home, "mysqld"), slices.Concat(options, folders, args)...)
-		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+home) // MySQL 5.6 needs a library from its own folder.
-		return cmd
+	return Shared(t, "DEDUP_TEST_MARIADB")
+}
+
+// OnSQL runs test with the address of [SharedSQL], as a parallel subtest with the name "MariaDB" or "MySQL".
+func OnSQL(t *testing.T, test func(t *testing.T, address string)) {
+	name := "MariaDB"
+	if IsMySQL() {
+		name = "MySQL"
+	}
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		test(t, SharedSQL(t))
+	})
+}
+
+// SQL is like [MariaDB], but starts MySQL if [IsMySQL] is true. DEDUP_TEST_MYSQL_HOME must then name the folder in
+// which scripts/services.sh has installed MySQL and initialized the subfolder "data".
+func SQL(t testing.TB, args ...string) *SQLServer {
+	t.Helper()
+	if !IsMySQL() {
+		return MariaDB(t, args...)
+	}
+	skipIfDisabled(t)
+	home := os.Getenv("DEDUP_TEST_MYSQL_HOME")
+	if home == "" {
+		noServer(t, "set DEDUP_TEST_MYSQL_HOME to the folder of MySQL, or run scripts/matrix.sh, which fetches it")
+	}
+	mysqlOptions := []string{
+		"--lc-messages-dir=" + filepath.Join(home, "share", "mysql"), "--skip-log-bin", "--secure-file-priv=",
+		// A version that does not know one of these options ignores it.
+		"--loose-innodb-log-file-size=8M", "--loose-innodb-redo-log-capacity=8M", "--loose-mysqlx=OFF",
+	}
+	return startSQL(t, os.DirFS(filepath.Join(home, "data")), func(options []string) *exec.Cmd {
+		return exec.Command(filepath.Join(home, "bin", "mysqld"), slices.Concat(options, mysqlOptions, args)...)
 	})
 }

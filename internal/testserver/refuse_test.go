@@ -30,8 +30,7 @@ func TestNoServerStartsWhereNoneIsWanted(t *testing.T) {
 		"Cluster":  func(t testing.TB) { testserver.Cluster(t, 1, 0) },
 		"Sentinel": func(t testing.TB) { testserver.Sentinel(t) },
 		"MariaDB":  func(t testing.TB) { testserver.MariaDB(t) },
-		"MySQL":    func(t testing.TB) { testserver.MySQL(t) },
-		"newest":   func(t testing.TB) { testserver.NewestMySQL(t) },
+		"SQL":      func(t testing.TB) { testserver.SQL(t) },
 	} {
 		s, over := &skipped{TB: t}, make(chan struct{})
 		go func() { defer close(over); begin(s) }()

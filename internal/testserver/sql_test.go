@@ -13,14 +13,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
-// each runs a test on every server.
-func each(t *testing.T, test func(*testing.T, func(testing.TB, ...string) *testserver.SQLServer)) {
-	t.Parallel()
-	t.Run("MariaDB", func(t *testing.T) { t.Parallel(); test(t, testserver.MariaDB) })
-	t.Run("MySQL", func(t *testing.T) { t.Parallel(); test(t, testserver.MySQL) })
-	t.Run("newest MySQL", func(t *testing.T) { t.Parallel(); test(t, testserver.NewestMySQL) })
-}
-
 func executes(t *testing.T, s *testserver.SQLServer, sql, want string) {
 	t.Helper()
 	if got := s.Exec(sql); got != want {
@@ -42,61 +34,57 @@ func becomes(t *testing.T, s *testserver.SQLServer, sql, want string) {
 }
 
 func TestSQLServersKeepWhatWasCommitted(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		addr := s.Addr()
-		executes(t, s, "CREATE TABLE t (a INT) ENGINE=InnoDB; INSERT INTO t VALUES (1), (2)", "")
-		c := login(t, addr)
-		accepted(t, c, "BEGIN")
-		accepted(t, c, "INSERT INTO t VALUES (3)")
-		s.Kill()
-		if c, err := net.Dial("tcp", addr); err == nil {
-			c.Close()
-			t.Fatal("a killed server still accepts connections")
-		}
-		s.Restart()
-		if s.Addr() != addr {
-			t.Fatalf("address after a start: got %s, want %s", s.Addr(), addr)
-		}
-		executes(t, s, "SELECT a, a * 2 FROM t", "1\t2\n2\t4")
-	})
+	t.Parallel()
+	s := testserver.SQL(t)
+	addr := s.Addr()
+	executes(t, s, "CREATE TABLE t (a INT) ENGINE=InnoDB; INSERT INTO t VALUES (1), (2)", "")
+	c := login(t, addr)
+	accepted(t, c, "BEGIN")
+	accepted(t, c, "INSERT INTO t VALUES (3)")
+	s.Kill()
+	if c, err := net.Dial("tcp", addr); err == nil {
+		c.Close()
+		t.Fatal("a killed server still accepts connections")
+	}
+	s.Restart()
+	if s.Addr() != addr {
+		t.Fatalf("address after a start: got %s, want %s", s.Addr(), addr)
+	}
+	executes(t, s, "SELECT a, a * 2 FROM t", "1\t2\n2\t4")
 }
 
 func TestAFrozenSQLServerAnswersLater(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		c := login(t, s.Addr())
-		s.Pause()
-		if _, err := query(c, soon, "CREATE TABLE t (a INT)"); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a frozen server: got %v, want no answer", err)
-		}
-		s.Resume()
-		if reply, err := packet(c, late); err != nil || reply[0] != sqlOK {
-			t.Fatalf("a thawed server: got %q, %v, want the answer", reply, err)
-		}
-		executes(t, s, "SHOW TABLES", "t")
-	})
+	t.Parallel()
+	s := testserver.SQL(t)
+	c := login(t, s.Addr())
+	s.Pause()
+	if _, err := query(c, soon, "CREATE TABLE t (a INT)"); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("a frozen server: got %v, want no answer", err)
+	}
+	s.Resume()
+	if reply, err := packet(c, late); err != nil || reply[0] != sqlOK {
+		t.Fatalf("a thawed server: got %q, %v, want the answer", reply, err)
+	}
+	executes(t, s, "SHOW TABLES", "t")
 }
 
 func TestSQLServersTakeOptions(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t, "--innodb-lock-wait-timeout=3", "--innodb-buffer-pool-size=32M")
-		executes(t, s, "SELECT @@innodb_lock_wait_timeout, @@innodb_buffer_pool_size", "3\t33554432")
-	})
+	t.Parallel()
+	s := testserver.SQL(t, "--innodb-lock-wait-timeout=3", "--innodb-buffer-pool-size=32M")
+	executes(t, s, "SELECT @@innodb_lock_wait_timeout, @@innodb_buffer_pool_size", "3\t33554432")
 }
 
 // The defaults that decide what a store must bear: full durability, and errors
 // instead of values that were cut.
 func TestSQLServersAreSetAsInProduction(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		executes(t, s, "SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, CURRENT_USER()", "1\t0\troot@127.0.0.1")
-		for _, want := range []string{"STRICT_TRANS_TABLES", "NO_ENGINE_SUBSTITUTION"} {
-			if got := s.Exec("SELECT @@sql_mode"); !strings.Contains(got, want) {
-				t.Errorf("sql_mode: got %s, want %s", got, want)
-			}
+	t.Parallel()
+	s := testserver.SQL(t)
+	executes(t, s, "SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, CURRENT_USER()", "1\t0\troot@127.0.0.1")
+	for _, want := range []string{"STRICT_TRANS_TABLES", "NO_ENGINE_SUBSTITUTION"} {
+		if got := s.Exec("SELECT @@sql_mode"); !strings.Contains(got, want) {
+			t.Errorf("sql_mode: got %s, want %s", got, want)
 		}
-	})
+	}
 }
 
 func TestDSNNamesTheDatabaseAndItsParameters(t *testing.T) {
@@ -112,64 +100,61 @@ func TestDSNNamesTheDatabaseAndItsParameters(t *testing.T) {
 }
 
 func TestProxyCountsTheGreetingOfAnSQLServerAsAReply(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		p := testserver.NewProxy(t, s.Addr())
-		p.CutReplies(1)
-		if got, err := packet(dial(t, p.Addr()), late); !errors.Is(err, io.EOF) {
-			t.Fatalf("instead of the greeting: got %q, %v, want the end", got, err)
-		}
-		p.SwallowReplies(1)
-		if got, err := packet(dial(t, p.Addr()), soon); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("instead of the greeting: got %q, %v, want nothing", got, err)
-		}
-		swallows(t, p, 0)
-		accepted(t, login(t, p.Addr()), "SET @a = 1")
-	})
+	t.Parallel()
+	s := testserver.SQL(t)
+	p := testserver.NewProxy(t, s.Addr())
+	p.CutReplies(1)
+	if got, err := packet(dial(t, p.Addr()), late); !errors.Is(err, io.EOF) {
+		t.Fatalf("instead of the greeting: got %q, %v, want the end", got, err)
+	}
+	p.SwallowReplies(1)
+	if got, err := packet(dial(t, p.Addr()), soon); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("instead of the greeting: got %q, %v, want nothing", got, err)
+	}
+	swallows(t, p, 0)
+	accepted(t, login(t, p.Addr()), "SET @a = 1")
 }
 
 func TestProxyLosesTheReplyToACommit(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		p := testserver.NewProxy(t, s.Addr())
-		s.Exec("CREATE TABLE t (a INT) ENGINE=InnoDB")
-		for _, c := range []struct {
-			lose func(int)
-			wait time.Duration
-			want error
-			rows string
-		}{
-			{p.CutReplies, late, io.EOF, "1"},
-			{p.BreakReplies, late, io.ErrUnexpectedEOF, "2"},
-			{p.SwallowReplies, soon, os.ErrDeadlineExceeded, "3"},
-			{p.BreakRequests, late, io.EOF, "3"},
-		} {
-			conn := login(t, p.Addr())
-			c.lose(1)
-			if got, err := query(conn, c.wait, "INSERT INTO t VALUES (1)"); !errors.Is(err, c.want) {
-				t.Fatalf("got %q, %v, want %v", got, err, c.want)
-			}
-			becomes(t, s, "SELECT COUNT(*) FROM t", c.rows)
-			swallows(t, p, 0)
+	t.Parallel()
+	s := testserver.SQL(t)
+	p := testserver.NewProxy(t, s.Addr())
+	s.Exec("CREATE TABLE t (a INT) ENGINE=InnoDB")
+	for _, c := range []struct {
+		lose func(int)
+		wait time.Duration
+		want error
+		rows string
+	}{
+		{p.CutReplies, late, io.EOF, "1"},
+		{p.BreakReplies, late, io.ErrUnexpectedEOF, "2"},
+		{p.SwallowReplies, soon, os.ErrDeadlineExceeded, "3"},
+		{p.BreakRequests, late, io.EOF, "3"},
+	} {
+		conn := login(t, p.Addr())
+		c.lose(1)
+		if got, err := query(conn, c.wait, "INSERT INTO t VALUES (1)"); !errors.Is(err, c.want) {
+			t.Fatalf("got %q, %v, want %v", got, err, c.want)
 		}
-	})
+		becomes(t, s, "SELECT COUNT(*) FROM t", c.rows)
+		swallows(t, p, 0)
+	}
 }
 
 func TestProxyBlackHolesAnSQLServer(t *testing.T) {
-	each(t, func(t *testing.T, begin func(testing.TB, ...string) *testserver.SQLServer) {
-		s := begin(t)
-		p := testserver.NewProxy(t, s.Addr())
-		before := login(t, p.Addr())
-		p.BlackHole(true)
-		for _, c := range []net.Conn{before, dial(t, p.Addr())} {
-			if got, err := query(c, soon, "CREATE TABLE t (a INT)"); !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("got %q, %v, want nothing", got, err)
-			}
+	t.Parallel()
+	s := testserver.SQL(t)
+	p := testserver.NewProxy(t, s.Addr())
+	before := login(t, p.Addr())
+	p.BlackHole(true)
+	for _, c := range []net.Conn{before, dial(t, p.Addr())} {
+		if got, err := query(c, soon, "CREATE TABLE t (a INT)"); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("got %q, %v, want nothing", got, err)
 		}
-		p.Heal()
-		accepted(t, login(t, p.Addr()), "SET @a = 1")
-		executes(t, s, "SHOW TABLES", "")
-	})
+	}
+	p.Heal()
+	accepted(t, login(t, p.Addr()), "SET @a = 1")
+	executes(t, s, "SHOW TABLES", "")
 }
 
 // What follows is as much of the protocol as these tests need. A packet has its

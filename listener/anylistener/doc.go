@@ -1,4 +1,4 @@
-// Package anylistener makes a consumer idempotent that keeps its own client, such as Sarama, kafka-go, go-zero's kq
+// Package anylistener makes a consumer idempotent that keeps its own client, such as Sarama, kafka-go
 // or the gRPC client of RocketMQ 5. It imports no client.
 //
 // Create a [Listener] with [New], run your receiving loop in [Listener.Run], and pass each message to

@@ -39,7 +39,7 @@ func New(r prometheus.Registerer, group string, topics ...string) (*Observer, er
 			return times{claims.WithLabelValues(topic), runs.WithLabelValues(topic)}
 		}, topics...),
 	}
-	for _, c := range []prometheus.Collector{claims, runs, collector(o.collect)} {
+	for _, c := range []prometheus.Collector{claims, runs, prometheus.CollectorFunc(o.collect)} {
 		if err := o.registry.Register(c); err != nil {
 			return nil, fmt.Errorf("prommetrics: group %s: %w", group, err)
 		}
@@ -61,7 +61,7 @@ func (o *Observer) Observe(_ context.Context, e dedup.Event) {
 // Gauges registers the gauges of a listener or a guard, which include those of its store. It returns an
 // error if they are registered already.
 func (o *Observer) Gauges(of dedup.Gauger) error {
-	err := o.registry.Register(collector(func(out chan<- prometheus.Metric) {
+	err := o.registry.Register(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
 		for _, g := range of.Gauges() {
 			out <- sample(g, nil)
 		}
@@ -82,12 +82,6 @@ func (o *Observer) collect(out chan<- prometheus.Metric) {
 		}
 	})
 }
-
-// collector adapts a function to prometheus.Collector. Old versions of client_golang have no such adapter.
-type collector func(chan<- prometheus.Metric)
-
-func (c collector) Collect(out chan<- prometheus.Metric) { c(out) }
-func (c collector) Describe(out chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, out) }
 
 func sample(g store.Gauge, labels []string, values ...string) prometheus.Metric {
 	desc, kind := prometheus.NewDesc(metrics.Prefix+g.Name, g.Help, labels, nil), prometheus.GaugeValue

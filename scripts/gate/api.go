@@ -62,6 +62,9 @@ func exportedNames(dir string) (map[string]map[string]bool, error) {
 		if strings.HasSuffix(file, "_test.go") || strings.Contains("/"+file, "/internal/") {
 			continue
 		}
+		if strings.HasPrefix(file, "sample/recipes/") { // Users copy these files; their module is never released.
+			continue
+		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, 0)
 		if err != nil {
 			return nil, err

@@ -45,7 +45,7 @@ func checkPages(dir string) ([]string, error) {
 		}
 		if translation, has := pages[base+".zh.md"]; has {
 			findings = append(findings, differences(page, text, translation)...)
-		} else if !strings.HasSuffix(base, ".zh") && page != "docs/versions.md" { // it has no prose
+		} else if !strings.HasSuffix(base, ".zh") {
 			findings = append(findings, page+" has no Chinese translation")
 		}
 	}

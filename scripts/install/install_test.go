@@ -47,7 +47,7 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 				return
 			}
 			packages := strings.Fields(goCommand(t, dir, nil, "list", "-f", "{{if .GoFiles}}{{.ImportPath}}{{end}}", "./..."))
-			// A user cannot ask for internal packages. Those of the samples have many dependencies to compile.
+			// A user cannot ask for internal packages.
 			packages = slices.DeleteFunc(packages, func(p string) bool { return strings.Contains(p, "/internal/") })
 			get := []string{"get"}
 			for _, p := range packages {
@@ -68,7 +68,7 @@ func userEnv(t *testing.T, proxy string) []string {
 	downloads := filepath.Join(goCommand(t, ".", nil, "env", "GOMODCACHE"), "cache", "download")
 	return []string{
 		"GOENV=off", "GOPRIVATE=", "GONOPROXY=", // the user's settings must not bypass the proxy
-		"GOWORK=off", "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(),
+		"GOWORK=off", "GOTOOLCHAIN=local", "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(),
 		"GOPROXY=" + fileURL(proxy) + "," + fileURL(downloads) + "," + goCommand(t, ".", nil, "env", "GOPROXY"),
 		// -trimpath lets the build cache serve dependencies that were compiled in another module cache.
 		"GOFLAGS=-modcacherw -trimpath",

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -19,25 +20,28 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 )
 
-// oldModule is the go.mod of a service that has upgraded nothing for years, with the replace line of getting started.
+// oldModule is the go.mod of a service with the lowest versions that docs/getting-started.md names.
 const oldModule = `module example.com/oldservice
 
-go 1.24
+go 1.24.0
 
 require (
-	github.com/apache/rocketmq-client-go/v2 v2.1.2
-	github.com/go-sql-driver/mysql v1.6.0
-	github.com/redis/go-redis/v9 v9.5.5
-	github.com/spf13/viper v1.12.0
+	github.com/go-sql-driver/mysql v1.10.2
+	github.com/redis/go-redis/v9 v9.22.0
+	github.com/spf13/viper v1.21.0
 )
-
-replace github.com/apache/rocketmq-client-go/v2 => github.com/apache/rocketmq-client-go/v2 v2.1.2
 `
+
+// keepOldClient is the line of docs/getting-started.md with which a service keeps its RocketMQ client.
+const keepOldClient = "replace github.com/apache/rocketmq-client-go/v2 => github.com/apache/rocketmq-client-go/v2 v2.1.2\n"
+
+// The job "oldest" of the CI workflow sets this flag, and runs the test with Go 1.24.
+var oldClient = flag.Bool("oldclient", false, "build the old service with rocketmq-client-go v2.1.2")
 
 func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {
 	const orders, interrupted = 50, "7"
 	if testing.Short() {
-		t.Skip("compiles the library with Go 1.24")
+		t.Skip("compiles the library with the lowest versions")
 	}
 	args := []string{
 		"-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"), "-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"),
@@ -72,25 +76,23 @@ func buildOldService(t *testing.T) string {
 			imports += fmt.Sprintf("import _ %q\n", p)
 		}
 	}
+	module := oldModule
+	if *oldClient {
+		module += keepOldClient
+	}
 	if err := errors.Join(
 		os.CopyFS(dir, os.DirFS("testdata/oldservice")),
-		os.WriteFile(filepath.Join(dir, "go.mod"), []byte(oldModule), 0o644),
+		os.WriteFile(filepath.Join(dir, "go.mod"), []byte(module), 0o644),
 		os.WriteFile(filepath.Join(dir, "imports.go"), []byte(imports), 0o644),
 	); err != nil {
 		t.Fatal(err)
 	}
-	goRoot := goCommand(t, "../..", []string{"GOWORK=off", "GOTOOLCHAIN=go1.24.13"}, "env", "GOROOT")
-	env := append(userEnv(t, proxy), "GOTOOLCHAIN=local", "GOROOT="+goRoot)
-	t.Setenv("PATH", filepath.Join(goRoot, "bin")+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if got := goCommand(t, dir, env, "env", "GOVERSION"); !strings.HasPrefix(got, "go1.24") {
-		t.Fatalf("the go command is %s, want Go 1.24", got)
-	}
+	env := userEnv(t, proxy)
 	goCommand(t, dir, env, "get", root+"@"+version)
 	goCommand(t, dir, env, "mod", "tidy")
 	tidied := string(readFile(t, filepath.Join(dir, "go.mod")))
-	for line := range strings.Lines(oldModule) {
-		// Go raises this line to our commit, but the replace line decides what is compiled.
-		if line != "\tgithub.com/apache/rocketmq-client-go/v2 v2.1.2\n" && !strings.Contains(tidied, line) {
+	for line := range strings.Lines(module) {
+		if !strings.Contains(tidied, line) {
 			t.Errorf("go.mod has lost the line %q:\n%s", line, tidied)
 		}
 	}
@@ -142,8 +144,12 @@ func runAndKill(t *testing.T, service *exec.Cmd, enough func(runs, acks counts) 
 	if !enough(seen["run"], seen["acknowledged"]) {
 		t.Fatalf("the service ended (%v) after %v:\n%s", err, seen, &log)
 	}
-	if n := strings.Count(log.String(), "v2.1.2 loses a message"); n != 1 {
-		t.Errorf("got %d warnings about v2.1.2, want one:\n%s", n, &log)
+	want := 0
+	if *oldClient {
+		want = 1
+	}
+	if got := strings.Count(log.String(), "v2.1.2 loses a message"); got != want {
+		t.Errorf("got %d warnings about v2.1.2, want %d:\n%s", got, want, &log)
 	}
 	return seen["run"]
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # services.sh sets what is not set here
 # The Kafka node of services.sh, which reads this file.
 
-kafka_lib=$data/kafka-$(sed -n 's/.*<kafka.version>\(.*\)<.*/\1/p' "$conf/kafka.xml")
+kafka_lib=$downloads/kafka-$(sed -n 's/.*<kafka.version>\(.*\)<.*/\1/p' "$conf/kafka.xml")
 
 start_kafka() {
   local controller=127.0.0.1:$((kafka_port + 1)) folder=$data/kafka java

@@ -5,8 +5,8 @@
 # There are three clusters. The digit in a service's name tells its cluster: namesrv and broker are
 # the open one, namesrv4 and broker4 are cluster 4, and namesrv5, broker5 and proxy5 are cluster 5.
 
-lib=$data/rocketmq-5.3.3 lib4=$data/rocketmq-4.9.7 lib5=$data/rocketmq-5.5.0
-loopback=$data/loopback.so
+rocketmq_lib=$downloads/rocketmq-5.5.0
+loopback=$downloads/loopback.so
 
 # cluster_of NAME prints 4 or 5 for a service or a member of those clusters, and nothing for the open one.
 cluster_of() { echo "${1//[^45]/}"; }
@@ -25,27 +25,33 @@ find_java() {
 }
 
 # fetch_jars FOLDER POM [MAVEN-OPTION...] downloads the dependencies of a POM. FOLDER appears only when complete.
+# Without -U, Maven would remember a refused download for a day.
 fetch_jars() {
   [ ! -d "$1" ] || return 0
   say "fetching ${1##*/} (up to 100 MB, once)"
   rm -rf "$1.part"
-  logged maven mvn -q -B -f "$conf/$2" "${@:3}" dependency:copy-dependencies -DoutputDirectory="$1.part"
+  command -v mvn >/dev/null || install_packages maven
+  download "${1##*/} with Maven" \
+    mvn -q -B -U -f "$conf/$2" "${@:3}" dependency:copy-dependencies -DoutputDirectory="$1.part"
   mv "$1.part" "$1"
 }
 
+# fetch_rocketmq [MAVEN-OPTION...] downloads RocketMQ and installs what it needs to run.
 fetch_rocketmq() {
-  fetch_jars "$lib" rocketmq.xml "-Drocketmq.version=${lib##*-}"
-  fetch_jars "$lib4" rocketmq.xml "-Drocketmq.version=${lib4##*-}"
-  fetch_jars "$lib5" rocketmq.xml "-Drocketmq.version=${lib5##*-}" -Pproxy
+  local missing=()
+  find_java >/dev/null || missing+=(default-jdk-headless)
+  command -v gcc >/dev/null || missing+=(gcc)
+  [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
+  install_packages "${missing[@]}"
+  fetch_jars "$rocketmq_lib" rocketmq.xml "-Drocketmq.version=${rocketmq_lib##*-}" "$@"
   [ -e "$loopback" ] || logged gcc gcc -shared -fPIC -o "$loopback" "$conf/loopback.c"
 }
 
 # launch_java MEMBER HEAP CLASS ARGUMENT...: user.home is where RocketMQ keeps its store and its logs.
 launch_java() {
-  local folder=$data/$1 jars program flags=()
-  jars=lib$(cluster_of "$1")
+  local folder=$data/$1 program flags=()
   # Only the open cluster carries enough load to gain from the optimizing compiler.
-  [ "$jars" = lib ] || flags=(-XX:TieredStopAtLevel=1 -Xms32m -XX:-UsePerfData)
+  [ -z "$(cluster_of "$1")" ] || flags=(-XX:TieredStopAtLevel=1 -Xms32m -XX:-UsePerfData)
   # RocketMQ 4 ignores rmq.logback.configurationFile and reads these files.
   mkdir -p "$folder/conf"
   for program in namesrv broker tools; do cp "$conf/logback.xml" "$folder/conf/logback_$program.xml"; done
@@ -53,7 +59,7 @@ launch_java() {
     --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED \
     --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED \
     -Djava.net.preferIPv4Stack=true "-Duser.home=$folder" "-Drocketmq.home.dir=$folder" \
-    "-Drmq.logback.configurationFile=$conf/logback.xml" -cp "${!jars}/*" "${@:3}"
+    "-Drmq.logback.configurationFile=$conf/logback.xml" -cp "$rocketmq_lib/*" "${@:3}"
 }
 
 start_namesrv() {

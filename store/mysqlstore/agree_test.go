@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -25,7 +26,7 @@ func TestStatementsDecideAsTheRulesInGoDo(t *testing.T) {
 	t.Parallel()
 	const steps = 40
 	sequences := rounds(10, 20)
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		for _, together := range []bool{false, true} {

@@ -16,22 +16,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// onPrivateServers runs a test on a server of its own of each kind.
-func onPrivateServers(t *testing.T, test func(t *testing.T, s *testserver.SQLServer), args ...string) {
-	for name, begin := range map[string]func(testing.TB, ...string) *testserver.SQLServer{
-		"MariaDB": testserver.MariaDB, "MySQL": testserver.MySQL, "newest MySQL": testserver.NewestMySQL,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, begin(t, args...))
-		})
-	}
+// onPrivateServer runs a test on a server of its own, which is of the same kind as the shared one.
+func onPrivateServer(t *testing.T, test func(t *testing.T, s *testserver.SQLServer), args ...string) {
+	testserver.OnSQL(t, func(t *testing.T, _ string) { test(t, testserver.SQL(t, args...)) })
 }
 
 // One server suffers it all, one after the other: to start one takes longest.
 func TestAServerThatBreaksLosesNothing(t *testing.T) {
 	t.Parallel()
-	onPrivateServers(t, func(t *testing.T, server *testserver.SQLServer) {
+	onPrivateServer(t, func(t *testing.T, server *testserver.SQLServer) {
 		t.Run("frozen", func(t *testing.T) { frozen(t, server) })
 		t.Run("killed under load", func(t *testing.T) { killed(t, server) })
 		t.Run("failed over", func(t *testing.T) { failedOver(t, server) })
@@ -145,7 +138,7 @@ func retryUntilAnswered[A any](t *testing.T, call func(context.Context) (A, erro
 
 func TestAFullDiskIsNotAppliedUntilSpaceIsFree(t *testing.T) {
 	t.Parallel()
-	onPrivateServers(t, func(t *testing.T, server *testserver.SQLServer) {
+	onPrivateServer(t, func(t *testing.T, server *testserver.SQLServer) {
 		db := pool(t, server.Addr(), "")
 		s := migrated(t, db, mysqlstore.Options{})
 		// Rows that fit into a page leave the server the room that it needs to remove them.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -76,7 +77,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 			o.expire = -time.Second
 		},
 	}
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for what, prepare := range before {
 			t.Run(what, func(t *testing.T) {
 				t.Parallel()
@@ -149,7 +150,7 @@ func (l *ledger) spoil(id string) {
 // and succeed with the rest.
 func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		p, _, s := shared(t, address, 0)
 		o := newOriginal(p.open(t, ""))
 		l := &ledger{t: t, running: map[string]int{}, done: map[string]bool{}, spoilt: map[string]bool{},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -53,7 +54,7 @@ const goldenHead = "6F726465722D636F6E73756D6572|546F7069634F72646572|"
 // send its statements.
 func inDialects(t *testing.T, skew time.Duration, test func(*testing.T, original, *mysqlstore.Store)) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, dialect := range dialects {
 			t.Run(dialect, func(t *testing.T) {
 				t.Parallel()

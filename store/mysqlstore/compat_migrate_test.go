@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -19,7 +20,7 @@ import (
 // The rows that the original left stay as they are, and mean the same to it.
 func TestTheOriginalsTableIsUpgradedInPlace(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, dialect := range dialects {
 			t.Run(dialect, func(t *testing.T) {
 				t.Parallel()
@@ -103,7 +104,7 @@ func migrateAtOnce(t *testing.T, s *mysqlstore.Store) {
 // variants are tables that others have made of the original's.
 var variants = []struct {
 	what, table string
-	mariaOnly   bool // MySQL 5.6 has no index over so many bytes
+	mariaOnly   bool // MySQL has no index over so many bytes
 }{
 	{"short columns in utf8mb4", "CREATE TABLE t_rocketmq_dedup (application_name varchar(64) NOT NULL, " +
 		"topic varchar(64) NOT NULL, tag varchar(64) NOT NULL, msg_uniq_key varchar(191) NOT NULL, status varchar(16) NOT NULL, " +
@@ -113,7 +114,7 @@ var variants = []struct {
 		"topic varchar(255) NOT NULL, tag varchar(16) NOT NULL, msg_uniq_key varchar(255) NOT NULL, " +
 		"status varchar(16) NOT NULL, expire_time bigint(20) NOT NULL, " +
 		"UNIQUE KEY uniq_key (application_name, topic, tag, msg_uniq_key) USING BTREE) " +
-		"ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 ROW_FORMAT=DYNAMIC", true},
+		"ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 ROW_FORMAT=DYNAMIC", false},
 	{"a key by hash", strings.NewReplacer("utf8", "utf8mb4", " ROW_FORMAT=COMPACT", "", " USING BTREE", "").
 		Replace(originalTable), true},
 	{"an own primary key and times", "CREATE TABLE t_rocketmq_dedup (id bigint(20) unsigned NOT NULL AUTO_INCREMENT, " +
@@ -130,9 +131,9 @@ var variants = []struct {
 
 func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, v := range variants {
-			if v.mariaOnly && strings.Contains(t.Name(), "MySQL") {
+			if v.mariaOnly && testserver.IsMySQL() {
 				continue
 			}
 			t.Run(v.what, func(t *testing.T) {
@@ -157,7 +158,7 @@ func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 				o.wantMeets(t, running, sendsBack)
 				answers(t, s, done, store.Done)
 				answers(t, s, running, store.Busy)
-				if v.what != "an own primary key and times" || !full && !isOn(t, "MySQL") {
+				if v.what != "an own primary key and times" {
 					return // The suite takes long, so it runs only on the table that differs most from ours.
 				}
 				h := hooks(db, s)
@@ -194,7 +195,7 @@ var foreign = []struct {
 
 func TestAnUpgradeThatCannotBeLeavesTheTableAlone(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, f := range foreign {
 			for _, mode := range []string{"", "NO_ENGINE_SUBSTITUTION"} {
 				t.Run(fmt.Sprintf("%s, sql_mode '%s'", f.what, mode), func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -13,7 +14,7 @@ import (
 func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 	t.Parallel()
 	const skew = 10 * time.Second
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for what, ahead := range map[string]time.Duration{
 			"ahead": skew - time.Second, "behind": -(skew - time.Second), "right": 0,
 		} {
@@ -61,7 +62,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 // Beyond Skew the original deletes a claim of ours that is live.
 func TestAClockThatIsOffByMoreThanSkewIsBeyondOurReach(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		p, _, s := shared(t, address, time.Second)
 		o := newOriginal(p.open(t, ""))
 		o.ahead = time.Minute + 2*time.Second

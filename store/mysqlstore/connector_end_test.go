@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -153,19 +152,14 @@ func TestADeadlockThatABlockKeepsToItselfIsNotCommitted(t *testing.T) {
 // it to Close.
 func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	options := "multiStatements=true"
-	if _, isNew := reflect.TypeFor[mysql.Config]().FieldByName("Logger"); !isNew {
-		// Before v1.8.0, the driver waits for more rows after NextResultSet has failed, and ignores the context.
-		options += "&readTimeout=3s"
-	}
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, read := range map[string]func(*sql.Rows) error{
 			"looked for":     func(rows *sql.Rows) error { return drained(rows, nil) },
 			"not looked for": func(rows *sql.Rows) error { return rows.Close() },
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				c := mysqlstore.Connector(connectorTo(t, address, options))
+				c := mysqlstore.Connector(connectorTo(t, address, "multiStatements=true"))
 				b, k := newShop(t, address, c), newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
@@ -190,7 +184,7 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 // A look costs a round trip, which what is no failure must not cause.
 func TestATransactionWithoutAFailureIsNotCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
 		b, k := newShop(t, address, mysqlstore.Connector(lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
 			if strings.HasPrefix(statement, "SELECT 1 FROM `") {
@@ -229,7 +223,7 @@ func (c plainConnector) Connect(ctx context.Context) (driver.Conn, error) {
 // Without a call of ResetSession nothing may be left of a transaction, either.
 func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, wrap := range map[string]func(driver.Connector) driver.Connector{
 			"as it is": func(c driver.Connector) driver.Connector { return c },
 			"wrapped":  func(c driver.Connector) driver.Connector { return plainConnector{c} },
@@ -297,7 +291,7 @@ func TestATransactionThatAChangedRowHasRolledBackIsNotCommitted(t *testing.T) {
 // A statement of the pool stays prepared on its connections, transaction after
 // transaction.
 func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrCheckedBeforeCommit(t *testing.T) {
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, wrap := range map[string]func(driver.Connector) driver.Connector{
 			"watched":           func(c driver.Connector) driver.Connector { return c },
 			"cannot be watched": func(c driver.Connector) driver.Connector { return bareConnector{c, true} },
@@ -328,7 +322,7 @@ func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrCheckedBeforeCommit(t
 // By the token of the record others find out how a transaction has ended.
 func TestTheRecordOfATransactionHasItsOwnerIDOnceItIsCommitted(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "beside the original": mysqlstore.NewJavaCompatible,
 		} {
@@ -385,7 +379,7 @@ func TestAPoolClosesTheConnectorThatIsWrapped(t *testing.T) {
 // What cannot be watched cannot be refused, either, so it is not even prepared.
 func TestNothingIsPreparedAfterADeadlock(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b, k := newShop(t, address, mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), true})), newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			b.deadlock(ctx, tx, lastOnes["a text"])

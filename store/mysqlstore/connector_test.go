@@ -64,7 +64,7 @@ func (c bareConn) PrepareContext(ctx context.Context, query string) (driver.Stmt
 
 func TestWhatCannotBeWatchedIsCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, last := range lastOnes {
 			t.Run("with "+name, func(t *testing.T) {
 				t.Parallel()
@@ -95,7 +95,7 @@ func (c simpleConnector) Connect(ctx context.Context) (driver.Conn, error) {
 
 func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b, k := newShop(t, address, mysqlstore.Connector(simpleConnector{connectorTo(t, address, "")})), newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			b.deadlock(ctx, tx, lastOnes["a text"])
@@ -106,7 +106,7 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 		b.answersTx(k, store.Done)
 		sharesSaves(t, b.s)
 		k, want := newKey(), int64(0) // MySQL cannot prepare SAVEPOINT, so the step does not start.
-		if isOn(t, "MariaDB") {
+		if !testserver.IsMySQL() {
 			want = 1
 		}
 		if err := b.deliver(k, b.sellStep(k, nil)); (serverError(err) == 1295) != (want == 0) {
@@ -135,7 +135,7 @@ func TestAnErrorThatAHandlerDealsWithDoesNotMatter(t *testing.T) {
 
 func TestWatchedRowsTellAllAboutTheirColumns(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		const text = "SELECT 1 AS a, 'x' AS b, CAST(1.5 AS DECIMAL(5,2)) AS c; SELECT NOW() AS d"
 		var told [2][]string
 		for i, tell := range []bool{false, true} {

@@ -15,16 +15,12 @@ import (
 
 func TestContract(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for i, params := range []string{
 			"",
 			"clientFoundRows=true&tx_isolation=%27READ-COMMITTED%27",
 			"interpolateParams=true&parseTime=true&loc=Asia%2FShanghai&time_zone=%27%2B08%3A00%27&columnsWithAlias=true&multiStatements=true&charset=latin1&sql_mode=%27ANSI%2CNO_BACKSLASH_ESCAPES%27",
 		} {
-			// Each server gets one set of options. TestContractOverShards has the defaults on the other two.
-			if !full && !isOn(t, []string{"MySQL", "newest MySQL", "MariaDB"}[i]) {
-				continue
-			}
 			t.Run("with the options "+params, func(t *testing.T) {
 				t.Parallel()
 				connector := connectorTo(t, address, params)
@@ -51,10 +47,7 @@ func TestContract(t *testing.T) {
 
 func TestContractBesideTheOriginal(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
-		if !full && isOn(t, "MySQL") {
-			return // TestVariantsOfTheOriginalsTableAreUpgraded runs the suite on this server.
-		}
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s, err := mysqlstore.NewJavaCompatible(db, mysqlstore.Options{Table: table(t, db), Skew: 100 * time.Millisecond})
 		if err != nil {

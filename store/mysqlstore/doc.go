@@ -19,7 +19,7 @@
 // whose answer is lost waits until its context ends. Other parameters of the DSN, such
 // as character set and time zone, do not matter.
 //
-// MySQL 5.6 and 9.7 and MariaDB 10.11 are tested. For other servers, [Store.Check]
+// MySQL 5.7, 8.4 and 9.6 and MariaDB 10.11 are tested. For other servers, [Store.Check]
 // runs every statement on test records and reports wrong answers.
 //
 // # Promises

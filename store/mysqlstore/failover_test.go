@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -109,7 +108,7 @@ type failover struct {
 
 func newFailover(t *testing.T, server *testserver.SQLServer) *failover {
 	f := &failover{oldAddr: server.Addr(), user: "r" + store.NewOwner().String()[:12]}
-	f.nextAddr = testserver.Shared(t, "DEDUP_TEST_"+strings.ToUpper(strings.Split(t.Name(), "/")[1]))
+	f.nextAddr = testserver.SharedSQL(t)
 	f.old, f.next = pool(t, f.oldAddr, ""), pool(t, f.nextAddr, "")
 	f.table = table(t, f.next)
 	for _, db := range []*sql.DB{f.old, f.next} {
@@ -128,9 +127,9 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	c := mysql.NewConfig()
 	c.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	c.User, c.Net, c.Addr, c.DBName = user, "tcp", "primary:3306", "dedup"
-	testserver.DialWith(c, func(ctx context.Context, network, _ string) (net.Conn, error) {
+	c.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, primary.Load().(string))
-	})
+	}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		t.Fatal(err)

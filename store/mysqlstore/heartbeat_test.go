@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -22,7 +23,7 @@ func sendHeartbeat(t *testing.T, s store.Monitor, p store.Heartbeat) store.Heart
 
 func TestHeartbeatsAreNoRecordsAndAreSwept(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		java, err := mysqlstore.NewJavaCompatible(db, mysqlstore.Options{Table: table(t, db)})
 		if err != nil {
@@ -57,7 +58,7 @@ func TestHeartbeatsAreNoRecordsAndAreSwept(t *testing.T) {
 
 func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 7, LossSuspected: true}
@@ -81,7 +82,7 @@ func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 
 func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		a, b := migrated(t, db, mysqlstore.Options{}), migrated(t, db, mysqlstore.Options{})
 		s, err := mysqlstore.NewSharded(func(store.Key) int { return 0 }, a, b)
@@ -107,7 +108,7 @@ func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {
 
 func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		connected(t, db, 2)

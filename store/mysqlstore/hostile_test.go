@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 func TestDurationsAndLimitsAtTheirEnds(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "beside the original": mysqlstore.NewJavaCompatible,
@@ -89,7 +90,7 @@ func shortest(t *testing.T, s *mysqlstore.Store) {
 
 func TestEveryByteOfAKeyCounts(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		// What the character set and the mode of a connection do to texts must not matter.
 		db := pool(t, address, "charset=latin1&sql_mode=%27NO_BACKSLASH_ESCAPES%27")
 		s := migrated(t, db, mysqlstore.Options{})
@@ -129,7 +130,7 @@ func TestEveryByteOfAKeyCounts(t *testing.T) {
 func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 	t.Parallel()
 	const secret = "iban-DE02120300000000202051"
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		for name, change := range map[string]string{
 			"another unique key":    "ADD UNIQUE KEY other (scope)",
@@ -212,7 +213,7 @@ func wantNoSecret(t *testing.T, err error, secret string) {
 
 func TestAClaimWithoutItsDurationsIsCorruptAndCanBeForgotten(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		for _, damage := range []string{"lease_ms = NULL", "retention_ms = 0"} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -39,7 +40,7 @@ func (p *ownerTracker) give(k store.Key) {
 
 func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, isolation := range isolations {
 			for name, hot := range map[string]int{"hot keys": 12, "disjoint keys": 0} {
 				if !full && hot == 0 && isolation == "READ-COMMITTED" {

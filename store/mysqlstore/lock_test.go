@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -35,7 +36,7 @@ const lockWait = 2 * time.Second
 
 func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		// The locked key sorts before all others. If new keys split its page just before it, InnoDB locks that gap too.
@@ -78,7 +79,7 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 // Rising keys are inserted next to each other, so a gap lock of one transaction would stop them all.
 func TestAnOpenTransactionDoesNotBlockNeighbouringKeys(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "beside the original": mysqlstore.NewJavaCompatible,
 		} {
@@ -159,7 +160,7 @@ func overtaken(t *testing.T, s *mysqlstore.Store, k store.Key) {
 
 func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{Retries: 1}) // Each try waits for the lock timeout.
 		k, token := newKey(), store.NewOwner()
@@ -192,7 +193,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 // A claim that waited for a row judges it by a time before the owner wrote it.
 func TestAnExpiryThatIsLaterBecauseOfAWaitIsNotTakenForLost(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		for late, lost := range map[time.Duration]bool{5 * time.Second: false, 2 * time.Hour: true} {

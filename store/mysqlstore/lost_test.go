@@ -33,7 +33,7 @@ func knows(t *testing.T, s *mysqlstore.Store) {
 
 func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, proxy := lossy(t, address, 0)
 		k, token := newKey(), store.NewOwner()
 		knows(t, s)
@@ -77,7 +77,7 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 
 func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, proxy := lossy(t, address, 0)
 		all := requests(newKeys(20))
 		knows(t, s)
@@ -122,7 +122,7 @@ func settlements(all []store.Claim) (settled []store.Settlement) {
 func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 	t.Parallel()
 	const patience = time.Second
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, lose := range map[string]func(*testserver.Proxy){
 			"reply swallowed":  func(p *testserver.Proxy) { p.SwallowReplies(1) },
 			"connection ended": func(p *testserver.Proxy) { p.CutReplies(1) },

@@ -5,14 +5,12 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -29,23 +27,6 @@ func rounds(usual, long int) int {
 		return long
 	}
 	return usual
-}
-
-// isOn reports whether t runs below the subtest of onServers for the named server.
-func isOn(t *testing.T, server string) bool {
-	return slices.Contains(strings.Split(t.Name(), "/"), strings.ReplaceAll(server, " ", "_"))
-}
-
-// onServers runs a test on every server that the store is for.
-func onServers(t *testing.T, test func(t *testing.T, address string)) {
-	for _, server := range []struct{ name, env string }{
-		{"MariaDB", "DEDUP_TEST_MARIADB"}, {"MySQL", "DEDUP_TEST_MYSQL"}, {"newest MySQL", "DEDUP_TEST_NEWEST_MYSQL"},
-	} {
-		t.Run(server.name, func(t *testing.T) {
-			t.Parallel()
-			test(t, testserver.Shared(t, server.env))
-		})
-	}
 }
 
 // pool connects to a server. params are of the driver's DSN.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -121,7 +122,7 @@ func connected(t *testing.T, db *sql.DB, n int) {
 
 func TestAMissingStepIsReportedWithItsRemedy(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		missing := over(t, db, table(t, db))
 		_, err := single.Of(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))

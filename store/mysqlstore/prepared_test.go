@@ -16,7 +16,7 @@ import (
 // what is between it and its clients may have none.
 func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 	t.Parallel()
-	onPrivateServers(t, func(t *testing.T, server *testserver.SQLServer) {
+	onPrivateServer(t, func(t *testing.T, server *testserver.SQLServer) {
 		db := pool(t, server.Addr(), "")
 		s := migrated(t, db, mysqlstore.Options{})
 		works := func() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -41,7 +42,7 @@ func storesOnOneTable(t *testing.T, address, isolation string, n int,
 
 func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "beside the original": mysqlstore.NewJavaCompatible,
 		} {

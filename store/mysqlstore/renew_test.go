@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -19,7 +20,7 @@ import (
 // hours. What every process does all the time must not be one.
 func TestRenewalsOfSeveralClaimsTakeNoTransaction(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		db.SetMaxOpenConns(1) // the status is that of a connection
@@ -54,7 +55,7 @@ func TestRenewalsOfSeveralClaimsTakeNoTransaction(t *testing.T) {
 
 func TestOfSeveralRenewalsThoseOfRecordsThatCountAsAbsentAreLost(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		all := requests(newKeys(2))
@@ -71,7 +72,7 @@ func TestOfSeveralRenewalsThoseOfRecordsThatCountAsAbsentAreLost(t *testing.T) {
 // Read back with others, a renewal whose lease has ended again looks like a lost claim.
 func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
 		held := requests(newKeys(20))
 		for i := range held {
@@ -92,7 +93,7 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 
 func TestRenewalsAndCompletesDoNotWaitBehindClaims(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, all := migrated(t, pool(t, address, ""), mysqlstore.Options{}), requests(newKeys(2))
 		claimsAll(t, s, all)
 		s.TakeClaimSlots()

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 func TestABatchTakesFewStatementsWhateverItsKeysPasts(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		db.SetMaxOpenConns(1) // The status is that of a connection.
 		s := migrated(t, db, mysqlstore.Options{})
@@ -60,7 +61,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 		"a trigger before update": "CREATE TRIGGER {t} BEFORE UPDATE ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 		"a trigger after update":  "CREATE TRIGGER {t} AFTER UPDATE ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 	}
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for extra, statement := range extras {
 			for _, params := range []string{"clientFoundRows=false", "clientFoundRows=true"} {
 				t.Run(extra+", "+params, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -51,7 +52,7 @@ func over(t testing.TB, db *sql.DB, table string) *mysqlstore.Store {
 
 func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		root := pool(t, address, "")
 		owner := migrated(t, root, mysqlstore.Options{})
 		name := strings.Trim(owner.Table(), "`")
@@ -117,7 +118,7 @@ func everyStepOf(t *testing.T, s *mysqlstore.Store, held []store.Claim, class st
 
 func TestAServerThatRefusesTheStoreIsNotRetryable(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		root := pool(t, address, "")
 		name := strings.Trim(migrated(t, root, mysqlstore.Options{}).Table(), "`")
 		closed := pool(t, address, "")
@@ -158,7 +159,7 @@ func TestAnUnreachableServerIsNotApplied(t *testing.T) {
 
 func TestAPoolOfOneConnectionWorks(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		db.SetMaxOpenConns(1)
 		s := migrated(t, db, mysqlstore.Options{})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -163,7 +164,7 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 // The server has undone one statement only, and would commit the others.
 func TestATransactionThatALockWaitTimeoutHasCutIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -56,7 +57,7 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 		"harmless: more indexes":    {"ADD INDEX (status, expire_time)", ""},
 		"harmless: BIGINT attempts": {"MODIFY attempts BIGINT NULL", ""},
 	}
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		for name, c := range cases {
 			t.Run(name, func(t *testing.T) {
@@ -105,7 +106,7 @@ func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem strin
 
 func TestATableOfTheOldLayoutIsRefusedAndLeftAlone(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		name := table(t, db)
 		executes(t, db, "CREATE TABLE %s (key_hash BINARY(32) PRIMARY KEY, id VARBINARY(256) NOT NULL)", name)
@@ -122,7 +123,7 @@ func TestATableOfTheOldLayoutIsRefusedAndLeftAlone(t *testing.T) {
 
 func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		all := requests(newKeys(20))
@@ -156,7 +157,7 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 
 func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		const instances = 8
 		var stores []*mysqlstore.Store
 		first := pool(t, address, "")
@@ -186,7 +187,7 @@ func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 
 func TestSchemaRunByHandIsWhatMigrateMakes(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		for kind, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "java": mysqlstore.NewJavaCompatible,
@@ -221,7 +222,7 @@ func TestSchemaRunByHandIsWhatMigrateMakes(t *testing.T) {
 
 func TestCheckFindsAViewAndAMissingTable(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		name := "view_" + store.NewOwner().String()
@@ -238,7 +239,7 @@ func TestCheckFindsAViewAndAMissingTable(t *testing.T) {
 
 func TestATableMayHaveANameInUpperCase(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		lower := table(t, db)
 		var stores []*mysqlstore.Store
@@ -264,7 +265,7 @@ func TestATableMayHaveANameInUpperCase(t *testing.T) {
 
 func TestCheckFindsSettingsThatWouldLoseRecords(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		name := strings.Trim(migrated(t, pool(t, address, ""), mysqlstore.Options{}).Table(), "`")
 		isolation := isolationName(t, address)
 		for what, c := range map[string]struct{ dsn, field, remedy string }{
@@ -309,7 +310,7 @@ func TestNewReportsEverythingThatIsWrongAtOnce(t *testing.T) {
 
 func TestMigrateGivesUpWhenItsContextEnds(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := over(t, db, table(t, db))
 		ctx, cancel := context.WithCancel(context.Background())

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -39,7 +40,7 @@ func claimOf(k store.Key) store.Claim {
 
 func TestKeysAreListedAgainAfterTheTableWasEmptied(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		k := store.Key{Application: "a \"b\"\n\xff", Topic: "订单", ID: "1"}
@@ -56,7 +57,7 @@ func TestKeysAreListedAgainAfterTheTableWasEmptied(t *testing.T) {
 
 func TestASecondScopeWithTheSameHashIsRefused(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
 		second, other := store.Key{Application: "a", Topic: "second", ID: "1"}, store.Key{Application: "a", Topic: "t", ID: "1"}
 		if err := s.SaveScope(within(t, ample), second, "a", "first"); err != nil {
@@ -81,7 +82,7 @@ func TestASecondScopeWithTheSameHashIsRefused(t *testing.T) {
 // The server's count of the rows that it has read shows a page that starts at the beginning of the table again.
 func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"ours": mysqlstore.New, "Java": mysqlstore.NewJavaCompatible,
 		} {

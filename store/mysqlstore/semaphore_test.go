@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -84,7 +85,7 @@ func TestABatchThatHangsHoldsUpNobody(t *testing.T) {
 
 func TestOnlyLargeWritesOfClaimsWaitForEachOther(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, keys := migrated(t, pool(t, address, ""), mysqlstore.Options{}), newKeys(32)
 		claimsAll(t, s, requests(keys))
 		s.TakeWriteSlots()

@@ -19,7 +19,7 @@ import (
 // then on. What another user of the server sees is what counts.
 func TestNoSettingOfTheServerHasRecordsLost(t *testing.T) {
 	t.Parallel()
-	onPrivateServers(t, func(t *testing.T, server *testserver.SQLServer) {
+	onPrivateServer(t, func(t *testing.T, server *testserver.SQLServer) {
 		root := pool(t, server.Addr(), "autocommit=1")
 		for _, s := range []struct{ name, value, usual string }{
 			{"autocommit", "0", "1"},
@@ -58,9 +58,9 @@ func TestNoSettingOfTheServerHasRecordsLost(t *testing.T) {
 // Check uses keys without a tag, and takes two of them over together.
 func TestCheckPassesUnderUnusualSettings(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		params := "sql_safe_updates=1"
-		if isOn(t, "MariaDB") {
+		if !testserver.IsMySQL() {
 			params += "&sql_mode=%27EMPTY_STRING_IS_NULL%27"
 		}
 		db := pool(t, address, params)
@@ -135,7 +135,7 @@ func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {
 // to do.
 func TestAConnectionThatWouldNotCommitIsRefused(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		seen := migrated(t, pool(t, address, ""), mysqlstore.Options{})
 		s, err := mysqlstore.New(pool(t, address, "autocommit=0"),
 			mysqlstore.Options{Table: strings.Trim(seen.Table(), "`"), Retries: -1})

@@ -34,12 +34,17 @@ func newSharded(t testing.TB, pick func(store.Key) int, shards ...*mysqlstore.St
 	return s
 }
 
-// onBoth is a store whose even shards are in MariaDB and whose odd ones in MySQL.
+// twoServers returns the addresses of the shared MariaDB and of a private SQL server.
+func twoServers(t testing.TB) []string {
+	return []string{testserver.Shared(t, "DEDUP_TEST_MARIADB"), testserver.SQL(t).Addr()}
+}
+
+// onBoth is a store with one shard on each of two servers.
 func onBoth(t testing.TB, pick func(store.Key) int) (*mysqlstore.Sharded, []*mysqlstore.Store) {
 	t.Helper()
 	var shards []*mysqlstore.Store
-	for _, env := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_NEWEST_MYSQL"} {
-		shards = append(shards, migrated(t, pool(t, testserver.Shared(t, env), ""), mysqlstore.Options{}))
+	for _, address := range twoServers(t) {
+		shards = append(shards, migrated(t, pool(t, address, ""), mysqlstore.Options{}))
 	}
 	return newSharded(t, pick, shards...), shards
 }
@@ -48,8 +53,8 @@ func TestContractOverShards(t *testing.T) {
 	t.Parallel()
 	var shards []*mysqlstore.Store
 	var reach []storetest.Hooks
-	for _, env := range []string{"DEDUP_TEST_MARIADB", "DEDUP_TEST_NEWEST_MYSQL"} {
-		db := newPlace(t, testserver.Shared(t, env)).open(t, "")
+	for _, address := range twoServers(t) {
+		db := newPlace(t, address).open(t, "")
 		s, err := mysqlstore.New(db, mysqlstore.Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -225,7 +230,7 @@ func TestAPassSkipsNoRowOfAnyShard(t *testing.T) {
 
 func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		up := migrated(t, pool(t, address, ""), mysqlstore.Options{})
 		down, err := mysqlstore.New(pool(t, proxy.Addr(), ""), mysqlstore.Options{Table: table(t, pool(t, address, ""))})
@@ -268,7 +273,7 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 func TestProblemsNameTheirShard(t *testing.T) {
 	t.Parallel()
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
-	slow := pool(t, testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL"), "innodb_lock_wait_timeout=50")
+	slow := pool(t, testserver.SharedSQL(t), "innodb_lock_wait_timeout=50")
 	missing, err := mysqlstore.New(slow, mysqlstore.Options{Table: table(t, slow)})
 	if err != nil {
 		t.Fatal(err)

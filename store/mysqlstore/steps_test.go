@@ -148,7 +148,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 
 func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
@@ -171,9 +171,9 @@ func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 // The snapshot of the transaction is older than the renewal. MariaDB's snapshot isolation refuses the save then.
 func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		wants := map[string]uint16{"": 0}
-		if isOn(t, "MariaDB") {
+		if !testserver.IsMySQL() {
 			const on = "innodb_snapshot_isolation=1"
 			wants = map[string]uint16{"innodb_snapshot_isolation=0": 0, on: 1020, on + "&tx_isolation=%27READ-COMMITTED%27": 0}
 		}
@@ -198,7 +198,7 @@ func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 
 func TestALoadWaitsForATransactionThatHasSavedSteps(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var b *shop
 		c, steps := request(newKey(), store.NewOwner()), store.NewSteps(1, "sold")
 		b = newShop(t, address, watched(t, address, "COMMIT", func() {
@@ -275,7 +275,7 @@ func transactsSteps(t *testing.T, s *mysqlstore.Store) {
 // In one statement they would exceed the 4 MiB that MySQL 5.6 accepts by default.
 func TestManySavesOfTheLargestSizeFitIntoPackets(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, cs := migrated(t, pool(t, address, ""), mysqlstore.Options{}), requests(newKeys(140))
 		claimsAll(t, s, cs)
 		steps := slices.Repeat([]store.Steps{store.NewSteps(1, strings.Repeat("\xff", store.MaxSteps-8))}, len(cs))
@@ -287,7 +287,7 @@ func TestManySavesOfTheLargestSizeFitIntoPackets(t *testing.T) {
 
 func TestAKeyThatTheOriginalHasFinishedOrRecreatedHasNoSteps(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		_, db, s := shared(t, address, time.Millisecond)
 		ctx, o, cs := within(t, ample), newOriginal(db), requests(newKeys(2))
 		sharesSaves(t, s)

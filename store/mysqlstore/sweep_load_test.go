@@ -91,7 +91,7 @@ func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 // The table is small and most of it is deleted, which tempts the servers to scan, and so to lock, all of it.
 func TestASweepLocksOnlyExpiredRowsAndSkipsLockedOnes(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db, ctx := pool(t, address, ""), within(t, ample)
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "Java": mysqlstore.NewJavaCompatible,

@@ -43,7 +43,7 @@ func newShop(t *testing.T, address string, through driver.Connector) *shop {
 // and over those that do not.
 func onConnectors(t *testing.T, test func(t *testing.T, address string, tell bool)) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) { onConnectorsOf(t, address, test) })
+	testserver.OnSQL(t, func(t *testing.T, address string) { onConnectorsOf(t, address, test) })
 }
 
 // onConnectorsOfOneServer is onConnectors for tests that wait for a timeout in the client, which is the
@@ -203,10 +203,10 @@ func watched(t testing.TB, address, text string, sees func()) driver.Connector {
 	config := mysql.NewConfig()
 	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", address, "dedup"
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
-	testserver.DialWith(config, func(ctx context.Context, network, addr string) (net.Conn, error) {
+	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return watchedConn{conn, text, sees}, err
-	})
+	}
 	connector, err := mysql.NewConnector(config)
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ func sending() string {
 
 func TestWaitIsForBatchesWhoseCallersHaveGone(t *testing.T) {
 	t.Parallel()
-	onServers(t, func(t *testing.T, address string) {
+	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		if err := s.Wait(within(t, ample)); err != nil {

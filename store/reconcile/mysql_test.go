@@ -13,24 +13,20 @@ import (
 )
 
 func TestKeysOfKilledConsumersAreResolvedInMySQL(t *testing.T) {
-	for name, on := range map[string]struct {
-		env  string
-		open func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error)
-	}{
-		"MariaDB":                        {"DEDUP_TEST_MARIADB", mysqlstore.New},
-		"MySQL":                          {"DEDUP_TEST_NEWEST_MYSQL", mysqlstore.New},
-		"a table of the Java original's": {"DEDUP_TEST_NEWEST_MYSQL", mysqlstore.NewJavaCompatible},
+	for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
+		"our own table":                  mysqlstore.New,
+		"a table of the Java original's": mysqlstore.NewJavaCompatible,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db := pool(t, testserver.Shared(t, on.env))
+			db := pool(t, testserver.SharedSQL(t))
 			table := "test_" + store.NewOwner().String()
 			t.Cleanup(func() {
 				if _, err := db.ExecContext(context.Background(), "DROP TABLE IF EXISTS "+table); err != nil {
 					t.Error(err)
 				}
 			})
-			s, err := on.open(db, mysqlstore.Options{Table: table})
+			s, err := open(db, mysqlstore.Options{Table: table})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -234,9 +234,6 @@ func TestNoGoroutineIsLeftAfterwards(t *testing.T) {
 func TestABatchEndsAlthoughItGetsNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeServer()
-		if redisstore.ClientRepeats {
-			p.poolSize = 1 // Before v9.7.1, a second dial waits for a mutex, and fake time stands still meanwhile.
-		}
 		s, _ := ready(t, p, redisstore.Options{})
 		p.freeze(1000)
 		p.leave()

@@ -118,8 +118,7 @@ func (s *Store) do(ctx context.Context, calls []*call) {
 
 // sendWithRetries sends the calls and retries temporary failures as often as the client's options allow. The
 // retries of go-redis are turned off, because the Store must see every failed try: if the first try may have
-// been applied, a refused second try does not prove that nothing changed. Old versions keep their own retries; see
-// clientRepeats.
+// been applied, a refused second try does not prove that nothing changed.
 func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
 	if s.fastPath.Load() != fastPathSupported && ctx.Err() == nil {
 		s.selectPath(ctx, calls)
@@ -139,7 +138,7 @@ func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
 		s.fallBackToScripts(ctx, calls)
 		s.repairConnections(ctx, calls)
 		calls = batcher.Filter(calls, (*call).shouldRetry)
-		if len(calls) > 0 && (try == s.settings.callRetries() || !s.backoff(ctx, try)) {
+		if len(calls) > 0 && (try == s.settings.retries || !s.backoff(ctx, try)) {
 			return
 		}
 	}
@@ -159,7 +158,7 @@ func (c *call) shouldRetry() bool {
 		return false
 	}
 	class, retry := classify(c.err)
-	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied || clientRepeats() && !neterr.IsNotSent(c.err)
+	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
 	if retry {
 		c.earlierErr = c.err
 	}

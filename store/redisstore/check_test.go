@@ -99,7 +99,7 @@ func TestCheckNeedsAClusterClientForACluster(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t, "--cluster-enabled", "yes").Addr(), fewRetries)
 	findings, err := open(t, client).Inspect(within(t, ample))
-	if !hasFinding(findings, "client", false) || store.ErrorClassOf(err) != refusedClass() {
+	if !hasFinding(findings, "client", false) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v, want one about the client, and CLUSTERDOWN from the scripts", findings, err)
 	}
 }

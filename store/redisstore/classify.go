@@ -2,7 +2,6 @@ package redisstore
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -74,19 +73,12 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 		return store.NotApplied, false
 	case neterr.IsTLS(err), neterr.IsOp(err, "remote error"), errors.Is(err, redis.ErrClosed):
 		return store.NotRetryable, false
-	case neterr.IsOp(err, "dial"), isPoolError(err):
+	case neterr.IsOp(err, "dial"), errors.Is(err, redis.ErrPoolTimeout), errors.Is(err, redis.ErrPoolExhausted):
 		return store.NotApplied, true
 	case neterr.IsContext(err):
 		return store.MaybeApplied, false
 	}
 	return store.MaybeApplied, errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
-}
-
-// isPoolError reports whether go-redis had no free connection. Old versions do not export these errors.
-func isPoolError(err error) bool {
-	text := fmt.Sprint(err)
-	return strings.HasSuffix(text, "redis: connection pool timeout") ||
-		strings.HasSuffix(text, "redis: connection pool exhausted")
 }
 
 // storeError wraps the error of an operation that was tried only once, or that only reads.

@@ -15,20 +15,14 @@ type noRetry struct{ redis.Cmder }
 
 func (noRetry) NoRetry() bool { return true }
 
-// clientRepeats reports whether go-redis is older than v9.19.0, ignores NoRetry and repeats a failed command by itself.
-// That is safe, because every command may run twice: the server recognizes the owner ID. But the Store then sees
-// only the last error, which does not prove that an earlier try changed nothing.
-func clientRepeats() bool {
-	_, knowsNoRetry := any((*redis.Cmd)(nil)).(interface{ NoRetry() bool })
-	return !knowsNoRetry
-}
+// An older go-redis would ignore NoRetry. This line keeps a replace directive from selecting one unnoticed.
+var _ = redis.Cmder.NoRetry
 
 // textCmd is a command with a string reply. It embeds its arguments to save an allocation.
 //
-// A granted claim has a nil reply, which go-redis turns into the error [redis.Nil]. New versions examine that error
+// A granted claim has a nil reply, which go-redis turns into the error [redis.Nil]. go-redis examines that error
 // with 20 allocations for a single command and one or two in a pipeline, which costs about a tenth of a claim's
-// time. Only redis.RawCmd avoids this, but go-redis v9.5.5 does not have it, and other packages cannot parse a
-// reply themselves, because the method for that is not exported.
+// time. Only redis.RawCmd, which leaves the parsing of the reply to its caller, would avoid this.
 type textCmd struct {
 	redis.StringCmd
 	args [7]any

@@ -301,7 +301,7 @@ func TestCompactRecordsOnAServerThatFails(t *testing.T) {
 	}
 	answers(t, f.open(0), keys[4], store.Done)
 	_, err := s.Claim(ctx, request(newKey(), owner))
-	wantFailure(t, err, refusedClass(), "OOM")
+	wantFailure(t, err, store.NotApplied, "OOM")
 }
 
 // The server has lost a bucket, and the next HMGET fails, as during a restart.

@@ -37,7 +37,7 @@ func TestSharedClaimsSurviveTheMoveOfTheirSlot(t *testing.T) {
 			t.Errorf("before the first key has moved: %v", err)
 		}
 		m.moveKey(from, 1-from, compatName(k))
-		if err := renew(); store.ErrorClassOf(err) != refusedClass() || errors.Is(err, store.ErrNotOwner) {
+		if err := renew(); store.ErrorClassOf(err) != store.NotApplied || errors.Is(err, store.ErrNotOwner) {
 			t.Errorf("when one key has moved: got %v, want a refusal that permits a repeat", err)
 		}
 		m.moveKey(from, 1-from, companionName(k))

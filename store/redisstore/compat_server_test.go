@@ -70,7 +70,7 @@ func TestAServerWithoutMemoryRefusesSharedClaimsAndTakesCompletes(t *testing.T) 
 	}
 	k := newKey()
 	_, err := s.Claim(ctx, request(k, store.NewOwner()))
-	wantFailure(t, err, refusedClass(), "OOM")
+	wantFailure(t, err, store.NotApplied, "OOM")
 	wantPair(t, client, k, record{}, record{})
 	renewals := []store.Renewal{{Key: ran, Owner: a}, {Key: deleted, Owner: a}}
 	if err := errors.Join(renewAll(ctx, s, renewals)...); err != nil {

@@ -25,11 +25,6 @@
 // ContextTimeoutEnabled, and a ReadTimeout that, multiplied by MaxRetries + 1 (for a cluster,
 // MaxRedirects + 1), is less than a third of MinLease.
 //
-// Before v9.19.0, go-redis repeats a failed command without telling the Store. Claims stay safe,
-// but a refused call is MaybeApplied instead of NotApplied, and Forget needs a second round trip.
-// Before v9.7.1, it opens one connection at a time. With ContextTimeoutEnabled, a call to an
-// unreachable server can then wait beyond its deadline, until earlier dials have ended.
-//
 // # Promises
 //
 // Every step is one command on one key, so it is atomic, and nearly always one

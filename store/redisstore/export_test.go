@@ -54,9 +54,6 @@ var (
 // ForgetSHA is the hash by which a forget calls its script.
 var ForgetSHA = forgetScript.sha
 
-// ClientRepeats is true with a go-redis before v9.19.0, which repeats failed commands by itself.
-var ClientRepeats = clientRepeats()
-
 // Classify is what tests see of the table of errors.
 var Classify = classify
 

@@ -31,18 +31,16 @@ type fakeServer struct {
 	dials   int
 	away    bool
 	servers sync.WaitGroup
-
-	poolSize int // of its clients
 }
 
 func newFakeServer() *fakeServer {
-	return &fakeServer{values: map[string]string{}, thawed: make(chan struct{}), poolSize: 100}
+	return &fakeServer{values: map[string]string{}, thawed: make(chan struct{})}
 }
 
 // client returns a client as connect does, of p.
 func (p *fakeServer) client(t *testing.T) *redis.Client {
 	client := redis.NewClient(&redis.Options{
-		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, ReadTimeout: time.Second, PoolSize: p.poolSize,
+		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, ReadTimeout: time.Second, PoolSize: 100,
 		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) },
 	})
 	t.Cleanup(func() {

@@ -125,7 +125,7 @@ func TestAServerThatDoesNotTellIsAskedAgain(t *testing.T) {
 	}})
 	s := open(t, client)
 	_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
-	wantFailure(t, err, refusedClass(), "LOADING")
+	wantFailure(t, err, store.NotApplied, "LOADING")
 	loading.Store(false)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	r := &recorder{}

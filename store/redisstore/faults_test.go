@@ -11,22 +11,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // fewRetries limits the repeats on a server that is known to refuse.
 func fewRetries(o *redis.Options) {
 	o.MaxRetries = 1
 	dialOnce(o)
-}
-
-// refusedClass is the class of a call that was refused after the Store had handed it to go-redis. An old go-redis
-// shows only the last of its tries, so the Store cannot know that nothing was applied.
-func refusedClass() store.ErrorClass {
-	if redisstore.ClientRepeats {
-		return store.MaybeApplied
-	}
-	return store.NotApplied
 }
 
 func TestRefusalsOfARealServerAreClassified(t *testing.T) {
@@ -38,12 +28,12 @@ func TestRefusalsOfARealServerAreClassified(t *testing.T) {
 		class  store.ErrorClass
 		code   string
 	}{
-		{"replica", nil, [][]any{{"replicaof", "127.0.0.1", "1"}}, refusedClass(), "READONLY"},
+		{"replica", nil, [][]any{{"replicaof", "127.0.0.1", "1"}}, store.NotApplied, "READONLY"},
 		{"replica that lost its master", []string{"--replica-serve-stale-data", "no"},
-			[][]any{{"replicaof", "127.0.0.1", "1"}}, refusedClass(), "MASTERDOWN"},
-		{"too few replicas", []string{"--min-replicas-to-write", "1"}, nil, refusedClass(), "NOREPLICAS"},
-		{"cluster without its slots", []string{"--cluster-enabled", "yes"}, nil, refusedClass(), "CLUSTERDOWN"},
-		{"no memory", []string{"--maxmemory", "1"}, nil, refusedClass(), "OOM"},
+			[][]any{{"replicaof", "127.0.0.1", "1"}}, store.NotApplied, "MASTERDOWN"},
+		{"too few replicas", []string{"--min-replicas-to-write", "1"}, nil, store.NotApplied, "NOREPLICAS"},
+		{"cluster without its slots", []string{"--cluster-enabled", "yes"}, nil, store.NotApplied, "CLUSTERDOWN"},
+		{"no memory", []string{"--maxmemory", "1"}, nil, store.NotApplied, "OOM"},
 		{"no password given", nil, [][]any{{"config", "set", "requirepass", "secret"}}, store.NotRetryable, "NOAUTH"},
 		{"no right to run scripts", nil, [][]any{{"acl", "setuser", "default", "-evalsha", "-eval", "-set"}},
 			store.NotRetryable, "NOPERM"},
@@ -87,7 +77,7 @@ func TestABusyServerIsNotApplied(t *testing.T) {
 	}
 	k := newKey()
 	_, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
-	wantFailure(t, err, refusedClass(), "BUSY")
+	wantFailure(t, err, store.NotApplied, "BUSY")
 	if err := admin.ScriptKill(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +100,7 @@ func TestAServerWithoutMemoryRefusesClaimsAndTakesCompletes(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := s.Claim(ctx, request(newKey(), store.NewOwner()))
-	wantFailure(t, err, refusedClass(), "OOM")
+	wantFailure(t, err, store.NotApplied, "OOM")
 	answers(t, s, ran, store.Busy)
 	renewals := []store.Renewal{{Key: ran, Owner: a}, {Key: failed, Owner: a}}
 	if err := errors.Join(renewAll(ctx, s, renewals)...); err != nil {

@@ -44,13 +44,6 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	if err := k.Validate(); err != nil {
 		return fmt.Errorf("redisstore: forget: %w", err)
 	}
-	if clientRepeats() {
-		// The client may repeat the script unnoticed, and the second run finds no record. Only a read can tell
-		// whether there was one.
-		if _, err := s.Get(ctx, k); err != nil {
-			return err
-		}
-	}
 	c := &call{op: "forget", script: forgetScript, name: s.name(k)}
 	answer, err := s.run(ctx, c)
 	switch {
@@ -63,7 +56,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	switch {
 	case err != nil:
 		return err
-	case answer[0] == 0 && !hadDigest && !c.maybeApplied && !clientRepeats(): // An earlier try may have removed it.
+	case answer[0] == 0 && !hadDigest && !c.maybeApplied: // An earlier try may have removed it.
 		return store.ErrNoRecord
 	}
 	return nil

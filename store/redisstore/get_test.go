@@ -135,7 +135,7 @@ func TestRecordsSharedWithTheOriginalAreNotListed(t *testing.T) {
 	}
 }
 
-// A forget whose reply was lost is repeated, by the Store or by an old go-redis, and then finds nothing.
+// A forget whose reply was lost is repeated, and then finds nothing.
 func TestAForgetThatHadToBeRepeatedIsNoMistake(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -94,7 +93,7 @@ func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Clie
 func defaults(o *redis.Options) { *o = redis.Options{Addr: o.Addr} }
 
 // dialOnce, as the argument of connect, makes go-redis report a refused connection at once.
-func dialOnce(o *redis.Options) { backport.SetField(o, "DialerRetries", 1) }
+func dialOnce(o *redis.Options) { o.DialerRetries = 1 }
 
 // shared returns a client of the test server.
 func shared(t testing.TB) *redis.Client {

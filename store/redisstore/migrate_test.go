@@ -245,5 +245,5 @@ func (m *mover) tryAgain(addr string) {
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	answers.left.Store(100)
 	_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
-	wantFailure(t, err, refusedClass(), "TRYAGAIN")
+	wantFailure(t, err, store.NotApplied, "TRYAGAIN")
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
@@ -51,14 +50,13 @@ type Options struct {
 // at address, host:port. Add what your server needs, such as Username, Password and
 // TLSConfig. A client that you already have works, too.
 func ClientOptions(address string) *redis.Options {
-	o := &redis.Options{
+	return &redis.Options{
 		Addr:                  address,
 		ContextTimeoutEnabled: true,                      // calls end with their context's deadline
 		ReadTimeout:           settings.RedisReadTimeout, // × (MaxRetries + 1) must be below a third of the lease
 		Protocol:              2,                         // with RESP3 the client checks for push messages before every reply
+		DialerRetries:         1,                         // otherwise a refused connection looks like a timeout
 	}
-	backport.SetField(o, "DialerRetries", 1) // otherwise a refused connection is reported as a missed deadline
-	return o
 }
 
 func (o Options) withDefaults() Options {
@@ -147,15 +145,6 @@ func (l clientSettings) fitted(minLease time.Duration) clientSettings {
 		l.timeout = min(l.timeout, l.read)
 	}
 	return l
-}
-
-// callRetries returns how often the Store retries a call on a record. If the client retries by itself and nothing
-// cuts that short, further tries would not fit into the lease.
-func (l clientSettings) callRetries() int {
-	if clientRepeats() && !l.background {
-		return 0
-	}
-	return l.retries
 }
 
 // validate reports every client option that could keep a connection waiting forever or read stale data.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"reflect"
 	"slices"
 	"time"
 
@@ -62,11 +61,10 @@ func (s *Store) failIdleConns(ctx context.Context, name string) {
 	for range stats.IdleConns {
 		_ = client.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // The failure closes the connection.
 	}
-	pipelines := reflect.ValueOf(*stats).FieldByName("PipelineStats") // Only new versions have this second pool.
-	if !pipelines.IsValid() || pipelines.IsNil() {
+	if stats.PipelineStats == nil { // The client has no second pool for pipelines.
 		return
 	}
-	for range pipelines.Elem().FieldByName("IdleConns").Uint() {
+	for range stats.PipelineStats.IdleConns {
 		pipe := client.Pipeline()
 		_ = pipe.Process(ctx, noRetry{redis.NewCmd(ctx, "ping", unsendable{})}) // Queuing cannot fail.
 		_, _ = pipe.Exec(ctx)                                                   // The failure closes the connection.

@@ -16,10 +16,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // afterHook is a go-redis hook that calls after with the error of every try of a
@@ -60,7 +58,7 @@ func behindProxy(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, 
 	client := connect(t, p.Addr(), func(o *redis.Options) {
 		o.ReadTimeout = 300 * time.Millisecond
 		o.PoolSize = 1 // so that the next call uses the connection that is warm
-		backport.SetField(o, "PipelinePoolSize", -1)
+		o.PipelinePoolSize = -1
 		if change != nil {
 			change(o)
 		}
@@ -100,10 +98,7 @@ func TestALostReplyIsRepeatedAndRecognisedByItsOwnerID(t *testing.T) {
 			claims(t, s, request(k, b), 2)
 			lose(p)
 			completes(t, s, k, b, store.Completed)
-			want := int32(10) // two for each of five calls
-			if redisstore.ClientRepeats {
-				want = 7 // Hooks do not see the client's own tries. Each claim meets a record and then runs its script.
-			}
+			want := int32(10)                    // two for each of five calls
 			if got := tries.Load(); got < want { // a busy server may be too late, too
 				t.Errorf("got %d tries, want %d", got, want)
 			}
@@ -141,8 +136,8 @@ func TestARefusalAfterALostReplyMayBeApplied(t *testing.T) {
 	answers(t, open(t, shared(t)), k, store.Busy) // it had been applied
 
 	_, err = s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
-	if got := store.ErrorClassOf(err); got != refusedClass() || !isRefused(err) {
-		t.Errorf("refused from the start: got %v (%v), want %v", err, got, refusedClass())
+	if got := store.ErrorClassOf(err); got != store.NotApplied || !isRefused(err) {
+		t.Errorf("refused from the start: got %v (%v), want %v", err, got, store.NotApplied)
 	}
 }
 
@@ -170,9 +165,8 @@ func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 		client := connect(t, "127.0.0.1:1", dialOnce)
 		client.AddHook(refusedThenSilent{afterHook{func(error) {}}, new(atomic.Int32)})
 		_, err := open(t, client).Claim(within(t, 200*time.Millisecond), request(newKey(), store.NewOwner()))
-		retried := !redisstore.ClientRepeats // The Store leaves retries to an old go-redis, which this hook replaces.
-		if errors.Is(err, context.DeadlineExceeded) != retried || !strings.Contains(err.Error(), "connection refused") {
-			t.Errorf("got %v, want the refusal, and the deadline: %v", err, retried)
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "connection refused") {
+			t.Errorf("got %v, want the refusal and the deadline", err)
 		}
 	})
 }

@@ -64,7 +64,7 @@ func process(ctx context.Context, client processor, cmds []redis.Cmder) {
 	}
 	_, err := pipe.Exec(ctx)
 	if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
-		for _, cmd := range cmds { // A hook failed the pipeline without sending it, or an old go-redis could not connect.
+		for _, cmd := range cmds { // A hook failed the pipeline without sending it.
 			cmd.SetErr(err)
 		}
 	}

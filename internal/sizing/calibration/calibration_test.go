@@ -195,8 +195,11 @@ func openMySQL(t *testing.T, dsn, table string) (*sql.DB, *mysqlstore.Store) {
 func TestRowsTakeWhatIsEstimated(t *testing.T) {
 	for order, rising := range map[string]bool{"rising": true, "random": false} {
 		forRecords(t, "MySQL, "+order, func(t *testing.T, r sizing.Record) {
+			if !testserver.IsMySQL() {
+				t.Skip("SKIPPED: MariaDB's statistics show one page for this table; run scripts/matrix.sh mysql-8.4")
+			}
 			table := "sizing_" + store.NewOwner().String()[:16]
-			db, s := openMySQL(t, "root@tcp("+testserver.Shared(t, "DEDUP_TEST_NEWEST_MYSQL")+")/dedup", table)
+			db, s := openMySQL(t, "root@tcp("+testserver.SharedSQL(t)+")/dedup", table)
 			_, err := db.Exec("ALTER TABLE " + table + " STATS_AUTO_RECALC = 0") // only ANALYZE may write the statistics
 			must(t, err)
 			n := records() * (2 + 120/len(r.Key.ID)) // InnoDB's pages are large, so short rows need more

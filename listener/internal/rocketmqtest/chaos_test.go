@@ -79,12 +79,14 @@ func TestOrderSurvivesChaos(t *testing.T) {
 	if os.Getenv(longEnv) != "" {
 		plan = longChaos
 	}
-	for _, on := range plan.on {
-		t.Run(on.name, func(t *testing.T) {
-			t.Parallel()
-			plan.run(newFleet(newDriver(t, on, false), plan))
-		})
+	on := underTest()
+	if !slices.Contains(plan.on, on) {
+		t.Skipf("SKIPPED: only the long form runs here; set %s=1", longEnv)
 	}
+	t.Run(on.name, func(t *testing.T) {
+		t.Parallel()
+		plan.run(newFleet(newDriver(t, on, false), plan))
+	})
 }
 
 func (p chaosPlan) run(f *fleet) {

@@ -54,43 +54,54 @@ func TestMain(m *testing.M) {
 // deployment is a way to reach a cluster of scripts/services.sh.
 type deployment struct {
 	name       string
-	nameServer string      // the variable with its address
-	endpoint   string      // the variable with the address that consumers use
-	retention  *sync.Mutex // held by the one test that uses broker-b, where Trim deletes from all topics
+	nameServer string // the variable with its address
+	endpoint   string // the variable with the address that consumers use
 }
 
+// retention is held by the one test that uses broker-b, where Trim deletes from all topics.
+var retention sync.Mutex
+
 var (
-	v4    = deployment{"4.9", "DEDUP_TEST_ROCKETMQ4", "DEDUP_TEST_ROCKETMQ4", new(sync.Mutex)}
-	v5    = deployment{"5.5", "DEDUP_TEST_ROCKETMQ5", "DEDUP_TEST_ROCKETMQ5", new(sync.Mutex)}
-	proxy = deployment{"proxy", "DEDUP_TEST_ROCKETMQ5", "DEDUP_TEST_ROCKETMQ5_PROXY", v5.retention}
+	v4    = deployment{"4.9", "DEDUP_TEST_ROCKETMQ4", "DEDUP_TEST_ROCKETMQ4"}
+	v5    = deployment{"5.5", "DEDUP_TEST_ROCKETMQ5", "DEDUP_TEST_ROCKETMQ5"}
+	proxy = deployment{"proxy", "DEDUP_TEST_ROCKETMQ5", "DEDUP_TEST_ROCKETMQ5_PROXY"}
 )
+
+// underTest returns the deployment that this run tests. scripts/matrix.sh sets the variables of 4.9 or of the proxy.
+func underTest() deployment {
+	for _, on := range []deployment{v4, proxy} {
+		if os.Getenv(on.endpoint) != "" {
+			return on
+		}
+	}
+	return v5
+}
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
-	for _, on := range []deployment{v5, v4, proxy} {
-		t.Run(on.name, func(t *testing.T) {
-			t.Parallel()
-			brokertest.Run(t, brokertest.Broker{
-				New:   func(t *testing.T, trims bool) brokertest.Driver { return newDriver(t, on, trims) },
-				Short: on != v5 && !*everywhere, Shrinks: true, MaxBody: 4 << 20,
-				MaxHeaders: 32767 - 130, // the producer and the broker add the rest
-			})
+	on := underTest()
+	t.Run(on.name, func(t *testing.T) {
+		t.Parallel()
+		brokertest.Run(t, brokertest.Broker{
+			New:   func(t *testing.T, trims bool) brokertest.Driver { return newDriver(t, on, trims) },
+			Short: on != v5 && !*everywhere, Shrinks: true, MaxBody: 4 << 20,
+			MaxHeaders: 32767 - 130, // the producer and the broker add the rest
 		})
-		if on == proxy && !*everywhere {
-			continue
-		}
-		t.Run(on.name+" orderly", func(t *testing.T) {
-			t.Parallel()
-			brokertest.Run(t, brokertest.Broker{
-				New: func(t *testing.T, trims bool) brokertest.Driver {
-					d := newDriver(t, on, trims)
-					d.orderly = true
-					return d
-				},
-				Ordered: true, Short: !*everywhere, Shrinks: true, MaxBody: 4 << 20, MaxHeaders: 32767 - 130,
-			})
-		})
+	})
+	if on == proxy && !*everywhere {
+		return
 	}
+	t.Run(on.name+" orderly", func(t *testing.T) {
+		t.Parallel()
+		brokertest.Run(t, brokertest.Broker{
+			New: func(t *testing.T, trims bool) brokertest.Driver {
+				d := newDriver(t, on, trims)
+				d.orderly = true
+				return d
+			},
+			Ordered: true, Short: !*everywhere, Shrinks: true, MaxBody: 4 << 20, MaxHeaders: 32767 - 130,
+		})
+	})
 }
 
 // The requests that tests send, by their codes in the remoting protocol.
@@ -131,8 +142,8 @@ func newDriver(t *testing.T, on deployment, trims bool) *driver {
 	}
 	if trims {
 		d.broker = "broker-b"
-		on.retention.Lock()
-		t.Cleanup(on.retention.Unlock)
+		retention.Lock()
+		t.Cleanup(retention.Unlock)
 	}
 	brokers, err := remoting.ParseCluster(d.ask(d.nameServer, getCluster, nil, "").Body)
 	d.must(err)

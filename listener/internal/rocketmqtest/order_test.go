@@ -24,6 +24,7 @@ import (
 func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 	t.Parallel()
 	long := os.Getenv(longEnv) != ""
+	on := underTest()
 	for _, s := range []struct {
 		name string
 		long bool
@@ -36,19 +37,17 @@ func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 		{"a topic gets more queues", true, moreQueues},
 		{"a handler outlasts the lock and the pull expiry while its queue moves", true, slowHandler},
 	} {
-		for _, on := range []deployment{v5, v4, proxy} {
-			if !long && (s.long || on == proxy) {
-				continue
-			}
-			t.Run(on.name+"/"+s.name, func(t *testing.T) {
-				t.Parallel()
-				o := &ordered{d: newDriver(t, on, false)}
-				o.Fixture, o.d.orderly = brokertest.NewFixture(t, o.d), true
-				o.Handle = o.record
-				o.Create(orders, 1)
-				s.run(o)
-			})
+		if !long && (s.long || on == proxy) {
+			continue
 		}
+		t.Run(on.name+"/"+s.name, func(t *testing.T) {
+			t.Parallel()
+			o := &ordered{d: newDriver(t, on, false)}
+			o.Fixture, o.d.orderly = brokertest.NewFixture(t, o.d), true
+			o.Handle = o.record
+			o.Create(orders, 1)
+			s.run(o)
+		})
 	}
 }
 

@@ -64,7 +64,7 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"a filter that the broker refuses fails the start", all, false, refusedFilter},
 	} {
-		for _, on := range s.on {
+		if on := underTest(); slices.Contains(s.on, on) {
 			t.Run(on.name+"/"+s.name, func(t *testing.T) {
 				t.Parallel()
 				d := newDriver(t, on, s.trims)

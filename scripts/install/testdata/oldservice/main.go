@@ -25,8 +25,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-var _ = primitive.UnknowState // only v2.1.2 has this name
-
 var (
 	nameServer = flag.String("namesrv", "", "host:port of the name server")
 	address    = flag.String("redis", "", "host:port of Redis")

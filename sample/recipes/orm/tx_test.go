@@ -13,7 +13,7 @@ import (
 	"gorm.io/gorm/logger"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/orm"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/orm"
 )
 
 // commands are what the session of tx has sent by now of what begins, ends or divides

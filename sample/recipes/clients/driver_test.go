@@ -15,32 +15,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/zeromicro/go-queue/kq"
-	"github.com/zeromicro/go-zero/core/logx"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/clients"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "32") // The tests wait for Kafka. The command line can override this.
-	logx.Disable()
 	os.Exit(m.Run())
 }
 
 // recipe runs a listener on the orders of a driver with one client, until ctx ends.
 type recipe func(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error
 
-var recipes = map[string]recipe{"Sarama": withSarama, "kafka-go": withKafkaGo, "kq": withKQ}
+var recipes = map[string]recipe{"Sarama": withSarama, "kafka-go": withKafkaGo}
 
 func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
 	config := sarama.NewConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
 	group, err := sarama.NewConsumerGroup([]string{d.address}, d.group, config)
 	if err != nil {
@@ -65,6 +62,7 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group,
+		IsolationLevel: kafka.ReadCommitted,
 		MaxWait: time.Second, MaxBytes: 10 << 20, HeartbeatInterval: 500 * time.Millisecond,
 	})
 	defer reader.Close()
@@ -78,18 +76,7 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, reader, l, charge) })
 }
 
-func withKQ(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
-	c := kq.KqConf{
-		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), Group: d.group, Offset: "first",
-		MinBytes: 1, MaxBytes: 10 << 20, Consumers: 8, Processors: 8, ForceCommit: true, // kq's defaults
-	}
-	return clients.RunKQ(ctx, c, l, kq.WithHandle(func(ctx context.Context, key, value string) error {
-		return h(ctx, brokertest.Message{Body: []byte(value), Headers: map[string]string{brokertest.IDHeader: key}})
-	}))
-}
-
-// driver is the real Kafka and one recipe for package brokertest. The business key travels both as a header and as
-// the Kafka key, because kq hides headers. The dead letters are those that the hook has got.
+// driver is the real Kafka and one recipe for package brokertest. The dead letters are those that the hook has got.
 type driver struct {
 	brokertest.Driver // is nil: the scenarios that call its other methods do not apply
 
@@ -145,15 +132,24 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	var records []*kgo.Record
 	for _, m := range messages {
 		r := &kgo.Record{Topic: d.Name(t), Partition: int32(m.Queue), Value: m.Body}
-		if d.client == "kq" {
-			r.Key = []byte(m.Headers[brokertest.IDHeader])
-		}
 		for name, value := range m.Headers {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 		}
 		records = append(records, r)
 	}
 	d.must(d.kafka.ProduceSync(d.t.Context(), records...).FirstErr())
+}
+
+// sendAborted sends an order in a transaction, and aborts the transaction.
+func (d *driver) sendAborted(id string) {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(d.address), kgo.TransactionalID(d.group))
+	d.must(err)
+	defer producer.Close()
+	header := kgo.RecordHeader{Key: brokertest.IDHeader, Value: []byte(id)}
+	order := &kgo.Record{Topic: d.Name(brokertest.Orders), Value: []byte(id), Headers: []kgo.RecordHeader{header}}
+	d.must(producer.BeginTransaction())
+	d.must(producer.ProduceSync(d.t.Context(), order).FirstErr())
+	d.must(producer.EndTransaction(d.t.Context(), kgo.TryAbort))
 }
 
 func (d *driver) Read(brokertest.Topic) []brokertest.Message {
@@ -163,9 +159,6 @@ func (d *driver) Read(brokertest.Topic) []brokertest.Message {
 }
 
 func (d *driver) deadLetter(_ context.Context, m anylistener.Message, _ error) error {
-	if d.client == "kq" {
-		m.Headers = map[string]string{brokertest.IDHeader: m.Key}
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dead = append(d.dead, brokertest.Message{Body: m.Body, Headers: m.Headers})
@@ -182,9 +175,6 @@ type consumer struct {
 func (c consumer) Stop() error { return c.stop() }
 
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
-	if expression, _ := o.Key.Expression(); d.client == "kq" && expression == "property:"+brokertest.IDHeader {
-		o.Key = key.Keys()
-	}
 	l, err := anylistener.New(d.group, s, anylistener.Options{
 		Topics: []anylistener.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}}, DeadLetter: d.deadLetter,
 		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,

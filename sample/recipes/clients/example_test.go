@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/clients"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/clients"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/clients"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -21,7 +21,7 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 			t.Parallel()
 			brokertest.Run(t, brokertest.Broker{
 				New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t, client) },
-				UsersClient: true, OnlyIDHeader: client == "kq", EmptyBodies: true, MaxBody: 1_000_000, MaxHeaders: 100_000,
+				UsersClient: true, EmptyBodies: true, MaxBody: 1_000_000, MaxHeaders: 100_000,
 			})
 			for name, scenario := range map[string]func(*brokertest.Fixture, *driver){
 				"one poison record among 1,000":                         poisonRecord,
@@ -34,6 +34,23 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 					scenario(brokertest.NewFixture(t, d), d)
 				})
 			}
+		})
+	}
+}
+
+// Both clients are set to ReadCommitted. If a new kafka-go fails this test, remove the warning from docs/clients.md.
+func TestSaramaSkipsAbortedRecordsAndKafkaGoDoesNot(t *testing.T) {
+	for client, wantRuns := range map[string]int{"Sarama": 0, "kafka-go": 1} {
+		t.Run(client, func(t *testing.T) {
+			t.Parallel()
+			d := newDriver(t, client)
+			f := brokertest.NewFixture(t, d)
+			f.Create(brokertest.Orders, 1)
+			d.sendAborted("aborted")
+			behind := f.SendOrders("behind", 1)
+			f.Consume()
+			f.AwaitRuns(1, behind...)
+			f.AwaitRuns(wantRuns, "aborted", "") // The marker that ends the transaction arrives without a key.
 		})
 	}
 }

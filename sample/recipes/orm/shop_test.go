@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/internal/orm"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/orm"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )

@@ -1,3 +1,0 @@
-// Package clients has recipes that put an anylistener.Listener into the receiving loop of Sarama, kafka-go, go-zero's
-// kq and the gRPC client of RocketMQ 5. Copy the file of your client. docs/clients.md explains them.
-package clients

@@ -1,0 +1,57 @@
+//go:build linux
+
+// Package scripts_test tests the shell scripts in this folder.
+package scripts_test
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// fakeMicromamba serves only version 1.0 of a package, and the Redis server in it exits at once.
+const fakeMicromamba = `#!/usr/bin/env bash
+[[ $* == *=1.0 ]] || exit 1
+until [ "$1" = --prefix ]; do shift; done
+mkdir -p "$2/bin"
+ln -s "$(type -P false)" "$2/bin/redis-server"
+`
+
+func TestTheMatrixExcusesOnlyAFailedDownload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs scripts/services.sh")
+	}
+	for _, row := range []struct {
+		name, command string
+		passes        bool
+		lastLines     string // a pattern
+	}{
+		{"no entry can be downloaded", "scripts/matrix.sh redis-0.1 mysql-0.1", true,
+			`not run +redis-0.1 .*cannot download redis-server 0.1 .*\nnot run +mysql-0.1 .*`},
+		{"a release needs every entry", "DEDUP_MATRIX_STRICT=1 scripts/matrix.sh redis-0.1", false,
+			`not run +redis-0.1 .*\n.*every entry must run`},
+		{"a server is downloaded and does not start", "scripts/matrix.sh redis-1.0 redis-0.1", false,
+			`FAIL +redis-1.0 .*\nnot run +redis-0.1 .*`},
+		{"an entry is misspelt", "scripts/matrix.sh rdis-1.0", false, `FAIL +rdis-1.0 .*such as mysql-8.4`},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := errors.Join(
+				os.CopyFS(filepath.Join(dir, "scripts"), os.DirFS(".")),
+				os.WriteFile(filepath.Join(dir, "micromamba"), []byte(fakeMicromamba), 0o755),
+			); err != nil {
+				t.Fatal(err)
+			}
+			cmd := exec.CommandContext(t.Context(), "bash", "-c", row.command)
+			cmd.Dir = dir
+			cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
+			out, err := cmd.CombinedOutput()
+			if (err == nil) != row.passes || !regexp.MustCompile(row.lastLines+`\n$`).Match(out) {
+				t.Errorf("got %v and\n%swant success %v and the last lines %q", err, out, row.passes, row.lastLines)
+			}
+		})
+	}
+}

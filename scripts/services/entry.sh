@@ -1,0 +1,42 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # this file shares its variables with services.sh
+# The servers of the version matrix for services.sh, which reads this file. An entry is named PRODUCT-VERSION.
+# RocketMQ comes from its makers' Maven artifacts, and MySQL, Redis and Valkey come from conda-forge.
+
+# select_entry ENTRY replaces the usual services with those of the entry, which get a folder and ports of their own.
+select_entry() {
+  [[ $1 =~ ^(mysql|redis|valkey|rocketmq|proxy)-[0-9]+(\.[0-9]+)+$ ]] ||
+    die "got the entry '$1', want mysql, redis, valkey, rocketmq or proxy with a version, such as mysql-8.4"
+  data=$downloads/matrix/$1
+  conda_prefix=$downloads/$1
+  PATH=$conda_prefix/bin:$PATH
+  unset DEDUP_SERVICES_PORT # that block of ports belongs to the usual services
+  case $1 in
+    mysql-*) services=(mysql) ;;
+    redis-* | valkey-*) services=(redis cluster sentinel) ;;
+    rocketmq-4.*) services=(namesrv4 broker4) rocketmq_lib=$downloads/$1 ;;
+    rocketmq-*) services=(namesrv broker) rocketmq_lib=$downloads/$1 ;;
+    proxy-*) services=(namesrv5 broker5 proxy5) rocketmq_lib=$downloads/$1 ;;
+  esac
+}
+
+fetch_entry() {
+  case $entry in
+    mysql-5.*) fetch_conda mysql ;;
+    rocketmq-*) fetch_rocketmq ;;
+    proxy-*) fetch_rocketmq -Pproxy ;;
+    *) fetch_conda "${entry%-*}-server" ;;
+  esac
+}
+
+# fetch_conda PACKAGE installs the entry's version of a package. A conda environment cannot be renamed when it is
+# complete, so a file marks it as complete instead.
+fetch_conda() {
+  [ ! -e "$conda_prefix/complete" ] || return 0
+  command -v micromamba >/dev/null ||
+    unavailable 'micromamba is not in PATH; get it as https://mamba.readthedocs.io describes under "Installation"'
+  say "fetching $entry (once)"
+  rm -rf "$conda_prefix"
+  download "$1 ${entry#*-} from conda-forge" \
+    micromamba create --quiet --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "$1=${entry#*-}"
+  touch "$conda_prefix/complete"
+}
