@@ -73,6 +73,19 @@ environment DEDUP_ROCKETMQ_TLS: rocketmq.tls: "yes": want true or false
 environment DEDUP_STORE_REDIS_DB: store.redis.db: "zero": want a whole number`)
 }
 
+func TestALeadingZeroDoesNotMeanOctal(t *testing.T) {
+	c, err := config.Load(write(t, "c.yaml", `
+rocketmq: {name_servers: [a:1], group: b}
+topics: [{name: a}]
+store: {redis: {addrs: [a:1], db: 010, password: 0123}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Store.Redis; got.DB != 10 || got.Password.Reveal() != "0123" {
+		t.Errorf("got the database %d and the password %q, want 10 and 0123", got.DB, got.Password.Reveal())
+	}
+}
+
 func TestSecretsFromFiles(t *testing.T) {
 	file := write(t, "c.yaml", strings.Replace(minimal, "{addrs:", "{password_file: secrets/redis, addrs:", 1))
 	folder := filepath.Join(filepath.Dir(file), "secrets")

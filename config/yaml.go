@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -45,12 +46,19 @@ func (p *parser) yamlValue(n *yaml.Node, path string, depth int) (any, error) {
 		}
 		return list, nil
 	}
+	if leadingZero.MatchString(n.Value) {
+		return n.Value, nil
+	}
 	var v any
 	if n.Decode(&v) != nil {
 		return nil, fmt.Errorf("yaml: line %d: the value does not fit its tag", n.Line)
 	}
 	return v, nil
 }
+
+// leadingZero matches a number such as 010, which YAML would read as 8. It is kept as text instead, so that it means
+// the same as in an environment variable.
+var leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
 
 func (p *parser) yamlSection(n *yaml.Node, path string, depth int) (any, error) {
 	section, merged := map[string]any{}, map[string]any{}
