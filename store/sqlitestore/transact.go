@@ -13,7 +13,11 @@ import (
 var _ store.Transactor = (*Store)(nil)
 
 // Transact runs do in a transaction that also writes the record. Your tables must be in the same database. Keep do
-// short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout.
+// short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout. While another
+// connection writes, Transact can wait beyond the end of ctx, for as long as the busy_timeout of its connection.
+//
+// do must return when a statement fails. SQLite rolls the transaction back after some errors, such as a timeout or a
+// full disk, and then commits each later statement on its own, without the record.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := wrapInvalid("transact", r.Validate()); err != nil {
@@ -84,7 +88,7 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 
 // errRolledBack means that SQLite rolled the transaction back after an error, but the handler returned nil.
 var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler" +
-	" did not return: return the errors of your statements")
+	" did not return, and has committed any later statement on its own: return the errors of your statements")
 
 // complete marks the record as done. It fails if the claim written earlier in this transaction is gone, which means
 // that SQLite has rolled the transaction back, including the handler's writes.
