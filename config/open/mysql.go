@@ -3,6 +3,7 @@ package open
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -173,11 +174,14 @@ func mysqlCauses(c config.MySQL) []cause {
 		{mysqlProblem("table "), own + "table", "this table cannot be used"},
 		{hasErrorNumber(1044, 1049), database, "the server has no such database, or the user may not use it"},
 		{hasErrorNumber(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
+		{hasErrorNumber(3118, 3955, 4151), username, "the account is locked"},
 		{hasErrorNumber(1142, 1143, 1227), username, "the user lacks a right; package mysqlstore lists the rights"},
 		{hasErrorNumber(1040, 1203), own + "max_open", "the server has too many connections"},
 		{hasErrorNumber(1193, 1231), own + "dsn", "the server does not know a parameter, or its value"},
 		{hasErrorNumber(3159, 4031), encryption + "enabled", "the server wants TLS"},
 		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
+		{either(as[tls.RecordHeaderError], hasText("unsupported protocol version", "protocol version not supported")),
+			encryption + "enabled", "the server's TLS is too old; upgrade the server, or turn on TLS 1.2 there"},
 	}, append(tlsCauses(encryption),
 		cause{as[*mysql.MySQLError], address, "the server refused the request"},
 		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), is(driver.ErrBadConn), as[net.Error]),

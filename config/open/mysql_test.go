@@ -133,6 +133,7 @@ func TestDatabasesThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	server := testserver.MariaDB(t)
 	server.Exec("CREATE USER dedup IDENTIFIED BY '" + secret + "'; GRANT SELECT ON dedup.* TO dedup;")
+	server.Exec("CREATE USER locked_out ACCOUNT LOCK")
 	for _, row := range []struct {
 		name, setting string
 		change        func(*config.MySQL)
@@ -141,6 +142,7 @@ func TestDatabasesThatDoNotFit(t *testing.T) {
 		{"no password", "store.mysql.password", func(m *config.MySQL) { m.Username = "dedup" }},
 		{"an unknown user", "store.mysql.password", func(m *config.MySQL) { m.Username, m.Password = "nobody", secret }},
 		{"a user without rights", "store.mysql.username", func(m *config.MySQL) { m.Username, m.Password = "dedup", secret }},
+		{"a locked account", "store.mysql.username", func(m *config.MySQL) { m.Username = "locked_out" }},
 		{"no such database", "store.mysql.database", func(m *config.MySQL) { m.Database = "nowhere" }},
 		{"nobody there", "store.mysql.address", func(m *config.MySQL) { m.Address = "127.0.0.1:1" }},
 		{"no such host", "store.mysql.address", func(m *config.MySQL) { m.Address = "no-such-host.invalid:3306" }},
@@ -197,6 +199,7 @@ func TestEncryptionOfADatabase(t *testing.T) {
 		{"named", elsewhere, config.TLS{Enabled: true, CAFile: ca.File(), ServerName: "db.internal"}, ""},
 		{"another name", elsewhere, config.TLS{Enabled: true, CAFile: ca.File()}, "store.mysql.tls.server_name"},
 		{"another authority", right, config.TLS{Enabled: true, CAFile: other.File()}, "store.mysql.tls.ca_file"},
+		{"too old", serve("127.0.0.1", soon, "--tls-version=TLSv1.1"), config.TLS{Enabled: true, CAFile: ca.File()}, "store.mysql.tls.enabled"},
 		{"not verified, as told", elsewhere, config.TLS{Enabled: true, Insecure: true}, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -95,6 +95,9 @@ var serverErrors = map[uint16]struct {
 	erAccessDeniedDB:   {store.NotRetryable, false},
 	erAccessDenied:     {store.NotRetryable, false},
 	1698:               {store.NotRetryable, false}, // access denied without a password
+	3118:               {store.NotRetryable, false}, // the account is locked
+	3955:               {store.NotRetryable, false}, // the account is locked after failed logins
+	4151:               {store.NotRetryable, false}, // MariaDB: the account is locked
 	1049:               {store.NotRetryable, false}, // no such database
 	erNoDatabase:       {store.NotRetryable, false},
 	1054:               {store.NotRetryable, false}, // no such column
