@@ -159,6 +159,12 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 	if c.Cluster {
 		o.MaxRetries = 0 // the cluster client retries through MaxRedirects; both would multiply
 	}
+	if o.MasterName != "" {
+		// go-redis applies DialTimeout to each connection, but also to its whole search for the master. It makes two
+		// rounds of tries at the sentinel that it has used so far, and only the third round goes to the others.
+		o.Dialer = redis.NewDialer(&redis.Options{DialTimeout: c.DialTimeout, TLSConfig: encryption})
+		o.DialTimeout = 3 * time.Duration(o.MaxRetries+1) * (c.DialTimeout + c.ReadTimeout)
+	}
 	return o, nil
 }
 

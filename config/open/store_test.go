@@ -3,6 +3,7 @@ package open_test
 import (
 	"context"
 	"errors"
+	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -307,6 +308,45 @@ func TestSentinels(t *testing.T) {
 	absent := c
 	absent.Store.Redis.Addrs = []string{"127.0.0.1:1"}
 	failsWithin(t, 2*time.Second, absent, "store.redis.addrs")
+}
+
+func TestTheMasterIsFoundAfterTheHostOfASentinelHasVanished(t *testing.T) {
+	t.Parallel()
+	set := testserver.Sentinel(t, "--tcp-backlog", "8")
+	first := set.Sentinels[0]
+	c := at(first.Addr()) // The client learns of the other sentinels from this one.
+	c.Store.Redis.Sentinel.MasterName = testserver.MasterName
+	c.Store.Redis.DialTimeout = time.Second
+	s, closeStore, err := open.Store(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeStore()
+
+	// Once the backlog of a paused server is full, attempts to connect get no answer, as from a host that is gone.
+	first.Pause()
+	for {
+		conn, err := net.DialTimeout("tcp", first.Addr(), time.Second)
+		if err != nil {
+			break
+		}
+		defer conn.Close()
+	}
+	set.Master.Kill()
+	set.Master.Restart()
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	k := store.Key{Application: "app", Topic: "orders", ID: "1"}
+	for {
+		_, err := single.Of(s).Complete(ctx, k, store.NewOwner(), time.Minute)
+		if err == nil {
+			return
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("got %v, want an answer from the master", err)
+		}
+	}
 }
 
 func TestTheTestSentinelsWork(t *testing.T) {
