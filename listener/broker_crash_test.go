@@ -128,13 +128,15 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, realBroker, 4)
 	v := s.startHangingConsumer()
-	// A broker that handles a heartbeat after the death lists the victim for two more minutes.
+	// The survivor takes no queue before the kill. While a queue moves, both could receive one message, and the
+	// retries of that duplicate would be counted below. Afterwards it takes all queues, because a broker that handles
+	// a heartbeat after the death lists the victim for two more minutes.
 	var alone atomic.Bool
-	share := func(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+	share := func(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
 		if alone.Load() {
 			return all
 		}
-		return consumer.AllocateByAveragely(group, id, all, ids)
+		return nil
 	}
 	s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
 		consumer.WithStrategy(share))
@@ -152,8 +154,8 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	for _, id := range v.running() {
 		later := slices.DeleteFunc(s.deliveries(id), func(d seenDelivery) bool { return d.at.Before(killed) })
 		if len(later) > 2 {
-			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease",
-				id, len(later))
+			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease: %+v",
+				id, len(later), s.deliveries(id))
 		}
 		second := func(e dedup.Event) bool { return e.Key.ID == id && e.Attempt == 2 }
 		if s.count(second) != 1 {
