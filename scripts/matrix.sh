@@ -17,7 +17,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # The two lists run at the same time. The tests of the first keep the processor busy; those of the second mostly wait.
 busy_entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4)
-waiting_entries=(rocketmq-4.9.5 proxy-5.5.0 rocketmq-5.3.3 redis-8.8 valkey-9.1)
+waiting_entries=(rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1)
 main_mysql='mysql-8.4' # Only this version also runs the tests outside package mysqlstore, which take minutes.
 
 readonly unavailable=69 # the exit code of a download that has failed, as in services.sh
@@ -72,7 +72,7 @@ run_tests() {
 # test_entry starts the servers of the current entry, runs its tests and stops those servers again.
 test_entry() (
   case $entry in
-    mysql-* | rocketmq-5.* | lowest-drivers) use_servers || return 1 ;; # These tests need the usual servers, too.
+    mysql-* | lowest-drivers) use_servers || return 1 ;; # These tests need the usual servers, too.
   esac
   if [ "$entry" != lowest-drivers ]; then
     trap 'services down' EXIT
@@ -85,7 +85,7 @@ test_entry() (
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 go_test ./listener/internal/rocketmqtest ;;
     proxy-*) run_tests TestScenarios/proxy go_test ./listener/internal/rocketmqtest ;;
-    rocketmq-*) run_tests TestBroker go_test -p 1 -run '^TestBroker' ./listener ./listener/rmqtest ;;
+    rocketmq-*) run_tests TestScenarios/5 go_test ./listener/internal/rocketmqtest ;;
   esac
 )
 

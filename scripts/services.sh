@@ -291,7 +291,8 @@ fetch() {
     return
   fi
   install_missing
-  fetch_rocketmq
+  fetch_rocketmq "$open_lib"
+  fetch_rocketmq "$managed_lib"
   fetch_jars "$kafka_lib" kafka.xml
   fetch_prometheus
 }
@@ -366,10 +367,7 @@ variables_of() {
     redis | namesrv | kafka | mariadb) echo "${1^^}=$(addresses "$1")" ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
-    broker)
-      echo "BROKER_VERSION=${rocketmq_lib##*-}"
-      printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$rocketmq_lib"
-      ;;
+    broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
     namesrv4 | namesrv5) echo "ROCKETMQ$(cluster_of "$1")=$(addresses "$1")" ;;
     proxy5) echo "ROCKETMQ5_PROXY=$(addresses "$1")" ;;
     mysql) printf 'MYSQL=%s\nMYSQL_HOME=%q\n' "$(addresses "$1")" "$conda_prefix" ;;
@@ -392,7 +390,7 @@ print_env() {
 version_of() {
   case $1 in
     redis) redis-server --version | sed -E 's/ server v=([0-9.]+).*/ \1/' ;;
-    broker*) echo "RocketMQ ${rocketmq_lib##*-}" ;;
+    broker*) lib_of "$1" | sed 's/.*-/RocketMQ /' ;;
     kafka) echo "Kafka ${kafka_lib##*-}" ;;
     mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
     mysql) echo "MySQL $(sql_version "$mysql_port" | cut -d - -f 1)" ;;

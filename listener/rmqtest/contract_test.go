@@ -91,9 +91,6 @@ func TestClientsSeeOfRmqtestWhatTheBrokerShowed(t *testing.T) {
 func TestBrokerShowsWhatWasRecorded(t *testing.T) {
 	t.Parallel()
 	nameServer := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
-	if version := os.Getenv("DEDUP_TEST_BROKER_VERSION"); version != "" && version != "5.3.3" {
-		t.Skipf("SKIPPED: rmqtest imitates broker 5.3.3, not %s; run scripts/matrix.sh rocketmq-5.3.3", version)
-	}
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()

@@ -111,7 +111,6 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 		"docs/table.zh.md":  "# 表\n" + table + "| c |\n",
 		"docs/ours.md":      "# T\n<!-- x:begin -->\n" + table + "<!-- x:end -->\n",
 		"docs/ours.zh.md":   "# 表\n",
-		"docs/versions.md":  table,
 		"elsewhere/code.md": "```go\nnobody compiles this\n```\n",
 	})
 	want := []string{

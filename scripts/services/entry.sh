@@ -13,17 +13,17 @@ select_entry() {
   case $1 in
     mysql-*) services=(mysql) ;;
     redis-* | valkey-*) services=(redis cluster sentinel) ;;
-    rocketmq-4.*) services=(namesrv4 broker4) rocketmq_lib=$downloads/$1 ;;
-    rocketmq-*) services=(namesrv broker) rocketmq_lib=$downloads/$1 ;;
-    proxy-*) services=(namesrv5 broker5 proxy5) rocketmq_lib=$downloads/$1 ;;
+    rocketmq-4.*) services=(namesrv4 broker4) managed_lib=$downloads/$1 ;;
+    rocketmq-*) services=(namesrv5 broker5) managed_lib=$downloads/$1 ;;
+    proxy-*) services=(namesrv5 broker5 proxy5) managed_lib=$downloads/$1 ;;
   esac
 }
 
 fetch_entry() {
   case $entry in
     mysql-5.*) fetch_conda mysql ;;
-    rocketmq-*) fetch_rocketmq ;;
-    proxy-*) fetch_rocketmq -Pproxy ;;
+    rocketmq-*) fetch_rocketmq "$managed_lib" ;;
+    proxy-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
     *) fetch_conda "${entry%-*}-server" ;;
   esac
 }

@@ -5,11 +5,17 @@
 # There are three clusters. The digit in a service's name tells its cluster: namesrv and broker are
 # the open one, namesrv4 and broker4 are cluster 4, and namesrv5, broker5 and proxy5 are cluster 5.
 
-rocketmq_lib=$downloads/rocketmq-5.5.0
+# The open cluster has the version that package rmqtest imitates. With its settings, a 5.5.0 broker also keeps a core
+# busy in TransactionalOpBatchService.
+open_lib=$downloads/rocketmq-5.3.3
+managed_lib=$downloads/rocketmq-5.5.0 # of the clusters with access control
 loopback=$downloads/loopback.so
 
 # cluster_of NAME prints 4 or 5 for a service or a member of those clusters, and nothing for the open one.
 cluster_of() { echo "${1//[^45]/}"; }
+
+# lib_of NAME prints the folder with the jars of a service or a member.
+lib_of() { if [ -z "$(cluster_of "$1")" ]; then echo "$open_lib"; else echo "$managed_lib"; fi; }
 
 # find_java prints the java of the first JDK that RocketMQ 5 runs on. The tests need more than a
 # runtime: they run the source of the Java client's program.
@@ -36,14 +42,14 @@ fetch_jars() {
   mv "$1.part" "$1"
 }
 
-# fetch_rocketmq [MAVEN-OPTION...] downloads RocketMQ and installs what it needs to run.
+# fetch_rocketmq FOLDER [MAVEN-OPTION...] downloads the version in the name of FOLDER, and installs what it needs.
 fetch_rocketmq() {
   local missing=()
   find_java >/dev/null || missing+=(default-jdk-headless)
   command -v gcc >/dev/null || missing+=(gcc)
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
   install_packages "${missing[@]}"
-  fetch_jars "$rocketmq_lib" rocketmq.xml "-Drocketmq.version=${rocketmq_lib##*-}" "$@"
+  fetch_jars "$1" rocketmq.xml "-Drocketmq.version=${1##*-}" "${@:2}"
   [ -e "$loopback" ] || logged gcc gcc -shared -fPIC -o "$loopback" "$conf/loopback.c"
 }
 
@@ -59,7 +65,7 @@ launch_java() {
     --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED \
     --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED \
     -Djava.net.preferIPv4Stack=true "-Duser.home=$folder" "-Drocketmq.home.dir=$folder" \
-    "-Drmq.logback.configurationFile=$conf/logback.xml" -cp "$rocketmq_lib/*" "${@:3}"
+    "-Drmq.logback.configurationFile=$conf/logback.xml" -cp "$(lib_of "$1")/*" "${@:3}"
 }
 
 start_namesrv() {

@@ -63,7 +63,7 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group,
 		IsolationLevel: kafka.ReadCommitted,
-		MaxWait: time.Second, MaxBytes: 10 << 20, HeartbeatInterval: 500 * time.Millisecond,
+		MaxWait:        time.Second, MaxBytes: 10 << 20, HeartbeatInterval: 500 * time.Millisecond,
 	})
 	defer reader.Close()
 	charge := func(ctx context.Context, r kafka.Message) error {
