@@ -655,6 +655,45 @@ func TestTheEndOfAStepsTransactionDecidesWhatFollows(t *testing.T) {
 	}
 }
 
+// A record remembers only its latest owner. So a delayed copy of a claim can give a key back to an earlier owner, which
+// does not know what its successor has saved.
+func TestAnOwnerThatGetsItsKeyBackCannotReplaceTheStepsOfItsSuccessor(t *testing.T) {
+	for _, rollbacks := range []int{0, 2} {
+		eachKind(t, func(o *order, kind string, step stepCaller) {
+			r := o.run(func(ctx context.Context) error {
+				o.db.commit = func(func() error) error { return errStoreDown }
+				for range rollbacks {
+					_ = o.ok(ctx, stepTx, "rolled back")
+				}
+				o.db.commit = nil
+				o.loseAndRegainKey(func(ctx context.Context) error {
+					// A StepOnce fails, so that with every kind both owners send the same steps in their first save.
+					_, err := o.call(ctx, step, "a", "a", map[string]error{"StepOnce": errBoom}[kind])
+					return fmt.Errorf("the successor fails after its step: %v", err)
+				})
+				return o.ok(ctx, step, "a")
+			})
+			if !errors.Is(r.Err, dedup.ErrLeaseLost) {
+				o.t.Errorf("after %d rollbacks: got %v, want %v", rollbacks, r.Err, dedup.ErrLeaseLost)
+			}
+		})
+	}
+}
+
+// loseAndRegainKey takes the key from its owner, runs another handler, and then repeats the first owner's claim.
+func (o *order) loseAndRegainKey(successor func(context.Context) error) {
+	ctx := o.t.Context()
+	record, err := o.db.Get(ctx, key("1"))
+	if err := errors.Join(err, o.one.Release(ctx, key("1"), record.Owner, true)); err != nil {
+		o.t.Error(err)
+	}
+	o.run(successor)
+	delayed := store.Claim{Key: key("1"), Owner: record.Owner, Lease: time.Hour, AttemptRetention: time.Hour}
+	if got, err := o.one.Claim(ctx, delayed); got.State != store.Claimed {
+		o.t.Errorf("the delayed claim: got %v, %v, want it granted", got.State, err)
+	}
+}
+
 func TestWithoutAClaimOnlyStepRunsAndNothingIsSaved(t *testing.T) {
 	eachKind(t, func(o *order, kind string, step stepCaller) {
 		o.policy.Mode = dedup.Shadow

@@ -24,10 +24,10 @@ const (
 	attemptGivenBack     stepBug = "NotStarted gives the attempt back after a save"
 	startNotSaved        stepBug = "StepOnce does not save its start"
 	lowerVersionAccepted stepBug = "the store accepts a lower version"
-	staleOwnerAccepted   stepBug = "the store accepts the save of a stale owner"
+	staleOwnerAccepted   stepBug = "the store accepts every save of a stale owner"
 	takeoverDropsSteps   stepBug = "a takeover drops the steps"
 	staleOwnerCommits    stepBug = "the transaction of a stale owner is committed"
-	unknownCommitDenied  stepBug = "a commit without a reply counts as not applied"
+	unknownCommitDenied  stepBug = "a commit without a reply counts as not applied and its version is accepted again"
 )
 
 // stepProcess is a consumer process, and the store as its guard sees it.
@@ -205,8 +205,8 @@ func (p *stepProcess) LoadSteps(_ context.Context, k store.Key, o store.Owner) (
 
 func (p *stepProcess) SaveSteps(_ context.Context, k store.Key, o store.Owner, next store.Steps) error {
 	if p.sim.bug == startNotSaved {
-		list, version, _ := steps.Decode(next)
-		next = slices.DeleteFunc(list, func(s steps.Step) bool { return s.State == steps.Started }).Encode(version, 0)
+		list, header, _ := steps.Decode(next)
+		next = slices.DeleteFunc(list, func(s steps.Step) bool { return s.State == steps.Started }).Encode(header)
 	}
 	return p.call(func(ctx context.Context) error { return p.sim.save(ctx, k, o, next) })
 }
@@ -254,7 +254,7 @@ func (s *stepSim) claim(ctx context.Context, claims []store.Claim) {
 		}
 		s.note("takeover", c.Key.ID)
 		if version, _ := before.Steps.Split(); s.bug == takeoverDropsSteps {
-			_ = s.records.SaveSteps(ctx, c.Key, c.Owner, store.NewSteps(version, ""))
+			_ = s.records.SaveSteps(ctx, c.Key, c.Owner, store.NewSteps(version+1, ""))
 		}
 	}
 }
@@ -263,11 +263,16 @@ func (s *stepSim) claim(ctx context.Context, claims []store.Claim) {
 func (s *stepSim) save(ctx context.Context, k store.Key, o store.Owner, next store.Steps) error {
 	record, _ := s.records.Get(ctx, k)
 	saved, _ := record.Steps.Split()
-	switch version, text := next.Split(); s.bug {
-	case lowerVersionAccepted:
-		next = store.NewSteps(max(saved, version), text)
-	case staleOwnerAccepted:
+	version, text := next.Split()
+	accepted := store.NewSteps(saved+1, text) // With this version, the real store lets a planted bug through.
+	switch {
+	case s.bug == lowerVersionAccepted && version < saved:
+		next = accepted
+	case s.bug == unknownCommitDenied && version == saved && next != record.Steps:
+		next = accepted
+	case s.bug == staleOwnerAccepted && o != record.Owner:
 		o = record.Owner
+		next = accepted
 	}
 	err := s.records.SaveSteps(ctx, k, o, next)
 	if err != nil {

@@ -30,7 +30,7 @@ type stepState struct {
 	lock    chan struct{}
 	loaded  bool
 	saved   steps.List
-	version int
+	version int             // the version of saved
 	used    map[string]bool // the names of the steps that are running or have succeeded in this run
 	failure error           // why the steps could not be loaded or saved; no further step starts
 }
@@ -190,7 +190,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	case stepErr != nil:
 		return "", stepErr
 	case err == nil:
-		s.saved = s.saved.With(step)
+		s.confirm(step)
 		return step.Result, nil
 	case step.State == "": // the transaction did not begin
 		return "", err
@@ -221,7 +221,7 @@ func (s *stepState) fits(step steps.Step) bool {
 			list = append(list, steps.Step{State: steps.Lost, Name: name})
 		}
 	}
-	return len(list.Encode(1, s.fingerprint)) <= store.MaxSteps
+	return len(s.encode(list)) <= store.MaxSteps
 }
 
 // saveLost saves that a step has had its effect but has no result, and returns the step's error.
@@ -233,8 +233,19 @@ func (s *stepState) saveLost(ctx context.Context, name string, cause error) erro
 // nextVersion returns the saved steps with one step changed, as the text for the next save.
 func (s *stepState) nextVersion(step steps.Step) store.Steps {
 	s.writes.Add(1)
+	return s.encode(s.saved.With(step))
+}
+
+// encode gives a list the version that directly follows the saved one. That makes each save a compare-and-swap: as
+// long as the record lives, the store refuses it if another owner has saved anything that this run has not loaded.
+func (s *stepState) encode(list steps.List) store.Steps {
+	return list.Encode(steps.Header{Version: s.version + 1, Owner: s.run.owner, Fingerprint: s.fingerprint})
+}
+
+// confirm notes that the store has accepted the save of a step.
+func (s *stepState) confirm(step steps.Step) {
+	s.saved = s.saved.With(step)
 	s.version++
-	return s.saved.With(step).Encode(s.version, s.fingerprint)
 }
 
 // save writes a step to the store. After a failed load or save it writes nothing, because it could overwrite a saved
@@ -245,7 +256,7 @@ func (s *stepState) save(ctx context.Context, step steps.Step) error {
 		s.retry(ctx, func(ctx context.Context) error { return r.guard.store.SaveSteps(ctx, r.key, r.owner, next) })
 	}
 	if s.failure == nil {
-		s.saved = s.saved.With(step)
+		s.confirm(step)
 	}
 	return s.failure
 }
@@ -257,7 +268,9 @@ func (s *stepState) load(ctx context.Context) {
 		return err
 	})
 	if s.failure == nil {
-		s.saved, s.version, s.failure = steps.Decode(saved)
+		var header steps.Header
+		s.saved, header, s.failure = steps.Decode(saved)
+		s.version = header.Version
 	}
 	s.loaded = true
 }

@@ -27,7 +27,8 @@
 //     NoTakeOver does not take that step.
 //  2. The caller chooses the owner ID. Any call can be repeated with the same ID
 //     until its claim is released. A claim that arrives after the release of its
-//     owner ID gets [ErrNotOwner].
+//     owner ID gets [ErrNotOwner]. A record remembers only its latest owner, so once another
+//     owner has claimed the key, a delayed claim of an earlier owner can be granted again.
 //  3. Busy reports the remaining lease by the store's own clock. Clocks of two
 //     machines are never compared.
 //  4. A done key answers Done until its retention ends. Duplicates do not change its

@@ -35,7 +35,8 @@ type Store interface {
 
 	// SaveSteps replaces the steps in the record of k, and changes nothing else. It returns ErrNotOwner when t does not
 	// own k now; an expired claim counts until another owner takes it over. It also returns ErrNotOwner when the
-	// record has steps of a higher version, so a delayed call undoes nothing. The call can be repeated.
+	// record has different steps of the same or a higher version, so a delayed call undoes nothing. The call can be
+	// repeated.
 	SaveSteps(ctx context.Context, k Key, t Owner, steps Steps) error
 
 	// LoadSteps returns the steps that any owner of k has saved last, or "". It never answers from a replica or a cache.

@@ -110,7 +110,7 @@ func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
 	list := steps.List{
 		{State: steps.Done, Name: name, Result: result}, {State: steps.Started, Name: name + "2"}, {State: steps.Lost, Name: name + "3"},
 	}
-	if err := s.SaveSteps(t.Context(), k, r.Owner, list.Encode(1, 0)); err != nil {
+	if err := s.SaveSteps(t.Context(), k, r.Owner, list.Encode(steps.Header{Version: 1})); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -57,47 +57,81 @@ func (l List) With(s Step) List {
 	return append(l, s)
 }
 
-// fingerprintLine is the format of the line with the fingerprint of the message that has run the steps.
-const fingerprintLine = "f\t%016x\n"
+// Header describes one save of a List.
+type Header struct {
+	Version int
+	// Owner has sent the save. It keeps the saves of two owners apart if they have the same version and steps, which a
+	// store would otherwise accept as one repeated call.
+	Owner store.Owner
+	// Fingerprint is that of the message that has run the steps.
+	Fingerprint store.Fingerprint
+}
 
-// Encode writes one line for each step: its state, name and result, separated by tabs. A line with the fingerprint
-// comes first, unless that is 0 or there are no steps.
-func (l List) Encode(version int, f store.Fingerprint) store.Steps {
+// The formats of the lines of a Header.
+const (
+	ownerLine       = "o\t%s\n"
+	fingerprintLine = "f\t%016x\n"
+)
+
+// Encode writes one line for each step: its state, name and result, separated by tabs. Lines with the owner and the
+// fingerprint come first, unless they are zero. An empty list has no fingerprint.
+func (l List) Encode(h Header) store.Steps {
 	var text strings.Builder
-	if f != 0 && len(l) > 0 {
-		fmt.Fprintf(&text, fingerprintLine, f)
+	if !h.Owner.IsZero() {
+		fmt.Fprintf(&text, ownerLine, h.Owner)
+	}
+	if h.Fingerprint != 0 && len(l) > 0 {
+		fmt.Fprintf(&text, fingerprintLine, h.Fingerprint)
 	}
 	for _, s := range l {
 		text.WriteString(string(s.State) + "\t" + s.Name + "\t" + s.Result + "\n")
 	}
-	return store.NewSteps(version, text.String())
+	return store.NewSteps(h.Version, text.String())
 }
 
 var errDamaged = errors.New("the saved steps are damaged: check what has happened, then use dedupctl to mark the" +
 	" key as done or to forget it")
 
-// Decode is the reverse of [List.Encode]. Empty steps give version 0 and no list.
-func Decode(saved store.Steps) (l List, version int, err error) {
-	version, text := saved.Split()
-	_, text = cutFingerprint(text)
+// Decode is the reverse of [List.Encode]. Empty steps give a zero Header and no list.
+func Decode(saved store.Steps) (l List, h Header, err error) {
+	h, text := cutHeader(saved)
 	for line := range strings.Lines(text) {
 		fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		if len(fields) != 3 || !slices.Contains([]State{Done, Started, Lost}, State(fields[0])) {
-			return nil, 0, errDamaged
+			return nil, Header{}, errDamaged
 		}
 		l = append(l, Step{State(fields[0]), fields[1], fields[2]})
 	}
-	if saved != "" && (version == 0 || text != "" && !strings.HasSuffix(text, "\n")) {
-		return nil, 0, errDamaged
+	if saved != "" && (h.Version == 0 || text != "" && !strings.HasSuffix(text, "\n")) {
+		return nil, Header{}, errDamaged
 	}
-	return l, version, nil
+	return l, h, nil
 }
 
 // Fingerprint returns the fingerprint that the steps were saved with, or 0.
 func Fingerprint(saved store.Steps) store.Fingerprint {
-	_, text := saved.Split()
-	f, _ := cutFingerprint(text)
-	return f
+	h, _ := cutHeader(saved)
+	return h.Fingerprint
+}
+
+// cutHeader returns the header of saved steps, and the lines that follow it.
+func cutHeader(saved store.Steps) (h Header, rest string) {
+	h.Version, rest = saved.Split()
+	h.Owner, rest = cutOwner(rest)
+	h.Fingerprint, rest = cutFingerprint(rest)
+	return h, rest
+}
+
+// cutOwner removes the first line of text if it is an owner ID as Encode writes it.
+func cutOwner(text string) (_ store.Owner, rest string) {
+	var id string
+	_, _ = fmt.Sscanf(text, ownerLine, &id) // After an error, one of the checks below fails.
+	owner, err := store.ParseOwner(id)
+	rest, found := strings.CutPrefix(text, fmt.Sprintf(ownerLine, owner))
+	if err != nil || !found || owner.IsZero() {
+		return store.Owner{}, text
+	}
+	return owner, rest
 }
 
 // cutFingerprint removes the first line of text if it is a fingerprint as Encode writes it.

@@ -128,7 +128,7 @@ func (s *Store) saveStepsStatement(calls []*call) *statement {
 	for i, c := range calls {
 		q.separate(i, " OR ")
 		s.addOwned(q, c)
-		q.add(" AND IFNULL(LEFT(data, 8), X'') <= ?", []byte(c.steps[:8])) // The first eight digits are the version.
+		q.add(" AND IFNULL(LEFT(data, 8), X'') < ?", []byte(c.steps[:8])) // The first eight digits are the version.
 	}
 	q.add(fragments[2])
 	return q
@@ -143,7 +143,8 @@ func (s *Store) readSteps(ctx context.Context, from sqlrows.Querier, c *call) (s
 	return steps, err
 }
 
-// readBackSteps finds out which saves have succeeded, when their statement has not changed every row.
+// readBackSteps finds out which saves have succeeded, when their statement has not changed every row. A repeated
+// save changes nothing, and succeeds here.
 func (s *Store) readBackSteps(ctx context.Context, from sqlrows.Querier, calls []*call) error {
 	for _, c := range calls {
 		saved, err := s.readSteps(ctx, from, c)

@@ -133,7 +133,7 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, w, ctx, owner := memory(t), newWorld(), t.Context(), store.NewOwner()
 				w.answer("A1", store.NotHappened)
-				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1, 0), horizon
+				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(steps.Header{Version: 1}), horizon
 				take(t, s, "A1", owner)
 				if err := s.SaveSteps(ctx, keyOf("A1"), owner, saved); err != nil {
 					t.Fatal(err)
@@ -160,7 +160,7 @@ func TestTheReconcilerCompletesAKeyWithTheFingerprintOfItsSteps(t *testing.T) {
 		s, w, owner := memory(t), newWorld(), store.NewOwner()
 		w.answer("A1", store.Happened)
 		take(t, s, "A1", owner)
-		saved := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(1, 7)
+		saved := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(steps.Header{Version: 1, Fingerprint: 7})
 		if err := s.SaveSteps(t.Context(), keyOf("A1"), owner, saved); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ var stepCases = []Case{{
 		x.wantSteps(k, a, "")
 		largest := strings.Repeat("\xff'\x00\\", store.MaxSteps)[:store.MaxSteps-len(store.NewSteps(1, ""))]
 		for _, steps := range []store.Steps{
-			firstSteps, store.NewSteps(1, "1 same version"), store.NewSteps(8, "\x00\t\r\n:|,%s\"é😀\xc3 "),
+			firstSteps, secondSteps, store.NewSteps(8, "\x00\t\r\n:|,%s\"é😀\xc3 "),
 			store.NewSteps(9, largest), store.NewSteps(10, ""), store.NewSteps(99_999_999, "0"),
 		} {
 			x.saveSteps(k, a, steps, nil)
@@ -47,6 +47,18 @@ var stepCases = []Case{{
 		all.Wait()
 		x.saveSteps(k, a, firstSteps, store.ErrNotOwner)
 		x.wantSteps(k, a, store.NewSteps(contenders, ""))
+	},
+}, {
+	Name: "different steps with the saved version are refused",
+	Why:  "an owner that a delayed claim has brought back would replace its successor's steps, and commit a step twice",
+	run: func(x *tester) {
+		k, a := x.claimKey("same version")
+		saved := store.NewSteps(1, "b")
+		x.saveSteps(k, a, saved, nil)
+		for _, data := range []string{"", "a", "c", "B", "b "} {
+			x.saveSteps(k, a, store.NewSteps(1, data), store.ErrNotOwner)
+		}
+		x.wantSteps(k, a, saved)
 	},
 }, {
 	Name: "only the owner saves and loads steps, also after its lease until the key is taken over",
@@ -158,6 +170,7 @@ var stepCases = []Case{{
 		x.wait(x.h.Unit)
 		x.wantError("step transaction", transactStep(x.ctx, x.store, k, a, secondSteps, nil), nil)
 		x.wantError("a lower version", transactStep(x.ctx, x.store, k, a, firstSteps, nil), store.ErrNotOwner)
+		x.wantError("the same version", transactStep(x.ctx, x.store, k, a, secondSteps+"!", nil), store.ErrNotOwner)
 		x.wantError("no version", transactStep(x.ctx, x.store, k, a, "", nil), store.ErrInvalid)
 		if err := transactStep(x.ctx, x.store, k, a, store.NewSteps(3, ""), failure); err != failure {
 			x.failf("step transaction: got error %v, want that of the function", err)

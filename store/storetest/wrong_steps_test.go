@@ -37,7 +37,7 @@ func version(steps store.Steps) int {
 }
 
 func save(rec *record, t store.Owner, steps store.Steps) error {
-	if !rec.owned(t) || version(rec.steps) > version(steps) {
+	if !rec.owned(t) || version(rec.steps) >= version(steps) && rec.steps != steps {
 		return store.ErrNotOwner
 	}
 	rec.steps = steps
@@ -63,6 +63,7 @@ func saveTx(s *reference, rec *record, t store.Owner, steps store.Steps, err err
 const (
 	stepBytes       = "the owner loads the steps that it saved last, byte for byte, and may repeat a save"
 	stepVersions    = "of many saves the highest version stays, in whatever order they arrive"
+	stepSameVersion = "different steps with the saved version are refused"
 	stepOwners      = "only the owner saves and loads steps, also after its lease until the key is taken over"
 	stepsStay       = "steps stay through renewals, repeated claims, releases, takeovers and dead letters"
 	stepsExpire     = "steps go when their record expires"
@@ -88,6 +89,18 @@ func refusing(refuse func(*record, store.Steps) bool) func(*reference) {
 		s.save = func(rec *record, t store.Owner, steps store.Steps) error {
 			if refuse(rec, steps) {
 				return store.ErrNotOwner
+			}
+			return save(rec, t, steps)
+		}
+	}
+}
+
+// accepting is the change that also accepts a save of the owner when accept says so.
+func accepting(accept func(*record, store.Steps) bool) func(*reference) {
+	return func(s *reference) {
+		s.save = func(rec *record, t store.Owner, steps store.Steps) error {
+			if rec.owned(t) && accept(rec, steps) {
+				rec.steps = ""
 			}
 			return save(rec, t, steps)
 		}
@@ -154,8 +167,12 @@ var wrongSteps = []wrong{{
 	caught:  []string{stepBytes},
 }, {
 	mistake: "compares whole steps in place of their versions",
-	change:  refusing(func(rec *record, steps store.Steps) bool { return rec.steps > steps }),
-	caught:  []string{stepBytes},
+	change:  accepting(func(rec *record, steps store.Steps) bool { return rec.steps <= steps }),
+	caught:  []string{stepSameVersion, stepTransaction},
+}, {
+	mistake: "accepts different steps with the saved version",
+	change:  accepting(func(rec *record, steps store.Steps) bool { return version(rec.steps) == version(steps) }),
+	caught:  []string{stepSameVersion, stepTransaction},
 }, {
 	mistake: "finds steps by a key in lower case",
 	change:  keptApart(func(rec *record) string { return strings.ToLower(rec.key.String()) }),
@@ -166,15 +183,8 @@ var wrongSteps = []wrong{{
 	caught:  []string{stepsExpire, stepsEnd},
 }, {
 	mistake: "lets the last save win",
-	change: func(s *reference) {
-		s.save = func(rec *record, t store.Owner, steps store.Steps) error {
-			if rec.owned(t) {
-				rec.steps = ""
-			}
-			return save(rec, t, steps)
-		}
-	},
-	caught: []string{stepVersions, stepTransaction, stepHistories},
+	change:  accepting(func(*record, store.Steps) bool { return true }),
+	caught:  []string{stepVersions, stepTransaction, stepHistories},
 }, {
 	mistake: "compares versions and saves in two steps",
 	change: func(s *reference) {

@@ -10,11 +10,13 @@ func (r *Record) LoadSteps(t store.Owner, now int64) (store.Steps, error) {
 	return r.Steps, nil
 }
 
-// SaveSteps replaces the steps for the owner of the claim, unless the saved ones have a higher version.
+// SaveSteps replaces the steps for the owner of the claim, if the new ones have a higher version or are identical
+// to the saved ones.
 func (r *Record) SaveSteps(t store.Owner, steps store.Steps, now int64) (changed bool, err error) {
 	saved, _ := r.Steps.Split()
 	version, _ := steps.Split()
-	if !r.ownedBy(t, now) || saved > version {
+	outdated := version <= saved && steps != r.Steps
+	if !r.ownedBy(t, now) || outdated {
 		return false, store.ErrNotOwner
 	}
 	r.Steps = steps
