@@ -207,6 +207,9 @@ func FencingToken(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if errors.Is(context.Cause(&r.ctx), ErrLeaseLost) {
+		return 0, store.ErrNotOwner // The store can disagree, if a delayed copy of the claim has been granted again.
+	}
 	f.token = token
 	return token, nil
 }
