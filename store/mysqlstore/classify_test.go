@@ -105,3 +105,17 @@ func closedPool(t *testing.T) error {
 	db.Close()
 	return db.PingContext(within(t, ample))
 }
+
+// After any other class the engine assumes a rollback, and lets the handler repeat its step.
+func TestNoErrorTurnsAnUnknownCommitIntoARollback(t *testing.T) {
+	s, err := mysqlstore.New(pool(t, "127.0.0.1:1", ""), mysqlstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, number := range permanent {
+		err := mysqlstore.TransactFailed(s, &mysql.MySQLError{Number: number}, store.MaybeApplied)
+		if got := store.ErrorClassOf(err); got != store.MaybeApplied {
+			t.Errorf("error %d: got %v, want %v", number, got, store.MaybeApplied)
+		}
+	}
+}

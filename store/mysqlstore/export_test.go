@@ -21,8 +21,9 @@ func (s *Store) Where(k store.Key) string {
 
 // What the tests of classify need.
 var (
-	Classify      = classify
-	ErrContention = errContention
+	Classify       = classify
+	ErrContention  = errContention
+	TransactFailed = (*Store).transactFailed
 )
 
 // NoConnection marks the error of getting a connection.

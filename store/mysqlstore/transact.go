@@ -285,14 +285,14 @@ func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lock
 	return err == nil, err
 }
 
-// transactFailed wraps the error of a transaction in a [store.Error] of the given class, or of the class
+// transactFailed wraps the error of a transaction in a [store.Error] of the given class. NotApplied becomes
 // NotRetryable if the error is known to be permanent.
 func (s *Store) transactFailed(err error, class store.ErrorClass) error {
 	s.closeIdleConns(err)
 	if errors.Is(err, sql.ErrTxDone) {
 		err = errEnded
 	}
-	if known, _ := classify(err); known == store.NotRetryable {
+	if known, _ := classify(err); known == store.NotRetryable && class == store.NotApplied {
 		class = known
 	}
 	if err == store.ErrNotOwner || errors.Is(err, store.ErrInvalid) {
