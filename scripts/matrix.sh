@@ -15,6 +15,11 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+if [[ ${1:-} = -* && $* != -write ]]; then
+  sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' scripts/matrix.sh >&2
+  exit 2
+fi
+
 # The two lists run at the same time. The tests of the first keep the processor busy; those of the second mostly wait.
 busy_entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4)
 waiting_entries=(rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1)
@@ -130,7 +135,6 @@ case $* in
     scripts/tool.sh gotestsum --version # installs it before two entries need it at once
     side_by_side run_busy_entries run_waiting_entries
     ;;
-  -*) sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' scripts/matrix.sh >&2; exit 2 ;;
   *) run_entries "$@" ;;
 esac
 if [ -n "${DEDUP_MATRIX_STRICT:-}" ] && grep -q '^not run' "$verdicts"; then

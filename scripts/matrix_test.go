@@ -12,9 +12,13 @@ import (
 	"testing"
 )
 
-// fakeMicromamba serves only version 1.0 of a package, and the Redis server in it exits at once.
+// fakeMicromamba serves only version 1.0 of a package, and the Redis server in it exits at once. Like the real
+// program, it prints no error with --quiet.
 const fakeMicromamba = `#!/usr/bin/env bash
-[[ $* == *=1.0 ]] || exit 1
+if [[ $* != *=1.0 ]]; then
+  [[ $* == *--quiet* ]] || printf '\e[0mthe package does not exist\nthe end\n'
+  exit 1
+fi
 until [ "$1" = --prefix ]; do shift; done
 mkdir -p "$2/bin"
 ln -s "$(type -P false)" "$2/bin/redis-server"
@@ -30,7 +34,7 @@ func TestTheMatrixExcusesOnlyAFailedDownload(t *testing.T) {
 		lastLines     string // a pattern
 	}{
 		{"no entry can be downloaded", "scripts/matrix.sh redis-0.1 mysql-0.1", true,
-			`not run +redis-0.1 .*cannot download redis-server 0.1 .*\nnot run +mysql-0.1 .*`},
+			`not run +redis-0.1 .*cannot download redis-server 0.1 .*: the package does not exist\nnot run +mysql-0.1 .*`},
 		{"a release needs every entry", "DEDUP_MATRIX_STRICT=1 scripts/matrix.sh redis-0.1", false,
 			`not run +redis-0.1 .*\n.*every entry must run`},
 		{"a server is downloaded and does not start", "scripts/matrix.sh redis-1.0 redis-0.1", false,

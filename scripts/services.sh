@@ -277,6 +277,7 @@ download() {
   (logged download "${@:2}") && return
   reason=$(grep -m 1 -E 'ERROR|does not exist|nothing provides|critical' "$data/download.log") ||
     reason=$(tail -n 1 "$data/download.log")
+  reason=$(sed -E 's/\x1b\[[0-9;]*m//g; s/^ +//' <<<"$reason") # Maven writes color codes even in batch mode.
   unavailable "cannot download $1: ${reason:0:300}"
 }
 

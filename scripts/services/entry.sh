@@ -37,6 +37,6 @@ fetch_conda() {
   say "fetching $entry (once)"
   rm -rf "$conda_prefix"
   download "$1 ${entry#*-} from conda-forge" \
-    micromamba create --quiet --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "$1=${entry#*-}"
+    micromamba create --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "$1=${entry#*-}"
   touch "$conda_prefix/complete"
 }
