@@ -317,6 +317,7 @@ func TestTheMasterIsFoundAfterTheHostOfASentinelHasVanished(t *testing.T) {
 	c := at(first.Addr()) // The client learns of the other sentinels from this one.
 	c.Store.Redis.Sentinel.MasterName = testserver.MasterName
 	c.Store.Redis.DialTimeout = time.Second
+	c.Store.Redis.PoolSize = 200 // By itself, go-redis gives a sentinel up only after this many failed dials.
 	s, closeStore, err := open.Store(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
