@@ -100,8 +100,8 @@ func TestAFencingTokenThatCannotBeFetchedIsAnError(t *testing.T) {
 // The store would answer, because a delayed copy of the claim has given the key back to the run.
 func TestARunThatHasLostItsLeaseGetsNoFencingToken(t *testing.T) {
 	withOrder(t, func(o *order) {
+		o.db.downUntil = time.Now().Add(time.Hour)
 		o.run(func(ctx context.Context) error {
-			o.db.downUntil = time.Now().Add(time.Hour)
 			<-ctx.Done()
 			o.loseAndRegainKey(func(context.Context) error { return errBoom })
 			if n, err := dedup.FencingToken(context.WithoutCancel(ctx)); !errors.Is(err, store.ErrNotOwner) {
