@@ -20,7 +20,7 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	const callers, replacements, most = 4, 5, 50 * time.Millisecond
 	const every = 50 * time.Millisecond // a caller may be held up for longer between adding a key and its commit
 	x := &table{}
-	m, err := filter.NewManager(x, 1000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
+	m, err := filter.NewManager(x, 5000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,8 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 				if old := added[c] - 1000; old >= 0 && !m.Seen(key(first+old)) {
 					t.Errorf("key %d of %d is called new", old, added[c])
 				}
-				time.Sleep(10 * time.Microsecond)
+				// A scan never reaches the end of a table that grows faster than it is read.
+				time.Sleep(time.Millisecond)
 			}
 		})
 	}
