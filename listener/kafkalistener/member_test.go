@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -33,7 +34,7 @@ const memberEnv = "KAFKALISTENER_TEST_MEMBER"
 func TestMain(m *testing.M) {
 	task := os.Getenv(memberEnv)
 	if task == "" {
-		_ = flag.Set("test.parallel", "48") // most tests wait for Kafka; the command line can override this
+		_ = flag.Set("test.parallel", testserver.KafkaParallel) // The command line can override this.
 		os.Exit(m.Run())
 	}
 	var member member

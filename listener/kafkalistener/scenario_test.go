@@ -148,6 +148,8 @@ func trimmedUnderConsumer(f *brokertest.Fixture, d *driver) {
 // In pastTheEpoch the offset has a leader epoch, as after a failover to a replica that was behind.
 func pastTheEpoch(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
+	// If the retry topic appeared late, the consumer would join again, and report the same offset a second time.
+	f.Create(retries, 1)
 	old := f.SendOrders("old", 10)
 	var o kadm.Offsets
 	o.AddOffset(d.Name(orders), 0, 17, 0)

@@ -25,7 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "32") // The tests wait for Kafka. The command line can override this.
+	_ = flag.Set("test.parallel", testserver.KafkaParallel) // The command line can override this.
 	os.Exit(m.Run())
 }
 
