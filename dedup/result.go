@@ -3,6 +3,7 @@ package dedup
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
@@ -133,6 +134,23 @@ func hasMark[Mark any](err error) bool {
 	return ok
 }
 
+// allMarked is like hasMark, but each of several joined errors must have the mark. The value of a panic does not count,
+// because the panic has cut the rest of the handler short.
+func allMarked[Mark any](err error) bool {
+	switch err := err.(type) {
+	case *marked[Mark]:
+		return true
+	case *PanicError:
+		return false
+	case interface{ Unwrap() error }:
+		return allMarked[Mark](err.Unwrap())
+	case interface{ Unwrap() []error }:
+		joined := err.Unwrap()
+		return len(joined) > 0 && !slices.ContainsFunc(joined, func(one error) bool { return !allMarked[Mark](one) })
+	}
+	return false
+}
+
 // Permanent marks the error of a handler if a retry cannot help. The message goes to the
 // dead-letter queue at once. Permanent(nil) is nil.
 func Permanent(err error) error { return mark[permanent](err) }
@@ -145,7 +163,8 @@ func IsPermanent(err error) bool { return hasMark[permanent](err) }
 func NotStarted(err error) error { return mark[notStarted](err) }
 
 // IsNotStarted reports whether err, or an error it wraps, came from [NotStarted].
-func IsNotStarted(err error) bool { return hasMark[notStarted](err) }
+// Of several joined errors, each must have the mark.
+func IsNotStarted(err error) bool { return allMarked[notStarted](err) }
 
 // AlreadyDone marks the error of a handler that found its work done, such as the
 // duplicate-key error of a unique index in your own table. The key is recorded as done and
@@ -153,7 +172,8 @@ func IsNotStarted(err error) bool { return hasMark[notStarted](err) }
 func AlreadyDone(err error) error { return mark[alreadyDone](err) }
 
 // IsAlreadyDone reports whether err, or an error it wraps, came from [AlreadyDone].
-func IsAlreadyDone(err error) bool { return hasMark[alreadyDone](err) }
+// Of several joined errors, each must have the mark.
+func IsAlreadyDone(err error) bool { return allMarked[alreadyDone](err) }
 
 // RetryAfter marks the error of a handler so that its message comes again no sooner than after d, for example when
 // a callee asks for a pause. It never shortens the usual delay, and does not hold back duplicates that arrive later.
@@ -176,10 +196,10 @@ func errorKind(err error, shared bool) protocol.ErrorKind {
 	switch {
 	case IsAlreadyDone(err):
 		return protocol.AlreadyDone
-	case IsNotStarted(err) && protocol.RequestedDelay(err) == 0:
-		return protocol.NotStarted
 	case IsPermanent(err):
 		return protocol.PermanentError
+	case IsNotStarted(err) && protocol.RequestedDelay(err) == 0:
+		return protocol.NotStarted
 	case shared:
 		return protocol.NotAtFault
 	}

@@ -1,0 +1,55 @@
+//go:build go1.26
+
+package dedup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+)
+
+func TestAMarkDoesNotHideAJoinedFailure(t *testing.T) {
+	refused, done, bad := dedup.NotStarted(errBoom), dedup.AlreadyDone(errBoom), dedup.Permanent(errBoom)
+	const deliveries, maxAttempts = 20, 3
+	for name, c := range map[string]struct {
+		err      error
+		runs     int
+		finished bool
+	}{
+		"NotStarted and a failure":   {errors.Join(refused, errBoom), maxAttempts, false},
+		"the same with two %w":       {fmt.Errorf("%w: %w", errBoom, refused), maxAttempts, false},
+		"NotStarted twice":           {errors.Join(refused, fmt.Errorf("b: %w", refused)), deliveries, false},
+		"NotStarted around a join":   {dedup.NotStarted(errors.Join(errBoom, errBoom)), deliveries, false},
+		"NotStarted and Permanent":   {errors.Join(refused, bad), 1, false},
+		"Permanent around it":        {dedup.Permanent(refused), 1, false},
+		"Permanent and a failure":    {errors.Join(errBoom, bad), 1, false},
+		"AlreadyDone and a failure":  {dedup.WithClass("a", errors.Join(done, errBoom)), maxAttempts, false},
+		"AlreadyDone and NotStarted": {errors.Join(done, refused), maxAttempts, false},
+		"AlreadyDone and Permanent":  {errors.Join(done, bad), 1, false},
+		"AlreadyDone twice":          {errors.Join(done, nil, done), 1, true},
+		"a panic with AlreadyDone":   {&dedup.PanicError{Value: done}, maxAttempts, false},
+	} {
+		for kind, handler := range map[string]func(context.Context) error{
+			"handler": func(context.Context) error { return c.err },
+			"step": func(ctx context.Context) error {
+				_, err := dedup.Step(ctx, "a", func(context.Context) (any, error) { return nil, c.err })
+				return err
+			},
+		} {
+			withOrder(t, func(o *order) {
+				o.policy.MaxAttempts = maxAttempts
+				var runs int
+				var r dedup.Result
+				for range deliveries {
+					r = o.run(func(ctx context.Context) error { runs++; return handler(ctx) })
+				}
+				if runs != c.runs || r.Outcome.Finished() != c.finished {
+					t.Errorf("%s from a %s: got %d runs and %v, want %d and finished=%v", name, kind, runs, r.Outcome, c.runs, c.finished)
+				}
+			})
+		}
+	}
+}
