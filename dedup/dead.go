@@ -65,7 +65,7 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner sto
 	p := d.Policy.WithDefaults()
 	retention := max(p.Retention, p.AttemptRetention)
 	if r.Attempt > 0 && !r.Conflict && !errors.Is(r.Err, ErrLeaseLost) {
-		err := g.markKey(ctx, d, owner, retention)
+		err := g.markKey(ctx, d.Key, owner, retention, d.Ordered)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has it
 			return err
 		}
@@ -80,19 +80,21 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner sto
 }
 
 // markKey claims and settles the business key, which leaves an owner ID with the dead-letter flag in the record. If
-// the settlement fails, the very short lease frees the key.
-func (g *Guard) markKey(ctx context.Context, d *Delivery, owner store.Owner, retention time.Duration) error {
+// the settlement fails, the very short lease frees the key. With block, the record also refuses the owner's message.
+func (g *Guard) markKey(
+	ctx context.Context, k store.Key, owner store.Owner, retention time.Duration, block bool,
+) error {
 	one := single.Of(g.store)
 	v, err := one.Claim(ctx, store.Claim{
-		Key: d.Key, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
+		Key: k, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
 	})
 	switch {
 	case err != nil || v.State != store.Claimed:
 		return err
-	case d.Ordered: // The attempt stays counted, so later claims are not attempt 1 and look for a dead letter.
-		return one.DeadLetter(ctx, d.Key, owner, retention)
+	case block: // The attempt stays counted, so later claims are not attempt 1 and look for a dead letter.
+		return one.DeadLetter(ctx, k, owner, retention)
 	}
-	return one.Release(ctx, d.Key, owner, false)
+	return one.Release(ctx, k, owner, false)
 }
 
 // claimDeadLetter reports whether a message has a dead-letter record. It finds out by claiming that record, because not

@@ -155,6 +155,7 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 		g.prepare(ctx, enclosing(ctx), &d, a)
 		if d.Tx != nil {
 			a = g.tryTx(ctx, a, d.Tx)
+			g.limitTxAttempts(ctx, a, d.Policy.MaxAttempts)
 		} else {
 			a = g.try(ctx, a, fn)
 		}

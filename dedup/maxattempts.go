@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 
@@ -121,4 +122,38 @@ func (g *Guard) uncountRun(ctx context.Context, r *run) bool {
 	}}
 	g.store.Settle(call, release)
 	return release[0].Err == nil
+}
+
+// limitTxAttempts counts the failure of a transaction handler after its rollback. If the message has no attempt left,
+// it makes the error permanent and blocks the message.
+func (g *Guard) limitTxAttempts(ctx context.Context, a *attempt, maxAttempts int) {
+	result := &a.machine.Result
+	if maxAttempts == 0 || result.Outcome != Failed || !a.machine.CountsAsAttempt() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	defer cancel()
+	if g.countFailure(ctx, a) >= maxAttempts {
+		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts is used up: %w", result.Err))
+	}
+	if IsPermanent(result.Err) {
+		// If this fails, the permanent error still makes the message a dead letter.
+		_ = g.markKey(ctx, a.key, g.newOwner(a.message).AsDead(), a.machine.Config.Retention, true)
+	}
+}
+
+// countFailure adds a finished run to the message's attempt count, and returns the count. It returns 0 if the store
+// does not answer, because the outage has then probably caused the failure.
+func (g *Guard) countFailure(ctx context.Context, a *attempt) int {
+	one := single.Of(g.store)
+	claim := store.Claim{
+		Key: a.key.OfMessage(a.message), Owner: store.NewOwner(), Lease: limits.MinDuration,
+		AttemptRetention: a.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
+	}
+	count, err := one.Claim(ctx, claim)
+	if err != nil || count.State != store.Claimed {
+		return 0
+	}
+	_ = one.Release(ctx, claim.Key, claim.Owner, true) // If this fails, the very short lease frees the record.
+	return count.Attempt
 }

@@ -49,7 +49,7 @@ const (
 	// Shadow is for a first deployment: every message runs, and [Stats].Duplicates counts
 	// those that Enforce would have skipped. Of a [Policy] only Lease, MaxConsumeTime, Retention and
 	// AttemptRetention count. When the store fails, the calls that are under way wait for CallTimeout.
-	// Later messages do not ask it until it is back. Transactions are not supported.
+	// Later messages do not ask it until it is back. Steps run and are not saved. Transaction handlers are refused.
 	Shadow
 )
 
@@ -206,7 +206,7 @@ func (p *Policy) config(o *Options, inTx bool) protocol.Config {
 	case RunUnprotected:
 		c.RunUnprotected, c.RecordWait = true, o.SettleTimeout
 	}
-	if inTx { // a transaction holds a row lock instead of a lease, and its rollback leaves no attempt to count
+	if inTx { // a transaction holds a row lock instead of a lease, and limitTxAttempts counts its failures
 		c.Lease, c.RunUnprotected, c.MaxAttempts = p.MaxConsumeTime, false, 0
 	}
 	if p.Mode == Shadow {

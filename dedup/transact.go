@@ -45,11 +45,10 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 // outcome Ran both are there, after Failed or Deferred neither is, even if the process or
 // the database crashes. The store must be a [store.Transactor].
 //
-// Of the policy, only Retention, MaxConsumeTime, StoreWait, OnStoreDown, OnConflict and Verifier count.
-// There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as
-// the server allows, then they are deferred. A rollback leaves no attempt behind, so
-// MaxAttempts is never reached and [Permanent] does not block the key. RunUnprotected works like
-// RetryLater, and [FencingToken] returns an error.
+// There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as the server
+// allows, then they are deferred. A rollback leaves no attempt behind, so the Verifier is not asked after one.
+// MaxAttempts counts the errors and panics of fn, but not crashes of the process. Without MaxAttempts, [Permanent] does
+// not block the key. RunUnprotected works like RetryLater, and listeners refuse it. [FencingToken] returns an error.
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
 // recorded as done. [AfterTx] tells fn how the transaction ended.

@@ -100,7 +100,7 @@ func TestAHandlerThatFailsInATransactionLeavesNothing(t *testing.T) {
 		if e := (*dedup.PanicError)(nil); r.Outcome != dedup.Failed || !errors.As(r.Err, &e) {
 			t.Errorf("got %+v, want the panic as an error", r)
 		}
-		r = l.deliver(t, dedup.Policy{MaxAttempts: 1}, func(context.Context) error { return dedup.Permanent(errBoom) })
+		r = l.deliver(t, short(), func(context.Context) error { return dedup.Permanent(errBoom) })
 		if r.Outcome != dedup.Failed || !dedup.IsPermanent(r.Err) {
 			t.Errorf("got %+v, want a permanent failure", r)
 		}
@@ -109,6 +109,36 @@ func TestAHandlerThatFailsInATransactionLeavesNothing(t *testing.T) {
 		}
 		want(t, r, dedup.Ran, nil)
 	})
+}
+
+func TestMaxAttemptsLimitsTheFailuresOfATransaction(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		handler func(context.Context) error
+		runs    int
+	}{
+		"an error":   {fail, 4},
+		"a panic":    {func(context.Context) error { panic("out") }, 4},
+		"a timeout":  {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, 4},
+		"Permanent":  {func(context.Context) error { return dedup.Permanent(errBoom) }, 1},
+		"NotStarted": {func(context.Context) error { return dedup.NotStarted(errBoom) }, 14},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLedger(t)
+			for message := range uint64(2) { // a corrected message has all its attempts
+				runs := 0
+				d := dedup.Delivery{Key: key("1"), Message: message + 1, Policy: dedup.Policy{MaxAttempts: 4}}
+				d.Tx = func(ctx context.Context, _ *sql.Tx) error { runs++; return c.handler(ctx) }
+				var r dedup.Result
+				for range 14 {
+					r = l.Deliver(t.Context(), d, nil)
+				}
+				if runs != c.runs || r.Dead() != (c.runs < 14) {
+					t.Errorf("%s: got %d runs and %v, want %d", name, runs, r.Err, c.runs)
+				}
+			}
+		})
+	}
 }
 
 func TestACommitThatFailsIsNoSuccess(t *testing.T) {

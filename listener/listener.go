@@ -249,6 +249,7 @@ func (l *base) Tx(h TxHandler) Callback {
 	case !l.core.Guard.Transacts():
 		return l.refuse("Tx needs a store with transactions, such as mysqlstore")
 	}
+	l.core.ExpectTx()
 	return l.callback(&handler{Tx: h})
 }
 

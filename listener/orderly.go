@@ -186,9 +186,8 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if it.Delivery.Err != nil { // For example, the body cannot be decompressed. Waiting does not change that.
 		it.Result.Outcome = dedup.Failed
 	}
-	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run,
-	// and for a transaction handler, whose rollback also undoes the count.
-	countsHere := it.Delivery.Err != nil || it.Delivery.Tx != nil
+	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run.
+	countsHere := it.Delivery.Err != nil
 	if countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts || h.failures >= int(l.options.MaxReconsumeTimes) {
 		pauses = nil
 	}

@@ -58,6 +58,7 @@ type Consumer[M any] struct {
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
+	expectsTx  atomic.Bool
 	running    atomic.Bool
 	consuming  atomic.Bool // Run has passed its checks, and has not been told to stop
 

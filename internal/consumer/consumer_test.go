@@ -5,6 +5,7 @@ package consumer_test
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -320,6 +321,37 @@ func TestProbesAreFoundByTheEndOfThePath(t *testing.T) {
 	} {
 		if got := probe(notReady, path); got != want {
 			t.Errorf("%s: got %d, want %d", path, got, want)
+		}
+	}
+}
+
+// transactor is a store that claims to have transactions.
+type transactor struct{ store.Store }
+
+func (transactor) Transact(context.Context, store.TxRequest, func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
+	return store.ClaimResult{}, errors.ErrUnsupported
+}
+
+func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
+	t.Parallel()
+	for words, p := range map[string]dedup.Policy{
+		"shadow mode": {Mode: dedup.Shadow}, "OnStoreDown": {OnStoreDown: dedup.RunUnprotected},
+	} {
+		o := consumer.Options{Group: "billing", Key: key.Keys(), Topics: []consumer.Topic{{Name: "orders", Policy: p}}}
+		memory, _ := memstore.New(memstore.Options{})
+		c, err := consumer.New(broker, transactor{memory}, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.ExpectTx()
+		run := func(topics ...string) error { return c.Run(t.Context(), topics, func() error { return nil }) }
+		for _, err := range []error{c.CheckTx("orders"), run("orders")} {
+			if err == nil || !strings.Contains(err.Error(), words) {
+				t.Errorf("got %v, want an error with %q", err, words)
+			}
+		}
+		if err := run("orders", "refunds"); err != nil {
+			t.Errorf("got %v, want nil, because the handler may be that of refunds", err)
 		}
 	}
 }

@@ -45,9 +45,16 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 		return dedup.ErrTxUnsupported
 	case c.ruleOf(topic).Policy.Mode == dedup.Shadow:
 		return errors.New("shadow mode has no transactions: use a handler without one, or dedup.Enforce")
+	case c.ruleOf(topic).Policy.OnStoreDown == dedup.RunUnprotected:
+		return errors.New("a transaction cannot run while the store is down: set the topic's Policy.OnStoreDown " +
+			"(on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)")
 	}
 	return nil
 }
+
+// ExpectTx notes that there is a transaction handler whose topic is not known. Run then fails unless one of its topics
+// can have transactions.
+func (c *Consumer[M]) ExpectTx() { c.expectsTx.Store(true) }
 
 // SetHandler makes h the handler of a topic. It is cheap enough to be called for every message.
 func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {

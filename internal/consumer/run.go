@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -46,6 +47,10 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 }
 
 func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
+	allowsTx := func(topic string) bool { return c.CheckTx(topic) == nil }
+	if c.expectsTx.Load() && len(topics) > 0 && !slices.ContainsFunc(topics, allowsTx) {
+		return c.CheckTx(topics[0])
+	}
 	if s, ok := store.As[interface{ Check(context.Context) error }](c.store); ok {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
