@@ -38,6 +38,7 @@ const (
 	storeWaitBegins
 	storeWaitEnds
 	watchProblem
+	shadowStep
 )
 
 // recentLine says when a kind of log line was last written, and how many were suppressed since then.

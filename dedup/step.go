@@ -36,8 +36,10 @@ var (
 // error. All steps of a key together may take 16,000 bytes; a result that does not fit gives [ErrStepResultLost].
 //
 // Steps may run concurrently, but not inside one another. ctx must come from a handler for a single message, and not
-// from a batch handler or a transaction handler. In shadow mode and with RunUnprotected during an outage, Step calls fn
-// and saves nothing.
+// from a batch handler or a transaction handler. With RunUnprotected during an outage, Step calls fn and saves nothing.
+//
+// In shadow mode every kind of step calls fn in each run and saves nothing. A name or a result that breaks the rules
+// above is then only logged.
 func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, plainStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
 }
@@ -46,16 +48,16 @@ func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 // than Step, before it calls fn. If fn fails or its process dies, StepOnce returns [ErrStepUnknown], also in all later
 // runs. Only an error that is marked by [NotStarted], and not joined with others, allows another call.
 //
-// If the store loses the record, fn can be called again. In shadow mode and with RunUnprotected during an outage,
-// StepOnce returns an error and does not call fn.
+// If the store loses the record, fn can be called again. With RunUnprotected during an outage, StepOnce returns an
+// error and does not call fn. In shadow mode it works like Step: it calls fn in each run.
 func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, onceStep, func(ctx context.Context, _ *sql.Tx) (T, error) { return fn(ctx) })
 }
 
 // StepTx is a [Step] whose changes through tx are committed together with its result, so they happen exactly once. fn
 // must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes are
-// rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. In shadow mode and with
-// RunUnprotected during an outage, StepTx returns an error and does not call fn.
+// rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. With RunUnprotected
+// during an outage, StepTx returns an error and does not call fn. In shadow mode it commits in each run.
 //
 // The example is in package sqlitestore.
 func StepTx[T any](ctx context.Context, name string, fn func(context.Context, *sql.Tx) (T, error)) (T, error) {
@@ -102,6 +104,9 @@ func runStep[T any](
 		v, err := fn(ctx, tx)
 		return &v, err // encoding/json finds methods with a pointer receiver only through a pointer
 	}}
+	if r != nil && r.machine.Config.Shadow {
+		return runShadowStep[T](ctx, r, c)
+	}
 	if err := c.check(ctx, r); err != nil {
 		return zero, &stepError{name, err}
 	}

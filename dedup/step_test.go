@@ -35,6 +35,14 @@ type stepStore struct {
 	downUntil    time.Time // renewals, loads and saves fail until then
 	loads, saves int
 	commit       func(save func() error) error // replaces the commit of a step's transaction
+
+	refusesClaims bool
+}
+
+func (s *stepStore) Claim(ctx context.Context, claims []store.Claim) {
+	if !s.refusesClaims {
+		s.Store.Claim(ctx, claims)
+	}
 }
 
 func (s *stepStore) down() bool { return time.Now().Before(s.downUntil) }
@@ -67,7 +75,7 @@ func (s *stepStore) TransactStep(ctx context.Context, k store.Key, t store.Owner
 		return errStoreDown
 	}
 	steps, err := do(ctx, nil)
-	if err != nil {
+	if err != nil || steps == "" {
 		return err
 	}
 	save := func() error { return s.SaveSteps(ctx, k, t, steps) }
@@ -696,7 +704,8 @@ func (o *order) loseAndRegainKey(successor func(context.Context) error) {
 
 func TestWithoutAClaimOnlyStepRunsAndNothingIsSaved(t *testing.T) {
 	eachKind(t, func(o *order, kind string, step stepCaller) {
-		o.policy.Mode = dedup.Shadow
+		o.policy.OnStoreDown = dedup.RunUnprotected
+		o.db.refusesClaims = true
 		for range 2 {
 			r := o.run(func(ctx context.Context) error { return errors.Join(o.ok(ctx, step, "a"), errBoom) })
 			if kind != "Step" {
@@ -707,6 +716,69 @@ func TestWithoutAClaimOnlyStepRunsAndNothingIsSaved(t *testing.T) {
 			o.t.Errorf("got %d calls, %d loads, %d saves; want %d calls only", len(o.calls), o.db.loads, o.db.saves, calls)
 		}
 	})
+}
+
+func TestInShadowModeEveryStepJustRuns(t *testing.T) {
+	eachKind(t, func(o *order, _ string, step stepCaller) {
+		o.policy.Mode = dedup.Shadow
+		for _, c := range []struct {
+			err  error
+			want dedup.Outcome
+		}{
+			{errBoom, dedup.Failed},
+			{dedup.NotStarted(errBoom), dedup.Failed}, // the step before it has run
+			{nil, dedup.Ran},
+			{dedup.AlreadyDone(errBoom), dedup.Ran},
+		} {
+			o.calls = nil
+			r := o.run(func(ctx context.Context) error {
+				if got, err := o.call(ctx, step, "lock", 7, nil); got != json.Number("7") {
+					o.t.Errorf("got %#v, %v; want the decoded result, as with Enforce", got, err)
+				}
+				_, err := o.call(ctx, step, "pay", nil, c.err)
+				return err
+			})
+			if r.Outcome != c.want || r.Dead() || o.db.loads+o.db.saves > 0 {
+				o.t.Errorf("got %+v, %d loads, %d saves; want %v only", r, o.db.loads, o.db.saves, c.want)
+			}
+			o.wantCalls("lock", "pay")
+		}
+	})
+}
+
+func TestInShadowModeABrokenRuleOfStepsIsOnlyLogged(t *testing.T) {
+	for words, c := range map[string]struct {
+		name  string
+		value any
+	}{
+		"16000 bytes":     {"b", strings.Repeat("x", store.MaxSteps)},
+		"no JSON":         {"b", panicsInJSON{}},
+		"used twice":      {"a", "again"},
+		"printable bytes": {"", "unnamed"},
+	} {
+		eachKind(t, func(o *order, _ string, step stepCaller) {
+			o.policy.Mode = dedup.Shadow
+			log := o.captureLog()
+			want(o.t, o.run(func(ctx context.Context) error {
+				first := o.ok(ctx, step, "a")
+				got, err := o.call(ctx, step, c.name, c.value, nil)
+				if got != c.value {
+					o.t.Errorf("%s: got %.20v, want the result of the function", words, got)
+				}
+				return errors.Join(first, err)
+			}), dedup.Ran, nil)
+			if !strings.Contains(log.String(), words) {
+				o.t.Errorf("got the log %q, want %q", log, words)
+			}
+		})
+	}
+}
+
+// captureLog replaces the guard with one that logs to the returned buffer.
+func (o *order) captureLog() *bytes.Buffer {
+	log := new(bytes.Buffer)
+	o.Guard, _ = dedup.New(o.db, dedup.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	return log
 }
 
 func TestDamagedStepsRunNothing(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 type stepState struct {
 	run     *run
 	claimed bool         // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
-	writes  atomic.Int64 // counts the saves sent and the steps in progress; 0 means that this run saves nothing
+	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
@@ -246,6 +246,7 @@ func (s *stepState) encode(list steps.List) store.Steps {
 func (s *stepState) confirm(step steps.Step) {
 	s.saved = s.saved.With(step)
 	s.version++
+	s.writes.Add(1)
 }
 
 // save writes a step to the store. After a failed load or save it writes nothing, because it could overwrite a saved

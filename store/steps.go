@@ -43,7 +43,8 @@ func (s Steps) Validate() error {
 type StepTransactor interface {
 	// TransactStep begins a transaction and calls do, which writes the user's data through tx and returns the new
 	// steps. It saves them as [Store].SaveSteps does, and commits both. The claim can be renewed while do runs,
-	// unless the database has only one writer.
+	// unless the database has only one writer. If do returns "", only its data is committed: the record is neither
+	// read nor written, and t needs no claim. Shadow mode uses this.
 	//
 	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after an
 	// *Error that is not MaybeApplied, nothing is committed. After MaybeApplied, the data and the steps may both be

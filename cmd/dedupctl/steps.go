@@ -62,6 +62,9 @@ func (c *command) runSteps(ctx context.Context, m message) error {
 		r, err := dedup.Step(ctx, s.name, func(ctx context.Context) (stepResult, error) {
 			return c.runStep(ctx, s, m, results)
 		})
+		if r.err != nil { // Only shadow mode returns such a result. The next command must not run without it.
+			err = dedup.Permanent(fmt.Errorf("step %q: %w: %w", s.name, dedup.ErrStepResultLost, r.err))
+		}
 		if err != nil {
 			return dedup.WithClass(dedup.ClassOf(err)+" in step "+s.name, err)
 		}

@@ -22,6 +22,7 @@ func outageScenarios() []scenario {
 		{name: "no message is acknowledged before its record", run: recordComesFirst},
 		{name: "a finished key does not run again after an outage", run: ownerRecordsAfterOutage},
 		{name: "shadow mode does not wait for a silent store", run: shadowSkipsSilentStore},
+		{name: "shadow mode runs every step", run: shadowRunsSteps},
 		{name: "a finished step survives outage, retry and replay", short: true, run: stepRunsOnce},
 	}
 }
@@ -116,6 +117,24 @@ func shadowSkipsSilentStore(f *Fixture) {
 	if got := claims.Load(); got != 1 {
 		f.Errorf("%d messages waited for the store, want only the first", got)
 	}
+}
+
+// shadowRunsSteps has a second step that never starts. Each retry repeats the first, so the retries must be limited.
+func shadowRunsSteps(f *Fixture) {
+	f.Options.Policy.Mode = dedup.Shadow
+	f.Options.Retries = 1
+	f.Handle = func(ctx context.Context, _ Message, _ int) error {
+		_, err := dedup.StepOnce(ctx, "lock", func(context.Context) (int, error) { return f.count("lock"), nil })
+		if err == nil {
+			_, err = dedup.StepOnce(ctx, "pay", func(context.Context) (int, error) { return 0, dedup.NotStarted(ErrHandler) })
+		}
+		return err
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("steps"))
+	f.AwaitDeadLetter("steps")
+	f.AwaitRuns(1+f.Options.Retries, "lock")
 }
 
 // stepRunsOnce begins an outage in a step and keeps it up beyond the lease. The next step always fails, so its runs

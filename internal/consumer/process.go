@@ -138,7 +138,7 @@ func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 	if it.Result.Outcome != dedup.Failed || it.Result.Dead() || ctx.Err() != nil {
 		return false
 	}
-	needsStore := it.Delivery.Tx != nil || errors.Is(it.Result.Err, protocol.ErrStep)
+	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, protocol.ErrStep) && !it.Result.Shadow)
 	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || needsStore && c.Health.StoreIsDown(ctx)
 }
 

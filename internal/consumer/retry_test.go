@@ -31,6 +31,10 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 			dedup.Result{Outcome: dedup.Failed, Err: dedup.NotStarted(limited), RetryAfter: 5 * m},
 			false, 0, 1, consumer.Retry, 5 * m,
 		},
+		"not started, without a delay": {
+			dedup.Result{Outcome: dedup.Deferred, Err: dedup.NotStarted(errors.New("refused")), Attempt: 1},
+			false, 0, 0, consumer.Wait, time.Second,
+		},
 		"a duplicate in the batch": {
 			dedup.Result{Outcome: dedup.Deferred, Err: limited, RetryAfter: 5 * m}, false, 0, 0, consumer.Wait, 5 * m,
 		},

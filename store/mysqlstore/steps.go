@@ -91,6 +91,9 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 	if _, err := x.tx.ExecContext(ctx, "RELEASE SAVEPOINT dedup_step"); err != nil {
 		return err
 	}
+	if x.record.steps == "" {
+		return nil
+	}
 	if err := x.record.steps.Validate(); err != nil {
 		return err
 	}

@@ -344,3 +344,23 @@ func TestStepsTakeFewStatements(t *testing.T) {
 		}
 	}
 }
+
+func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b, k := newShop(t, address, connectorTo(t, address, "")), newKey()
+		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		for _, failure := range []error{errors.New("no stock"), nil, nil} {
+			_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {
+				_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
+					return 1, errors.Join(b.sell(k)(ctx, tx, 0), failure)
+				})
+				return err
+			})
+			if failure != nil && !errors.Is(err, failure) {
+				t.Errorf("got %v, want %v", err, failure)
+			}
+		}
+		b.sold(k, 2)
+	})
+}

@@ -213,6 +213,9 @@ func (x *transaction) commit(ctx context.Context) error {
 	if isReadOnly(err) { // The server has refused the commit and rolled back.
 		return x.store.transactFailed(err, store.NotApplied)
 	}
+	if x.record.op == opSaveSteps && x.record.steps == "" { // The record was not written, so it cannot tell.
+		return x.store.transactFailed(err, store.MaybeApplied)
+	}
 	x.store.closeIdleConns(err)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
 	defer cancel()

@@ -65,7 +65,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	if resultCode(err) == codeError || errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
 		return errStepEnded
 	}
-	if err == nil {
+	if err == nil && steps != "" {
 		err = (&transaction{s, tx, k.Bounded(), t}).saveSteps(ctx, steps)
 	}
 	if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
 	"strconv"
 	"sync"
 	"testing"
@@ -193,4 +194,22 @@ func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 		t.Errorf("the next run: got %v, %v, want it to run", got, err)
 	}
 	b.sold(k, 1)
+}
+
+func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
+	t.Parallel()
+	b, k := newShop(t), store.Key{Application: "shop", Topic: "orders", ID: "1"}
+	g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	for _, failure := range []error{errors.New("no stock"), nil, nil} {
+		_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {
+			_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
+				return 1, errors.Join(b.sell(k)(ctx, tx, 0), failure)
+			})
+			return err
+		})
+		if failure != nil && !errors.Is(err, failure) {
+			t.Errorf("got %v, want %v", err, failure)
+		}
+	}
+	b.sold(k, 2)
 }

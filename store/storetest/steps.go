@@ -171,7 +171,9 @@ var stepCases = []Case{{
 		x.wantError("step transaction", transactStep(x.ctx, x.store, k, a, secondSteps, nil), nil)
 		x.wantError("a lower version", transactStep(x.ctx, x.store, k, a, firstSteps, nil), store.ErrNotOwner)
 		x.wantError("the same version", transactStep(x.ctx, x.store, k, a, secondSteps+"!", nil), store.ErrNotOwner)
-		x.wantError("no version", transactStep(x.ctx, x.store, k, a, "", nil), store.ErrInvalid)
+		x.wantError("no version", transactStep(x.ctx, x.store, k, a, "text", nil), store.ErrInvalid)
+		x.wantError("no steps", transactStep(x.ctx, x.store, k, a, "", nil), nil)
+		x.wantError("no steps and no claim", transactStep(x.ctx, x.store, k, store.NewOwner(), "", nil), nil)
 		if err := transactStep(x.ctx, x.store, k, a, store.NewSteps(3, ""), failure); err != failure {
 			x.failf("step transaction: got error %v, want that of the function", err)
 		}

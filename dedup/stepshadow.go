@@ -1,0 +1,65 @@
+package dedup
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// runShadowStep calls the function of a step and saves nothing. It only logs a broken rule, because an error would
+// make every retry repeat the earlier steps.
+func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (decoded T, err error) {
+	err = errStepPanicked
+	ctx, end := r.guard.observeStep(ctx, c.name)
+	defer func() { end(true, err) }()
+	value, failure := c.callUnrecorded(context.WithValue(ctx, insideStep{r}, c.name), r)
+	if failure != nil && !IsAlreadyDone(failure) {
+		return decoded, &stepError{c.name, failure}
+	}
+	if err := r.stepState().dryRun(ctx, c.name, value, &decoded); err != nil {
+		r.guard.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: shadowStep},
+			"dedup: a step would fail outside shadow mode",
+			slog.String("key", r.key.String()), slog.Any("error", &stepError{c.name, err}))
+		return *value.(*T), nil
+	}
+	return decoded, nil
+}
+
+// callUnrecorded calls the step's function. That of a StepTx gets a transaction that leaves the record alone.
+func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failure error) {
+	if c.kind != txStep {
+		return c.fn(ctx, nil)
+	}
+	transactor, ok := store.As[store.StepTransactor](r.guard.store)
+	if !ok {
+		return nil, ErrTxUnsupported
+	}
+	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+		value, failure = c.fn(ctx, tx)
+		return "", failure
+	})
+	switch {
+	case failure != nil:
+		return value, failure
+	case value != nil && errors.Is(err, store.ErrInvalid): // The function has committed, and would do so in each retry.
+		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, err))
+	}
+	return value, err
+}
+
+// dryRun applies the rules for names and results to a step that has returned value, and decodes that into decoded.
+func (s *stepState) dryRun(ctx context.Context, name string, value, decoded any) error {
+	c := stepCall{plainStep, name, func(context.Context, *sql.Tx) (any, error) { return value, nil }}
+	if err := c.check(ctx, s.run); err != nil {
+		return err
+	}
+	result, _, err := s.do(context.WithoutCancel(ctx), c)
+	if err != nil {
+		return err
+	}
+	return decodeResult(result, decoded)
+}
