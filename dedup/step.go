@@ -33,7 +33,8 @@ var (
 //
 // The name has 1 to 200 printable bytes. Each step of a run needs its own name, so in a loop add the item's ID to it.
 // The result is saved as JSON, and even the first run gets the decoded value. A saved field that T does not have is an
-// error. All steps of a key together may take 16,000 bytes; a result that does not fit gives [ErrStepResultLost].
+// error. All steps of a key together may take 16,000 bytes; a new result that does not fit, or does not decode
+// into T, gives [ErrStepResultLost].
 //
 // Steps may run concurrently, but not inside one another. ctx must come from a handler for a single message, and not
 // from a batch handler or a transaction handler. With RunUnprotected during an outage, Step calls fn and saves nothing.
@@ -93,6 +94,8 @@ type stepCall struct {
 	name string
 	// fn calls the user's function. The transaction is nil unless kind is txStep.
 	fn func(context.Context, *sql.Tx) (any, error)
+	// decoded points to the zero value that the result is decoded into.
+	decoded any
 }
 
 // runStep runs a step or finds its saved result, and decodes the result.
@@ -100,7 +103,8 @@ func runStep[T any](
 	ctx context.Context, name string, kind stepKind, fn func(context.Context, *sql.Tx) (T, error),
 ) (T, error) {
 	var value, zero T
-	r, c := currentRun(ctx), stepCall{kind, name, func(ctx context.Context, tx *sql.Tx) (any, error) {
+	r := currentRun(ctx)
+	c := stepCall{kind: kind, name: name, decoded: &value, fn: func(ctx context.Context, tx *sql.Tx) (any, error) {
 		v, err := fn(ctx, tx)
 		return &v, err // encoding/json finds methods with a pointer receiver only through a pointer
 	}}
@@ -114,8 +118,9 @@ func runStep[T any](
 	ctx, end := r.guard.observeStep(ctx, name)
 	defer func() { end(ran, err) }()
 	result, ran, err := r.stepState().do(context.WithValue(ctx, insideStep{r}, name), c)
-	if err == nil {
-		err = decodeResult(result, &value)
+	if err == nil && !ran && !decodeResult(result, &value) { // A new result was decoded before it was saved.
+		err = fmt.Errorf("it has run, but its saved result does not decode into %T: use a type that can read all of "+
+			"it; dedupctl get --body shows it", &value)
 	}
 	if err != nil {
 		return zero, &stepError{name, err}
@@ -160,18 +165,15 @@ func encodeResult(value any) (result string, err error) {
 	return result, err
 }
 
-// decodeResult refuses unknown fields, because a renamed field would otherwise come back as zero without a warning.
-// It keeps numbers in interface values as json.Number, because a float64 would round a long ID. It drops the decoder's
-// error, which can quote the result.
-func decodeResult(result string, value any) error {
+// decodeResult reports whether it could decode a result. It refuses unknown fields, because a renamed field would
+// otherwise come back as zero without a warning. It keeps numbers in interface values as json.Number, because a float64
+// would round a long ID. It drops the decoder's error or panic, which can quote the result.
+func decodeResult(result string, value any) (ok bool) {
 	decoder := json.NewDecoder(strings.NewReader(result))
 	decoder.DisallowUnknownFields()
 	decoder.UseNumber()
-	if decoder.Decode(value) != nil {
-		return fmt.Errorf("it has run, but its saved result does not decode into %T: use a type that can read all of "+
-			"it; dedupctl get --body shows it", value)
-	}
-	return nil
+	protect(func() error { return decoder.Decode(value) }, func(err error) { ok = err == nil })
+	return ok
 }
 
 // stepError adds the name of a step to an error.

@@ -289,6 +289,38 @@ func TestAResultThatCannotBeSavedCausesNoSecondEffect(t *testing.T) {
 	}
 }
 
+type panicsInDecoding struct{}
+
+func (*panicsInDecoding) UnmarshalJSON([]byte) error { panic("no JSON") }
+
+func TestAResultThatEncodesButDoesNotDecodeIsLostAtOnce(t *testing.T) {
+	wantLost(t, struct{ Err error }{errBoom})
+	wantLost(t, &struct{ OneOf fmt.Stringer }{time.Second})
+	wantLost(t, panicsInDecoding{})
+}
+
+func wantLost[T any](t *testing.T, value T) {
+	withOrder(t, func(o *order) {
+		calls := 0
+		fn := func(context.Context) (T, error) { calls++; return value, nil }
+		o.db.commit = func(func() error) error { t.Errorf("%T: committed, want a rollback", value); return nil }
+		for range 2 {
+			want(o.t, o.run(func(ctx context.Context) error {
+				_, plain := dedup.Step(ctx, "plain", fn)
+				_, once := dedup.StepOnce(ctx, "once", fn)
+				_, tx := dedup.StepTx(ctx, "tx", func(context.Context, *sql.Tx) (T, error) { return value, nil })
+				if !errors.Is(plain, dedup.ErrStepResultLost) || !errors.Is(once, dedup.ErrStepResultLost) || !dedup.IsPermanent(tx) {
+					t.Errorf("%T: got %v; %v; %v; want two lost results and a permanent error", value, plain, once, tx)
+				}
+				return errBoom
+			}), dedup.Failed, errBoom)
+		}
+		if calls != 2 {
+			t.Errorf("%T: got %d calls, want one for each step", value, calls)
+		}
+	})
+}
+
 func TestEveryStepThatRunsFitsIntoTheRecord(t *testing.T) {
 	withOrder(t, func(o *order) {
 		var mu sync.Mutex
@@ -797,16 +829,37 @@ func TestDamagedStepsRunNothing(t *testing.T) {
 }
 
 func TestARenamedStepIsReported(t *testing.T) {
-	records, _ := memstore.New(memstore.Options{})
-	var log bytes.Buffer
-	g, _ := dedup.New(records, dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	o := &order{fixture: &fixture{Guard: g}, t: t}
-	o.run(func(ctx context.Context) error {
-		return errors.Join(o.ok(ctx, dedup.Step[any], "kept", "old"), errBoom)
-	})
-	o.run(func(ctx context.Context) error { return o.ok(ctx, dedup.Step[any], "kept", "new") })
-	if text := log.String(); strings.Count(text, "was not used") != 1 || !strings.Contains(text, "step=old") {
-		t.Errorf("got the log %q, want one warning about the step old", text)
+	for state, old := range map[string]struct {
+		value any
+		err   error
+	}{"finished": {}, "outcome unknown": {err: errBoom}, "result lost": {value: math.NaN()}} {
+		for _, retry := range []struct {
+			step     string
+			err      error
+			warnings int
+		}{
+			{"new", nil, 1},
+			{"new", dedup.Permanent(errBoom), 1},
+			{"old", nil, 0},
+			{"", errBoom, 0}, // it fails before it reaches the step
+		} {
+			withOrder(t, func(o *order) {
+				log := o.captureLog()
+				o.run(func(ctx context.Context) error {
+					_ = o.ok(ctx, dedup.Step[any], "kept")
+					_, _ = o.call(ctx, dedup.StepOnce[any], "old", old.value, old.err)
+					return errBoom
+				})
+				o.run(func(ctx context.Context) error {
+					_ = o.ok(ctx, dedup.StepOnce[any], "kept", retry.step)
+					return retry.err
+				})
+				text := log.String()
+				if strings.Count(text, "was not used") != retry.warnings || strings.Count(text, "step=old") != retry.warnings {
+					t.Errorf("%s, then %+v: got the log %q", state, retry, text)
+				}
+			})
+		}
 	}
 }
 

@@ -12,21 +12,21 @@ import (
 
 // runShadowStep calls the function of a step and saves nothing. It only logs a broken rule, because an error would
 // make every retry repeat the earlier steps.
-func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (decoded T, err error) {
+func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (zero T, err error) {
 	err = errStepPanicked
 	ctx, end := r.guard.observeStep(ctx, c.name)
 	defer func() { end(true, err) }()
 	value, failure := c.callUnrecorded(context.WithValue(ctx, insideStep{r}, c.name), r)
 	if failure != nil && !IsAlreadyDone(failure) {
-		return decoded, &stepError{c.name, failure}
+		return zero, &stepError{c.name, failure}
 	}
-	if err := r.stepState().dryRun(ctx, c.name, value, &decoded); err != nil {
+	if err := r.stepState().dryRun(ctx, c, value); err != nil {
 		r.guard.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: shadowStep},
 			"dedup: a step would fail outside shadow mode",
 			slog.String("key", r.key.String()), slog.Any("error", &stepError{c.name, err}))
 		return *value.(*T), nil
 	}
-	return decoded, nil
+	return *c.decoded.(*T), nil
 }
 
 // callUnrecorded calls the step's function. That of a StepTx gets a transaction that leaves the record alone.
@@ -51,15 +51,14 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 	return value, err
 }
 
-// dryRun applies the rules for names and results to a step that has returned value, and decodes that into decoded.
-func (s *stepState) dryRun(ctx context.Context, name string, value, decoded any) error {
-	c := stepCall{plainStep, name, func(context.Context, *sql.Tx) (any, error) { return value, nil }}
+// dryRun applies the rules for names and results to a step that has returned value, and fills c.decoded.
+func (s *stepState) dryRun(ctx context.Context, c stepCall, value any) error {
+	s.writes.Add(1) // The step has had its effect, even if it breaks a rule.
 	if err := c.check(ctx, s.run); err != nil {
 		return err
 	}
-	result, _, err := s.do(context.WithoutCancel(ctx), c)
-	if err != nil {
-		return err
-	}
-	return decodeResult(result, decoded)
+	c.kind = plainStep
+	c.fn = func(context.Context, *sql.Tx) (any, error) { return value, nil }
+	_, _, err := s.do(context.WithoutCancel(ctx), c)
+	return err
 }

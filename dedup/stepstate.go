@@ -31,7 +31,7 @@ type stepState struct {
 	loaded  bool
 	saved   steps.List
 	version int             // the version of saved
-	used    map[string]bool // the names of the steps that are running or have succeeded in this run
+	used    map[string]bool // has each step that this run has called; true if it is running or has succeeded
 	failure error           // why the steps could not be loaded or saved; no further step starts
 }
 
@@ -60,6 +60,9 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 		defer func() { <-s.lock }()
 	case <-ctx.Done():
 		return "", false, context.Cause(ctx)
+	}
+	if _, called := s.used[c.name]; !called {
+		s.used[c.name] = false
 	}
 	if err := s.admit(ctx, c); err != nil {
 		return "", false, err
@@ -125,7 +128,7 @@ func (s *stepState) runPlain(ctx context.Context, c stepCall) (string, error) {
 	if err != nil && !IsAlreadyDone(err) {
 		return "", err
 	}
-	step, err := s.finished(c.name, value)
+	step, err := s.finished(c, value)
 	if err != nil {
 		return "", s.saveLost(ctx, c.name, err)
 	}
@@ -178,7 +181,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		if err != nil && !IsAlreadyDone(err) {
 			return "", err
 		}
-		step, err = s.finished(c.name, value)
+		step, err = s.finished(c, value)
 		if err != nil {
 			stepErr = Permanent(fmt.Errorf("it was rolled back: %w", err))
 		}
@@ -202,14 +205,22 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	return "", err
 }
 
-// finished returns the step to save for a result, or an error if the result cannot be encoded or is too large.
-func (s *stepState) finished(name string, value any) (steps.Step, error) {
+// finished returns the step to save for a result, and fills c.decoded. It returns an error if the result cannot be
+// encoded, is too large, or cannot be decoded again.
+func (s *stepState) finished(c stepCall, value any) (steps.Step, error) {
 	result, err := encodeResult(value)
-	step := steps.Step{State: steps.Done, Name: name, Result: result}
-	if err == nil && !s.fits(step) {
-		err = fmt.Errorf("the result has %d bytes, but %w", len(result), errStepsFull)
+	step := steps.Step{State: steps.Done, Name: c.name, Result: result}
+	if err != nil {
+		return step, err
 	}
-	return step, err
+	if !s.fits(step) {
+		return step, fmt.Errorf("the result has %d bytes, but %w", len(result), errStepsFull)
+	}
+	if !decodeResult(result, c.decoded) {
+		return step, fmt.Errorf("the JSON of the result does not decode into %T: return plain fields, and no interface "+
+			"such as an error or a protobuf oneof", c.decoded)
+	}
+	return step, nil
 }
 
 // fits reports whether the record has room for the step. It reserves room for the name and state of every other running
@@ -312,7 +323,7 @@ func (s *stepState) fail(err error) error {
 }
 
 // stepsReturned is called when the handler has returned with an error of the given kind. It returns the kind that the
-// state machine should get, and warns if a successful run has left saved steps unused.
+// state machine should get, and warns of unused saved steps if the run has succeeded or has run new steps.
 func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.ErrorKind {
 	if kind == protocol.NotStarted {
 		r.ctx.cancel(nil) // a goroutine of the handler must not start a step after the check below
@@ -320,11 +331,14 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 	r.mu.Lock()
 	s := r.steps
 	r.mu.Unlock()
-	switch {
-	case s == nil:
-	case succeeded:
+	if s == nil {
+		return kind
+	}
+	if succeeded || s.writes.Load() > 0 {
 		s.warnOfUnused()
-	case kind == 0 && s.broken.Load():
+	}
+	switch {
+	case kind == 0 && !succeeded && s.broken.Load():
 		return protocol.NotAtFault
 	case kind == protocol.NotStarted && s.writes.Load() > 0:
 		// NotStarted does not count the attempt. The next run could then be attempt 1 again, and a first attempt does
@@ -334,7 +348,7 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 	return kind
 }
 
-// warnOfUnused logs a warning if the record has a finished step that this run did not call. The step may have been
+// warnOfUnused logs a warning for each saved step that this run did not call. The step may have been
 // renamed, in which case it has run a second time under its new name.
 func (s *stepState) warnOfUnused() {
 	select {
@@ -344,10 +358,9 @@ func (s *stepState) warnOfUnused() {
 		return
 	}
 	for _, step := range s.saved {
-		if step.State == steps.Done && !s.used[step.Name] {
+		if _, called := s.used[step.Name]; !called {
 			s.run.guard.logger.log(&s.run.ctx, slog.LevelWarn, "dedup: a saved step was not used: if it was renamed, "+
 				"it has run again", slog.String("key", s.run.key.String()), slog.String("step", step.Name))
-			return
 		}
 	}
 }
