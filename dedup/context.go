@@ -128,6 +128,11 @@ func protect(fn func() error, done func(error)) {
 		done(err)
 	}()
 	err = fn()
+	if err != nil {
+		// The methods of an error can panic, as those of a nil pointer do. Here that does not end the process.
+		_ = err.Error()
+		_ = errors.Is(err, ErrGoexit)
+	}
 }
 
 // enclosing returns the context of the innermost handler that ctx is derived from, or nil outside a handler.

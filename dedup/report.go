@@ -25,6 +25,9 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	if e.Outcome == Failed && !e.Dead() {
 		e.RetryAfter = min(protocol.RequestedDelay(e.Err), max(a.maxDelay, limits.MinDuration))
 	}
+	if e.Outcome == Deferred && e.Attempt > 0 && hasMark[notStarted](e.Err) {
+		e.Err = NotStarted(e.Err) // The guard may have joined the handler's error with a reason such as ErrDraining.
+	}
 	e.Prevented = e.Duplicate()
 	if e.Prevented {
 		g.duplicates.Add(1)

@@ -6,9 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestAMarkDoesNotHideAJoinedFailure(t *testing.T) {
@@ -51,5 +54,30 @@ func TestAMarkDoesNotHideAJoinedFailure(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestNotStartedStaysVisibleWhenTheGuardAddsAReason(t *testing.T) {
+	withOrder(t, func(o *order) {
+		d := dedup.Delivery{Key: key("1"), MaxWait: time.Second}
+		r := o.Deliver(o.t.Context(), d, func(context.Context) error { return dedup.NotStarted(errBoom) })
+		if !errors.Is(r.Err, dedup.ErrExhausted) || !dedup.IsNotStarted(r.Err) {
+			t.Errorf("got %v, want ErrExhausted with the mark", r.Err)
+		}
+	})
+}
+
+func TestANilPointerAsAnErrorFailsOnlyItsMessage(t *testing.T) {
+	var typedNil *fs.PathError // Its methods Error and Unwrap panic.
+	for _, err := range []error{typedNil, fmt.Errorf("open: %w", typedNil)} {
+		withOrder(t, func(o *order) {
+			o.policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, err }
+			for _, outcome := range []dedup.Outcome{dedup.Failed, dedup.Deferred} {
+				r := o.run(func(context.Context) error { return err })
+				if r.Outcome != outcome || dedup.ClassOf(r.Err) != "panic" {
+					t.Errorf("got %v, %v; want %v with a panic as the error", r.Outcome, r.Err, outcome)
+				}
+			}
+		})
 	}
 }
