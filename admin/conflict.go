@@ -16,7 +16,7 @@ func fingerprintOf(r store.Record) store.Fingerprint {
 }
 
 func (m *Message) conflictsWith(r store.Record) bool {
-	return protocol.Conflicts(m.Fingerprint, fingerprintOf(r))
+	return protocol.Conflicts(m.Fingerprint, cmp.Or(r.Fingerprint, steps.RequiredFingerprint(r.Steps, m.Number)))
 }
 
 // conflictError refuses the replay of a conflicting message. The replay would replace the record of another message,

@@ -48,7 +48,7 @@ var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: rec
 // key before that.
 func (g *Guard) addStepsFingerprint(ctx context.Context, c *store.Claim) {
 	saved, err := g.store.LoadSteps(ctx, c.Key, c.Owner)
-	c.Result.Fingerprint = steps.Fingerprint(saved)
+	c.Result.Fingerprint = steps.RequiredFingerprint(saved, c.Owner.Message())
 	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}
 	}

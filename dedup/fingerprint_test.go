@@ -276,6 +276,24 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 	}
 }
 
+func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testing.T) {
+	for message, outcome := range map[uint64]dedup.Outcome{7: dedup.Ran, 0: dedup.Deferred} { // 0 names no message
+		b := newFixture(t, nil)
+		before, after := payment("10", short()), payment("10/CNY", short())
+		before.Message, after.Message = message, message
+		b.Deliver(t.Context(), before, saveAStepAndFail)
+		b.Deliver(t.Context(), payment("10", short()), fail) // The record now names a duplicate, and the steps do not.
+		want(t, b.Deliver(t.Context(), payment("99/CNY", short()), mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+		r := b.Deliver(t.Context(), after, func(ctx context.Context) error {
+			_, err := dedup.Step(ctx, "charge", func(ctx context.Context) (int, error) { return 0, mustNotRun(t)(ctx) })
+			return err
+		})
+		if r.Outcome != outcome {
+			t.Errorf("message %d: got %v, %v; want %v", message, r.Outcome, r.Err, outcome)
+		}
+	}
+}
+
 // unreadableSteps fails to load steps.
 type unreadableSteps struct{ store.Store }
 

@@ -113,8 +113,9 @@ type Delivery struct {
 
 	// Fingerprint is optional; make it with [FingerprintOf]. The record keeps it, and a later message with the same
 	// key and another fingerprint is a conflict: see [Policy].OnConflict. A message or a record with the fingerprint 0
-	// never conflicts. A key that is not done accepts any fingerprint, unless it has saved steps. It costs one more
-	// store call for each attempt after the key's first. With a store that shares its records with Java, it must be 0.
+	// never conflicts. A key that is not done accepts any fingerprint, unless another Message has saved steps. It costs
+	// one more store call for each attempt after the key's first. With a store that shares its records with Java, it
+	// must be 0.
 	Fingerprint store.Fingerprint
 
 	// MaxWait is how long the delivery waits instead of being deferred: for a busy key, for a Verifier that

@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ func deadLetterScenarios() []scenario {
 		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
 		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
+		{name: "steps resume after the fingerprint expression has changed", run: changedFingerprint},
 	}
 }
 
@@ -111,6 +113,24 @@ func changedAmount(f *Fixture) {
 	if f.Operator(f.Store, f.Options) != nil {
 		replayConflict(f, "A1")
 	}
+}
+
+// changedFingerprint gives the message a new fingerprint in every delivery, and in the search for its replay.
+func changedFingerprint(f *Fixture) {
+	f.Options.Retries = 1
+	f.Options.Fingerprint = func(*key.Message) (string, error) { return rand.Text(), nil }
+	f.Handle = func(ctx context.Context, _ Message, _ int) error {
+		_, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { return f.count("lock"), nil })
+		return errors.Join(err, ErrHandler)
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("A1"))
+	f.AwaitDeadLetter("A1")
+	f.AwaitRuns(1+f.Options.Retries, "A1")
+	f.Replay("A1")
+	f.Await("the replay", func() bool { return f.Runs()["A1"] > 1+f.Options.Retries })
+	f.AwaitRuns(1, "lock")
 }
 
 // replayConflict checks that the one conflicting message of a done key is shown, and can be replayed only after the key

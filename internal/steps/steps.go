@@ -114,6 +114,16 @@ func Fingerprint(saved store.Steps) store.Fingerprint {
 	return h.Fingerprint
 }
 
+// RequiredFingerprint returns the fingerprint that a message must have to resume the steps. It returns 0, which matches
+// every fingerprint, for the message that has saved them: its fingerprint differs only if the expression has changed.
+func RequiredFingerprint(saved store.Steps, message uint64) store.Fingerprint {
+	h, _ := cutHeader(saved)
+	if message != 0 && message == h.Owner.Message() {
+		return 0
+	}
+	return h.Fingerprint
+}
+
 // cutHeader returns the header of saved steps, and the lines that follow it.
 func cutHeader(saved store.Steps) (h Header, rest string) {
 	h.Version, rest = saved.Split()
