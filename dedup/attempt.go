@@ -21,6 +21,7 @@ type attempt struct {
 	redelivered bool
 	fallback    bool
 	ordered     bool // the message may have a dead-letter record of its own
+	uncommitted bool // the handler succeeded, but its transaction was rolled back
 	properties  properties
 	verifier    Verifier
 	maxDelay    time.Duration // the cap for RetryAfter

@@ -47,7 +47,7 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 //
 // There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as the server
 // allows, then they are deferred. A rollback leaves no attempt behind, so the Verifier is not asked after one.
-// MaxAttempts counts the errors and panics of fn, but not crashes of the process. Without MaxAttempts, [Permanent] does
+// MaxAttempts counts errors, panics and refused commits, but not crashes. Without MaxAttempts, [Permanent] does
 // not block the key. RunUnprotected works like RetryLater, and listeners refuse it. [FencingToken] returns an error.
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
@@ -122,6 +122,8 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		}
 		return
 	case granted:
+		rolledBack := err != nil && store.ErrorClassOf(err) != store.MaybeApplied
+		r.uncommitted = rolledBack && r.action.Kind == protocol.Run && ctx.Err() == nil
 		r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
 		return
 	case err == nil && result.State == store.Claimed:

@@ -120,11 +120,13 @@ func TestMaxAttemptsLimitsTheFailuresOfATransaction(t *testing.T) {
 		"an error":   {fail, 4},
 		"a panic":    {func(context.Context) error { panic("out") }, 4},
 		"a timeout":  {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, 4},
+		"its commit": {succeed, 4},
 		"Permanent":  {func(context.Context) error { return dedup.Permanent(errBoom) }, 1},
 		"NotStarted": {func(context.Context) error { return dedup.NotStarted(errBoom) }, 14},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLedger(t)
+			l.db.commit = func() error { return &store.Error{Class: store.NotApplied, Err: errBoom} }
 			for message := range uint64(2) { // a corrected message has all its attempts
 				runs := 0
 				d := dedup.Delivery{Key: key("1"), Message: message + 1, Policy: dedup.Policy{MaxAttempts: 4}}
