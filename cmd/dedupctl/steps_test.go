@@ -23,6 +23,7 @@ type stepConsumer struct {
 	guard    *dedup.Guard
 	log      string
 	messages uint64
+	policy   dedup.Policy
 }
 
 func newStepConsumer(t *testing.T, values ...string) *stepConsumer {
@@ -40,7 +41,7 @@ func newStepConsumer(t *testing.T, values ...string) *stepConsumer {
 
 func (s *stepConsumer) deliver(ctx context.Context) dedup.Result {
 	s.messages++
-	d := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: "K"}, Message: s.messages}
+	d := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: "K"}, Message: s.messages, Policy: s.policy}
 	return s.guard.Deliver(ctx, d, func(ctx context.Context) error {
 		return s.handle(ctx, message{body: []byte("body")})
 	})
@@ -90,6 +91,15 @@ func TestAStepWhoseResultCannotBeTakenDoesNotRunAgain(t *testing.T) {
 		if got := s.logged(); got != "pay\n" {
 			t.Errorf("%s: got %q, want one run of the first step only", line, got)
 		}
+	}
+}
+
+func TestInShadowModeNoStepRunsWithoutAnEarlierResult(t *testing.T) {
+	t.Parallel()
+	s := newStepConsumer(t, "pay=echo pay >>$LOG; rm $DEDUP_RESULT", "ship=echo ship >>$LOG")
+	s.policy.Mode = dedup.Shadow
+	if r := s.deliver(t.Context()); !errors.Is(r.Err, dedup.ErrStepResultLost) || s.logged() != "pay\n" {
+		t.Errorf("got %v and %q, want a lost result and only the first step", r.Err, s.logged())
 	}
 }
 
