@@ -128,8 +128,10 @@ func changedFingerprint(f *Fixture) {
 	f.Send(Orders, Order("A1"))
 	f.AwaitDeadLetter("A1")
 	f.AwaitRuns(1+f.Options.Retries, "A1")
-	f.Replay("A1")
-	f.Await("the replay", func() bool { return f.Runs()["A1"] > 1+f.Options.Retries })
+	if f.Operator(f.Store, f.Options) != nil { // Otherwise a replay is a new message.
+		f.Replay("A1")
+		f.Await("the replay", func() bool { return f.Runs()["A1"] > 1+f.Options.Retries })
+	}
 	f.AwaitRuns(1, "lock")
 }
 

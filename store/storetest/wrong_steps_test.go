@@ -28,6 +28,9 @@ func (s *reference) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (
 func (s *reference) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
 	steps, err := do(ctx, nil)
+	if steps == "" {
+		return err
+	}
 	return s.on(ctx, k, k.ValidateOwned(t), func(rec *record) error { return s.saveTx(s, rec, t, steps, err) })
 }
 
