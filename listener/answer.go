@@ -19,7 +19,6 @@ const deadLetter = -1
 // answer returns the single ConsumeResult that the client takes for a whole batch. If any message needs a retry, all
 // are redelivered, and the done ones are then skipped. The batch is dead-lettered only if all its messages are dead.
 func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) consumer.ConsumeResult {
-	l.split(ctx, items)
 	if allFinished(items) {
 		return consumer.ConsumeSuccess
 	}

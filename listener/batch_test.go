@@ -199,7 +199,7 @@ func TestNothingOfABatchOutlivesAPanicOfTheStore(t *testing.T) {
 			}
 		}()
 		l.Each(func(_ context.Context, m *primitive.MessageExt) error {
-			if m == slow {
+			if m.GetKeys() == "slow" {
 				time.Sleep(time.Second / 10)
 			}
 			return nil

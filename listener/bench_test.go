@@ -83,7 +83,7 @@ func TestASingleMessageAllocatesAFewTimes(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates by itself")
 	}
-	const runs, most = 1000, 9
+	const runs, most = 1000, 13 // Four are for the handler's copy of the message.
 	cb, msgs := benchListener(t), make([]*primitive.MessageExt, runs+1)
 	for i := range msgs {
 		msgs[i] = delivered("orders", strconv.Itoa(i), 0)

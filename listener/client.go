@@ -68,6 +68,7 @@ func (l *base) attach(given *clientSettings) []consumer.Option {
 	if earlier := l.client.Load(); earlier == nil || !earlier.isRunning() {
 		l.client.Store(c)
 		l.sendWith(brokers.Send)
+		l.core.DisableFallback()
 	}
 	overrides := []consumer.Option{
 		// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.

@@ -30,18 +30,17 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 		if len(msgs) == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
-		// The client chooses the callback by the first message of a batch, so that topic belongs to h.
-		l.core.SetHandler(rmq.OriginalTopic(msgs[0], l.options.Namespace), h)
+		r := l.routeOf(ctx, msgs[0], h)
 		managed := l.client.Load()
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
-		if managed == nil || c == nil {
-			return l.consumeUnlessDraining(ctx, msgs), nil
+		if managed == nil || c == nil || r.err != nil {
+			return l.consumeUnlessDraining(ctx, r, msgs), nil
 		}
 		if level, refused := refusedLevel(msgs[0]); refused {
 			return l.sendBackAgain(ctx, c, msgs, level), nil
 		}
 		managed.monitor.observe(ctx, msgs[0])
-		result := l.consumeUnlessDraining(ctx, msgs)
+		result := l.consumeUnlessDraining(ctx, r, msgs)
 		if result == consumer.ConsumeSuccess || l.gate.isStopped() { // A stopped client sends nothing back.
 			return result, nil
 		}
@@ -52,11 +51,11 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 // consumeUnlessDraining processes a batch. If shutdown has begun or interrupts the batch, it blocks until the push
 // consumer has stopped, because returning ConsumeRetryLater earlier would use up one of the messages' retries.
 func (l *DedupConcurrentListener) consumeUnlessDraining(
-	ctx context.Context, msgs []*primitive.MessageExt,
+	ctx context.Context, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
 	result, interrupted := consumer.ConsumeRetryLater, true
 	if l.gate.enter() {
-		result, interrupted = l.consume(ctx, msgs)
+		result, interrupted = l.consume(ctx, r, msgs)
 	}
 	if interrupted {
 		<-l.gate.stopped
@@ -67,7 +66,7 @@ func (l *DedupConcurrentListener) consumeUnlessDraining(
 // consume deduplicates and handles a batch, and returns the result for the RocketMQ client. Call it only after
 // gate.enter has returned true. interrupted is true if shutdown has cut the batch short.
 func (l *DedupConcurrentListener) consume(
-	ctx context.Context, msgs []*primitive.MessageExt,
+	ctx context.Context, r route, msgs []*primitive.MessageExt,
 ) (_ consumer.ConsumeResult, interrupted bool) {
 	defer l.gate.leave()
 	if l.send.Load() == nil {
@@ -75,18 +74,21 @@ func (l *DedupConcurrentListener) consume(
 	}
 	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
 	defer cancel()
-	batch := l.core.NewBatch(msgs)
+	batch := l.core.NewRoutedBatch(r.Route, msgs)
 	defer l.core.Release(batch)
 	items := batch.Items
-	if err := l.checkGroup(ctx); err != nil {
-		l.core.Refuse(items, err)
+	if r.err != nil {
+		l.core.Refuse(items, r.err)
 	}
 	l.core.Process(ctx, items, l.options.Parallel)
 	if allFinished(items) {
 		return consumer.ConsumeSuccess, false
 	}
-	l.rescueLastDeliveries(ctx, items)
-	l.markDead(ctx, items)
+	if r.err == nil { // Another group's messages must not reach this group's retry topic or records.
+		l.rescueLastDeliveries(ctx, items)
+		l.markDead(ctx, items)
+		l.split(ctx, items)
+	}
 	result := l.answer(ctx, items)
 	return result, result != consumer.ConsumeSuccess && l.draining(items)
 }
@@ -111,17 +113,36 @@ func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
 }
 
-// checkGroup returns ErrGroup if the client's context names another consumer group than the listener's.
-func (l *base) checkGroup(ctx context.Context) error {
-	c, ok := primitive.GetConsumerCtx(ctx)
-	if !ok || c == nil || c.ConsumerGroup == "" || c.ConsumerGroup == rmq.InNamespace(l.options.Namespace, l.group) {
+// route describes one call of a callback by the client.
+type route struct {
+	core.Route[*primitive.MessageExt]
+	err error // wraps ErrGroup if the caller is a consumer of another group
+}
+
+// routeOf returns the route of a call whose batch begins with first. The client chooses the callback by that message,
+// so routeOf also notes that its topic belongs to h.
+func (l *base) routeOf(ctx context.Context, first *primitive.MessageExt, h *handler) (r route) {
+	r.Topic = rmq.OriginalTopic(first, l.options.Namespace)
+	r.Handler = h
+	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
+		r.err = l.checkGroup(c.ConsumerGroup)
+	}
+	if r.err == nil {
+		l.core.SetHandler(r.Topic, h)
+	}
+	return r
+}
+
+// checkGroup returns ErrGroup if a consumer's group is known and is not the listener's.
+func (l *base) checkGroup(group string) error {
+	if group == "" || group == rmq.InNamespace(l.options.Namespace, l.group) {
 		return nil
 	}
-	if namespace, ok := strings.CutSuffix("%"+c.ConsumerGroup, "%"+l.group); ok {
+	if namespace, ok := strings.CutSuffix("%"+group, "%"+l.group); ok {
 		return fmt.Errorf("%w: %q is in the namespace %q, and Options.Namespace is %q: set Options.Namespace to "+
-			"the consumer's WithNamespace", ErrGroup, c.ConsumerGroup, strings.TrimPrefix(namespace, "%"),
+			"the consumer's WithNamespace", ErrGroup, group, strings.TrimPrefix(namespace, "%"),
 			l.options.Namespace)
 	}
 	return fmt.Errorf("%w: %q, not %q: give the listener the group of its push consumer, and each group its own listener",
-		ErrGroup, c.ConsumerGroup, l.group)
+		ErrGroup, group, l.group)
 }

@@ -87,5 +87,5 @@ func (l *base) decompress(codec string, body []byte) (_ []byte, err error) {
 			err = &dedup.PanicError{Value: v}
 		}
 	}()
-	return l.options.Decompress(codec, body)
+	return l.options.Decompress(codec, bytes.Clone(body))
 }

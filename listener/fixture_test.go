@@ -200,3 +200,23 @@ type stopper struct {
 }
 
 func (s *stopper) Shutdown() error { s.stops++; return s.err }
+
+// eitherListener is a concurrent or an orderly listener.
+type eitherListener interface {
+	listener.Listener
+	SendWith(func(context.Context, *primitive.Message, int32) error)
+}
+
+func newListenerOfKind(t *testing.T, orderly bool, group string, s store.Store, o listener.Options) (l eitherListener) {
+	t.Helper()
+	var err error
+	if orderly {
+		l, err = listener.NewDedupOrderlyListener(group, s, o)
+	} else {
+		l, err = listener.NewDedupConcurrentListener(group, s, o)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}

@@ -3,6 +3,8 @@ package listener
 import (
 	"context"
 	"sync"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
 // gate counts running consumer callbacks so that shutdown can wait for them, and rejects new ones once it is closed.
@@ -72,7 +74,7 @@ func cancelledWith(ctx, other context.Context) (context.Context, context.CancelF
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
-	return ctx, func() {
+	return valuesContext{ctx, context.Background()}, func() {
 		stop()
 		cancel(nil)
 	}
@@ -85,9 +87,14 @@ type valuesContext struct {
 }
 
 // Value asks the embedded context first, because package context finds the parent that cancels a child this way.
+// Handlers and hooks that call primitive.GetConsumerCtx get copies of the messages.
 func (c valuesContext) Value(key any) any {
-	if v := c.Context.Value(key); v != nil {
-		return v
+	v := c.Context.Value(key)
+	if v == nil {
+		v = c.values.Value(key)
 	}
-	return c.values.Value(key)
+	if delivery, _ := v.(*primitive.ConsumeMessageContext); delivery != nil {
+		return cloneConsumerContext(*delivery)
+	}
+	return v
 }

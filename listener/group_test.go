@@ -73,3 +73,25 @@ func consumeFor(
 	}
 	return result
 }
+
+func TestAnotherGroupChangesNeitherHandlersNorRetries(t *testing.T) {
+	t.Parallel()
+	p := new(producer)
+	r := newFixture(t, listener.Options{BatchSize: 8})
+	own, other := r.Each(r.handler()), r.Each(succeed)
+	consumeFor(t, "billing", own, orders("1")...)
+	newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	r.sendingTo(p)
+	forwarded := delivered("orders", "2", 0)
+	forwarded.WithProperty(primitive.PropertyRetryTopic, "another")
+	if got := consumeFor(t, "audit", other, forwarded); got != retry || len(p.sent) > 0 {
+		t.Errorf("got %v and %d retries in the listener's group, want a retry in the other group", got, len(p.sent))
+	}
+	consumeFor(t, "billing", own, delivered("refunds", "3", 1), delivered("orders", "4", 1))
+	r.wantRan(t, "1", "3", "4")
+
+	c := newPushConsumer(t, unstarted(consumer.WithGroupName("audit"))...)
+	if err := r.Subscribe(c, "orders", listener.Tags(), succeed); !errors.Is(err, listener.ErrGroup) {
+		t.Errorf("Subscribe: got %v, want ErrGroup", err)
+	}
+}

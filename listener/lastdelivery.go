@@ -10,15 +10,24 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // rescueLastDeliveries keeps a message out of the dead-letter queue if its last retry met a busy key or a store
 // outage. It republishes the message with fresh retries, or else waits up to LastWait to run it here. A message
 // that [dedup.RetryAfter] has delayed never runs here.
+//
+// A message without a handler is republished on any delivery, and keeps its retry count. That separates it from its
+// batch, so the client of this or another member can choose its callback.
 func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, items []*item) {
 	var waiting []*item
 	for _, it := range items {
+		if errors.Is(it.Delivery.Err, core.ErrNoHandler) {
+			retries := it.Source.ReconsumeTimes
+			it.Moved = l.sendRetry(ctx, it.Source, levels(l.options.DelayLevels).forRetry(&it.Result, retries), retries)
+			continue
+		}
 		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it))
 		if blameless && !l.republish(ctx, it) && !isDelayed(it) {
 			it.Delivery.MaxWait = l.options.LastWait

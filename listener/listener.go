@@ -29,6 +29,8 @@ type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.Consum
 // The context is cancelled when another consumer may run the key, after MaxConsumeTime, and
 // when [DedupConcurrentListener.Shutdown] runs out of time. [dedup.FromContext] returns
 // the key and the number of the attempt.
+//
+// Each call gets its own copy of the message, and may change or keep it.
 type Handler func(context.Context, *primitive.MessageExt) error
 
 // TxHandler handles one message in a transaction. Write through tx and return nil: your changes and the
@@ -115,6 +117,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
 		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
+		CopyFields: cloneFields,
 	}, s, shared)
 	if err != nil {
 		return err
@@ -142,24 +145,23 @@ type Subscriber interface {
 }
 
 // Subscribe subscribes c to topic with Each(h). It accepts tags that are not ASCII, and refuses a
-// broadcasting consumer and a second subscription to a topic.
+// broadcasting consumer, a consumer of another group and a second subscription to a topic.
 //
-// Prefer it to c.Subscribe when the batch size is above 1 and there are several topics.
-// The client can put retries of several topics into one batch and gives it to the callback
-// of the first message. The listener then passes each message to the handler of its topic.
-// It learns of a callback given to c.Subscribe only with the first message of its topic;
-// until then it defers that topic's messages in such a batch.
+// Prefer it to c.Subscribe when the batch size is above 1 and there are several topics. The client can put retries
+// of several topics into one batch, and gives it to the callback of the first message. The listener passes each
+// message to the handler of its topic, and sends it back if it knows none. It learns of a callback given to
+// c.Subscribe only when the client first calls it for a topic.
 func (l *base) Subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h Handler,
 ) error {
-	return l.subscribe(c, topic, selector, &handler{One: h})
+	return l.subscribe(c, topic, selector, l.eachHandler(h))
 }
 
 // SubscribeTx is Subscribe with Tx(h) instead of Each(h).
 func (l *base) SubscribeTx(
 	c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler,
 ) error {
-	return l.subscribe(c, topic, selector, &handler{Tx: h})
+	return l.subscribe(c, topic, selector, l.txHandler(h))
 }
 
 func (l *base) subscribe(
@@ -179,6 +181,7 @@ func (l *base) subscribe(
 		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
 	}
 	l.core.SetHandler(topic, h)
+	l.core.DisableFallback()
 	return nil
 }
 
@@ -190,6 +193,9 @@ func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageS
 	}
 	if model.GetModel() == consumer.BroadCasting.String() {
 		return errBroadcasting
+	}
+	if err := l.checkGroup(groupOf(c)); err != nil {
+		return err
 	}
 	if _, subscribed := subscriptions(c)[rmq.InNamespace(l.options.Namespace, topic)]; subscribed {
 		return errSubscribed
@@ -211,15 +217,15 @@ func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageS
 // [dedup.NotStarted] count only in a call with one message. In a call with several they are
 // plain failures, because they cannot tell which message they mean.
 //
+// If the consumer was made without ConsumerOptions and cb is the listener's only callback, cb also gets retries of
+// other topics that the client has put into its batch; see docs/batches.md.
+//
 // A [DedupOrderlyListener] always calls cb with one message at a time.
 func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse("Wrap was given a nil callback")
 	}
-	return l.callback(&handler{
-		One:   func(ctx context.Context, m *primitive.MessageExt) error { return asError(cb(ctx, m)) },
-		Batch: func(ctx context.Context, msgs ...*primitive.MessageExt) error { return asError(cb(ctx, msgs...)) },
-	})
+	return l.callback(l.batchHandler(cb))
 }
 
 // Each returns a callback that calls h for every message of a batch that is no duplicate.
@@ -229,7 +235,7 @@ func (l *base) Each(h Handler) Callback {
 	if h == nil {
 		return l.refuse("Each was given a nil handler")
 	}
-	return l.callback(&handler{One: h})
+	return l.callback(l.eachHandler(h))
 }
 
 // Tx returns a callback that calls h for every message that is no duplicate, each in its
@@ -250,7 +256,7 @@ func (l *base) Tx(h TxHandler) Callback {
 		return l.refuse("Tx needs a store with transactions, such as mysqlstore")
 	}
 	l.core.ExpectTx()
-	return l.callback(&handler{Tx: h})
+	return l.callback(l.txHandler(h))
 }
 
 // Delivery returns the key that m gets and the policy of its topic. Fallback is true if m has no business key.

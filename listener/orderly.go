@@ -95,25 +95,28 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			l.core.Log.Error("dedup: no message runs: "+errConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
 		}
-		// The client chooses the callback by the first message of a batch, so that topic belongs to h.
-		l.core.SetHandler(rmq.OriginalTopic(msgs[0], l.options.Namespace), h)
+		r := l.routeOf(ctx, msgs[0], h)
+		if r.err != nil { // Another group may read the same queue, so it must not touch the queue's state.
+			l.core.Log.Error("dedup: a queue is blocked", "consumerGroup", l.group, "topic", r.Topic, "error", r.err)
+			return suspend(c, msgs, maxQueueWait), nil
+		}
 		if c == nil { // The context has none if a test calls the callback directly.
 			c = primitive.NewConsumeOrderlyContext()
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
-		return l.consume(ctx, c, msgs), nil
+		return l.consume(ctx, c, r, msgs), nil
 	}
 }
 
 // consume works through a batch until it is finished, a message must wait, or batchTime is over. In the last case it
 // suspends the queue without a pause: the client delivers the batch again, but only if it still has the queue.
 func (l *DedupOrderlyListener) consume(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt,
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
 	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
 	defer cancel()
 	for began := time.Now(); ; {
-		finished, pause := l.consumeNext(ctx, c, msgs)
+		finished, pause := l.consumeNext(ctx, c, r, msgs)
 		if finished {
 			return consumer.ConsumeSuccess
 		}
@@ -126,7 +129,7 @@ func (l *DedupOrderlyListener) consume(
 // consumeNext works on the first unfinished message of a batch. It reports whether the whole batch is finished, and
 // otherwise how long its queue must pause.
 func (l *DedupOrderlyListener) consumeNext(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt,
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
 ) (finished bool, pause time.Duration) {
 	if !l.gate.enter() {
 		return false, firstPause
@@ -134,7 +137,7 @@ func (l *DedupOrderlyListener) consumeNext(
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer l.queues.leave(q)
-	if time.Now().Before(q.head.due) || !l.advance(ctx, c, &q.head, msgs[q.finished]) {
+	if time.Now().Before(q.head.due) || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
@@ -149,17 +152,14 @@ func (l *DedupOrderlyListener) consumeNext(
 // advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
 // queue may go on. If not, h.due says when to call it again.
 func (l *DedupOrderlyListener) advance(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head, m *primitive.MessageExt,
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
 ) bool {
 	if managed := l.client.Load(); managed != nil && h.batch == nil {
 		managed.monitor.observe(ctx, m)
 	}
-	// The batch is kept, so that a handler which changes its message does not change the key of the next attempt.
+	// The batch is kept, so that every attempt has the same key.
 	if h.batch == nil || h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
-		h.batch = l.core.NewBatch([]*primitive.MessageExt{m})
-	}
-	if err := l.checkGroup(ctx); err != nil {
-		return l.waitAfter(err, h)
+		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
 	}
 	if h.action != core.DeadLetter {
 		l.deliver(ctx, c, h)

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -63,10 +64,21 @@ func TestABatchMayMixWrappedCallbacksAndHandlers(t *testing.T) {
 	})
 }
 
-func TestASingleCallbackTakesEveryTopic(t *testing.T) {
-	for name, subscribe := range map[string]func(*fixture) listener.Callback{
-		"by hand": func(r *fixture) listener.Callback { return r.Each(r.handler()) },
-		"by Subscribe": func(r *fixture) listener.Callback {
+func TestTheOnlyCallbackOfAPlainConsumerTakesEveryTopic(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, listener.Options{BatchSize: 8})
+	want(t, r.Each(r.handler()), success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
+	r.wantRan(t, "1", "2")
+}
+
+func TestAHandlerGetsNoRetryOfAnotherTopic(t *testing.T) {
+	t.Parallel()
+	for name, subscribe := range map[string]func(*testing.T, *fixture) listener.Callback{
+		"Wrap with ConsumerOptions": func(t *testing.T, r *fixture) listener.Callback {
+			newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+			return r.Wrap(r.callback())
+		},
+		"Subscribe": func(t *testing.T, r *fixture) listener.Callback {
 			subs := subscriptions{}
 			if err := r.Subscribe(subs, "orders", consumer.MessageSelector{}, r.handler()); err != nil {
 				t.Error(err)
@@ -75,13 +87,37 @@ func TestASingleCallbackTakesEveryTopic(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newFixture(t, listener.Options{BatchSize: 8})
-				want(t, subscribe(r), success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
-				r.wantRan(t, "1", "2")
-			})
+			r, p := newFixture(t, listener.Options{BatchSize: 8}), new(producer)
+			cb := subscribe(t, r)
+			r.sendingTo(p)
+			want(t, cb, success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
+			want(t, cb, success, 0, delivered("orders", "3", 1), delivered("refunds", "on its last retry", 16))
+			r.wantRan(t, "1", "3")
+			if len(p.sent) != 2 {
+				t.Errorf("got %d retries, want one for each refund", len(p.sent))
+			}
+			for _, m := range p.sent {
+				if m.Topic != "%RETRY%billing" || m.GetProperty(primitive.PropertyRetryTopic) != "refunds" {
+					t.Errorf("got %q, want a retry of a refund", m)
+				}
+			}
 		})
 	}
+}
+
+// A callback of the user's may choose between several of ours, for example by tag.
+func TestTwoCallbacksOfOneTopicKeepTheirMessages(t *testing.T) {
+	t.Parallel()
+	var second listener.Callback
+	r := newFixture(t, listener.Options{Key: func(m *key.Message) (string, error) {
+		if m.Keys == "1" { // The second callback is called while the first one is running.
+			want(t, second, success, 0, orders("2")...)
+		}
+		return m.Keys, nil
+	}})
+	second = r.Each(succeed)
+	want(t, r.Each(r.handler()), success, 0, orders("1")...)
+	r.wantRan(t, "1")
 }
 
 func TestATopicWithoutAKeyOfItsOwnTakesTheListeners(t *testing.T) {

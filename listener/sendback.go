@@ -78,11 +78,16 @@ func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.Mes
 	if level == 0 {
 		level = levels(l.options.DelayLevels).brokerDefault(m.ReconsumeTimes)
 	}
+	return l.sendRetry(ctx, m, level, m.ReconsumeTimes+1)
+}
+
+// sendRetry publishes one message to the retry topic, and reports whether it may be acknowledged.
+func (l *base) sendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
 	retry := l.copyOf(m, rmq.RetryPrefix).WithDelayTimeLevel(level)
 	if timesRepublished(m) > 0 {
 		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
 	}
-	return l.publish(ctx, m, retry, m.ReconsumeTimes+1)
+	return l.publish(ctx, m, retry, reconsumeTimes)
 }
 
 // publish sends the retry or dead letter made from a message, and reports whether the original may be acknowledged.

@@ -30,6 +30,9 @@ type Broker[M any] struct {
 	// Decode describes a message in broker-neutral terms. The second argument is zero when it is called.
 	Decode func(M, *Message)
 
+	// CopyFields is optional. It returns a deep copy for a key function or a fingerprint function of the user.
+	CopyFields func(key.Message) *key.Message
+
 	// FitPolicy fills in the defaults of a policy and fits it to the broker's retries and timeouts.
 	FitPolicy func(dedup.Policy) dedup.Policy
 
@@ -102,6 +105,8 @@ func (c *Consumer[M]) newRule(o Options, t Topic) *Topic {
 	if t.Key == nil {
 		t.Key = o.Key
 	}
+	t.Key = c.broker.onCopy(t.Key)
+	t.Fingerprint = c.broker.onCopy(t.Fingerprint)
 	t.MissingKey = cmp.Or(t.MissingKey, o.MissingKey)
 	t.Policy = c.broker.FitPolicy(t.Policy.Over(o.Policy))
 	return &t

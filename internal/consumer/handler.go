@@ -18,12 +18,19 @@ type Handler[M any] struct {
 	Tx    func(context.Context, *sql.Tx, M) error
 }
 
+// Route is the handler that the broker's client has chosen for a topic.
+type Route[M any] struct {
+	Topic   string
+	Handler *Handler[M]
+}
+
 // handlers maps topics to their handlers.
 type handlers[M any] struct {
 	mu       sync.RWMutex // guards the fields below
 	byTopic  map[string]*Handler[M]
 	fallback *Handler[M] // the handler from AddHandler, as long as there is only one
 	added    int
+	exact    bool // DisableFallback was called
 }
 
 // CheckHandler returns an error if the handler is nil, or needs transactions that the store or the topic's policy
@@ -74,7 +81,7 @@ func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {
 }
 
 // AddHandler registers a handler whose topics may not be known yet. As long as it is the only one, it gets the
-// messages of all topics.
+// messages of all topics, unless DisableFallback is called.
 func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	s := &c.handlers
 	s.mu.Lock()
@@ -86,6 +93,13 @@ func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	}
 }
 
+// DisableFallback limits every handler to the topics that were passed to SetHandler with it.
+func (c *Consumer[M]) DisableFallback() {
+	c.handlers.mu.Lock()
+	defer c.handlers.mu.Unlock()
+	c.handlers.exact = true
+}
+
 // Topics returns the sorted names of the topics that were passed to SetHandler.
 func (c *Consumer[M]) Topics() []string {
 	c.handlers.mu.RLock()
@@ -94,10 +108,13 @@ func (c *Consumer[M]) Topics() []string {
 }
 
 // find returns the handler of a topic, or nil if none is known.
-func (s *handlers[M]) find(topic string) *Handler[M] {
+func (s *handlers[M]) find(topic string, route Route[M]) *Handler[M] {
+	if route.Handler != nil && route.Topic == topic {
+		return route.Handler
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if h := s.byTopic[topic]; h != nil {
+	if h := s.byTopic[topic]; h != nil || s.exact {
 		return h
 	}
 	return s.fallback

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -29,6 +30,10 @@ type Message struct {
 	Redelivered bool
 	Last        bool  // the broker has no retry left for it
 	Err         error // why it cannot run, such as a body that cannot be decompressed
+
+	// Origin is the topic that a dead letter came from, if the message is one of another group. It becomes part of the
+	// key, because one dead-letter topic holds the messages of several topics.
+	Origin string
 }
 
 // Delivery returns the key and the policy that a message gets. The error says why it would not run.
@@ -45,6 +50,9 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) erro
 	d.Key = store.Key{Application: c.Options.Application, Topic: m.Topic}
 	if !r.KeyWithoutTag {
 		d.Key.Tag = m.Fields.Tag
+	}
+	if m.Origin != "" {
+		d.Key.Tag = strings.TrimSuffix(m.Origin+"/"+d.Key.Tag, "/")
 	}
 	d.Policy, d.Redelivered, d.Message, d.Properties = r.Policy, m.Redelivered, m.Number, m.Properties
 	d.MaxRetryAfter, d.Ordered = c.broker.MaxRetryAfter, c.broker.Ordered && r.Policy.Mode != dedup.Shadow

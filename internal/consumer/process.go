@@ -36,7 +36,10 @@ type Batch[M any] struct {
 
 // NewBatch decodes messages and finds their keys and handlers. The keys are computed only here, before a handler
 // can change a message. Pass the batch to Release when its items are no longer needed.
-func (c *Consumer[M]) NewBatch(messages []M) *Batch[M] {
+func (c *Consumer[M]) NewBatch(messages []M) *Batch[M] { return c.NewRoutedBatch(Route[M]{}, messages) }
+
+// NewRoutedBatch is like NewBatch, but the messages of the route's topic get the route's handler.
+func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 	b, _ := c.batches.Get().(*Batch[M])
 	if b == nil {
 		b = new(Batch[M])
@@ -49,11 +52,13 @@ func (c *Consumer[M]) NewBatch(messages []M) *Batch[M] {
 		c.broker.Decode(source, m)
 		r := c.ruleOf(m.Topic)
 		d.Err = c.fillDelivery(d, m, r)
-		it.handler = c.handlers.find(m.Topic)
+		it.handler = c.handlers.find(m.Topic, route)
 		if it.handler == nil {
 			if m.Err == nil {
 				d.Err = fmt.Errorf("%w: %s", ErrNoHandler, m.Topic)
 			}
+			c.warnOnce(m, "no handler is known for the topic of a message, so it does not run here: subscribe all "+
+				"processes of the group to the same topics")
 			continue
 		}
 		if it.handler.Tx != nil {
