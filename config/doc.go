@@ -38,7 +38,7 @@
 //	linger              200us      how long a claim may wait under load, to be batched with others
 //	max_pending_writes  10000      size of the write-back queue; when it is full, no handler starts
 //
-//	rocketmq.name_servers                    required        list of host:port
+//	rocketmq.name_servers                    required        list of host:port or http://host:port
 //	rocketmq.group                           required        consumer group
 //	rocketmq.namespace                       none            prefix of group, topics and keys; two namespaces share no
 //	                                                         keys

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -65,7 +66,13 @@ func (c Config) check(r *report) {
 }
 
 func (m RocketMQ) check(r *report) {
-	r.addresses("rocketmq.name_servers", m.NameServers)
+	addresses := slices.Clone(m.NameServers)
+	for i, address := range addresses {
+		if hostPort := resolver.HostPort(address); isAddress(hostPort) {
+			addresses[i] = hostPort
+		}
+	}
+	r.addresses("rocketmq.name_servers", addresses)
 	if len(m.NameServers) == 0 {
 		r.wrong("rocketmq.name_servers", "", "missing; want host:port of every name server")
 	}

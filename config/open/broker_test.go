@@ -114,11 +114,14 @@ func produce(t *testing.T, c config.Config, messages [][3]string) {
 
 func TestAConsumerFromAConfiguration(t *testing.T) {
 	t.Parallel()
-	for name, namespace := range map[string]string{"plain": "", "with a namespace": "shop"} {
+	for name, namespace := range map[string]string{"plain": "", "with a namespace and a URL": "shop"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := onServers(t)
 			c.RocketMQ.Namespace = namespace
+			if namespace != "" { // Alibaba Cloud has both.
+				c.RocketMQ.NameServers[0] = "http://" + c.RocketMQ.NameServers[0]
+			}
 			orders, refunds := c.Topics[0].Name, c.Topics[1].Name
 			produce(t, c, [][3]string{
 				{orders, "draft", "A1"}, // nobody subscribed to this tag

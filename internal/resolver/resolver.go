@@ -28,6 +28,15 @@ func New(hosts []string) *Resolver {
 	return &Resolver{hosts: hosts, lookup: net.DefaultResolver.LookupIPAddr}
 }
 
+// HostPort removes http:// or https:// from the address of a name server. As in the RocketMQ client, the prefix has
+// no meaning: neither HTTP nor TLS is used because of it.
+func HostPort(address string) string {
+	if rest, ok := strings.CutPrefix(address, "https://"); ok {
+		return rest
+	}
+	return strings.TrimPrefix(address, "http://")
+}
+
 // Resolve returns the addresses, in the order of the hosts.
 func (n *Resolver) Resolve() []string {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -22,7 +23,13 @@ type Client struct {
 
 // NewClient returns a Client that calls nameServers for the current addresses before each request to a name server.
 func NewClient(caller remoting.Caller, nameServers func() []string) Client {
-	return Client{caller, nameServers, new(atomic.Int64)}
+	addresses := func() (all []string) {
+		for _, address := range nameServers() {
+			all = append(all, resolver.HostPort(address))
+		}
+		return all
+	}
+	return Client{caller, addresses, new(atomic.Int64)}
 }
 
 // Route returns the brokers and queues of a topic.
