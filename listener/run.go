@@ -146,5 +146,6 @@ func (l *base) stop(c Stopper) error {
 func shutDown(c Stopper) error {
 	resume := pauseHeartbeats(c)
 	defer resume()
-	return c.Shutdown()
+	err := c.Shutdown()
+	return errors.Join(err, leaveGroup(c))
 }

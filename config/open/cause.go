@@ -88,6 +88,8 @@ var failedHandshake = []cause{
 // rocketCauses explain the errors of RocketMQ. The first match is used.
 var rocketCauses = []cause{
 	{as[tls.RecordHeaderError], "rocketmq.tls", "the server does not speak TLS here"},
+	{hasText("consumeEnable", "retryQueueNums"), "rocketmq.group", "the group's settings on the broker prevent a start"},
+	{hasText("brokerPermission"), "topics", "a broker is closed for reading"},
 	{hasText("code 16: ", "AclException", "access key"), "rocketmq.access_key", "the account was refused"},
 	{hasText("the consumer group "), "rocketmq.group", "the brokers do not create groups"},
 	{hasText("the topic "), "topics", "a topic is missing"},

@@ -25,6 +25,11 @@ func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
 		all, working = append(all, findings...), append(working, sets...)
 	}
 	findings, sets := b.examineTopic(ctx, rmq.RetryPrefix+b.servers.Group)
+	for _, s := range working { // A group without retry queues may have no retry topic.
+		if p := b.servers.CheckRetryQueues(ctx, s); p != nil {
+			findings = append(findings, p.Finding)
+		}
+	}
 	for _, f := range findings {
 		if !slices.Contains(all, f) {
 			all = append(all, f)

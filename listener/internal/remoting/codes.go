@@ -21,6 +21,7 @@ const (
 	UnlockQueues     = 42
 	GetRoute         = 105
 	GetCluster       = 106
+	GetAllGroups     = 201
 	GetTopicStats    = 202
 	GetConnections   = 203
 	ListTopics       = 206
@@ -29,6 +30,7 @@ const (
 	GetRunningInfo   = 307
 	SendMessageV2    = 310
 	SendBatch        = 320
+	GetGroup         = 352
 	LitePullMessage  = 361
 )
 

@@ -81,6 +81,13 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	if err != nil {
 		return done, err
 	}
+	if !strings.HasPrefix(topic, RetryPrefix) { // Too few queues only delay retries, and do not prevent a start.
+		for _, s := range sets {
+			if p := g.CheckRetryQueues(ctx, s); p != nil {
+				return done, p
+			}
+		}
+	}
 	markers, noOffsets, err := g.LacksOffsets(ctx, sets)
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)

@@ -2,6 +2,7 @@ package rmq
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -70,6 +71,12 @@ func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 	case IsTopicMissing(err):
 		return newProblem(err, "topic", noMessages, "create it there, or delete its route with mqadmin deleteTopic",
 			"the topic %s does not exist on %s", s.Topic, s.Broker)
+	case isForbidden(err, "subscription group no permission"):
+		return newProblem(err, "group", noMessages, "resume it with mqadmin updateSubGroup -s true or in the console",
+			"the consumer group %s is paused on %s (consumeEnable=false)", g.Group, s.Broker)
+	case isForbidden(err, "the broker["):
+		return newProblem(err, "broker", noMessages, "set brokerPermission to 6 with mqadmin updateBrokerConfig",
+			"%s is closed for reading", s.Broker)
 	case IsRefused(err):
 		return newProblem(err, "rights", noMessages, fixAccount,
 			"%s refuses to let %s read %s: %v", s.Broker, g.Group, s.Topic, err)
@@ -82,12 +89,18 @@ func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 const emptyQueues = 8
 
 // CheckQueues returns a problem if the group may not pull from a broker, or if unread messages lie in queues that
-// are no longer readable. Otherwise it returns nil.
+// are not readable. For the retry topic it includes CheckRetryQueues. Otherwise it returns nil.
 func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 	if !s.Readable {
 		s.Read = 0
 	} else if err := g.checkPull(ctx, s); err != nil {
 		return g.BrokerProblem(s, err)
+	}
+	retries := s.Topic == RetryPrefix+g.Group
+	if retries {
+		if p := g.CheckRetryQueues(ctx, s); p != nil {
+			return p
+		}
 	}
 	var unread int64
 	var queues []string
@@ -102,7 +115,7 @@ func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 		if p.End > 0 {
 			last = max(last, id+1+emptyQueues)
 		}
-		if n := p.End - max(p.Offset, p.Oldest); n > 0 && (found || id < s.Write) {
+		if n := p.End - max(p.Offset, p.Oldest); n > 0 && (found || id < s.Write || retries) {
 			unread, queues = unread+n, append(queues, p.Queue)
 		}
 	}
@@ -112,6 +125,45 @@ func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 	return newProblem(nil, "topic", "they are lost when retention removes them",
 		"raise readQueueNums, or allow reading, with mqadmin updateTopic until they are consumed",
 		"%d messages of %s are in queues that consumers may not read: %s", unread, s.Topic, strings.Join(queues, ", "))
+}
+
+// CheckRetryQueues returns a problem if the group's retryQueueNums makes the broker of s discard retries. If s belongs
+// to the retry topic, it also checks that the topic has that many queues.
+func (g GroupClient) CheckRetryQueues(ctx context.Context, s QueueSet) *Problem {
+	n, known := g.retryQueues(ctx, s)
+	switch {
+	case known && n <= 0 && !g.Orderly:
+		return newProblem(nil, "group", "the broker discards every message that is sent back for a retry",
+			"run mqadmin updateSubGroup -q 1", "the consumer group %s has retryQueueNums=%d on %s", g.Group, n, s.Broker)
+	case known && n > s.Read && s.Topic == RetryPrefix+g.Group:
+		return newProblem(nil, "group", "retries in the other queues never come",
+			fmt.Sprintf("run mqadmin updateTopic -t %s -r %d -w %[2]d", s.Topic, n),
+			"the consumer group %s has retryQueueNums=%d on %s, but %s has only %d readable queues",
+			g.Group, n, s.Broker, s.Topic, s.Read)
+	}
+	return nil
+}
+
+// retryQueues returns the group's retryQueueNums on the broker of s. It is not known if the server refuses to tell.
+func (g GroupClient) retryQueues(ctx context.Context, s QueueSet) (_ int, known bool) {
+	fields := map[string]string{"group": g.Group}
+	body, err := g.Call(ctx, s.Master, remoting.GetGroup, fields)
+	if HasCode(err, remoting.NotSupported) { // RocketMQ 4 can only list all groups.
+		var all struct{ SubscriptionGroupTable map[string]json.RawMessage }
+		body, err = g.Call(ctx, s.Master, remoting.GetAllGroups, fields)
+		_ = json.Unmarshal(body, &all) // After an error, the group is not found.
+		body = all.SubscriptionGroupTable[g.Group]
+	}
+	var group struct{ RetryQueueNums *int }
+	if err != nil || json.Unmarshal(body, &group) != nil || group.RetryQueueNums == nil {
+		return 0, false
+	}
+	return *group.RetryQueueNums, true
+}
+
+// isForbidden reports whether a server has denied a request with this text. Its code alone does not say why.
+func isForbidden(err error, text string) bool {
+	return HasCode(err, remoting.NoPermission) && strings.Contains(err.Error(), text)
 }
 
 // IsRefused reports whether a server has answered with an error, as opposed to not answering.

@@ -131,6 +131,7 @@ type driver struct {
 
 	credentials primitive.Credentials    // of the consumers that start from now on
 	selector    consumer.MessageSelector // likewise
+	more        []consumer.Option        // likewise
 	change      func(*listener.Options)
 	orderly     bool
 }
@@ -387,7 +388,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, options...)...)
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, append(options, d.more...)...)...)
 	if err != nil {
 		return nil, err
 	}

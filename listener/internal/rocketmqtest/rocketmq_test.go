@@ -18,6 +18,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -63,6 +64,11 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 		{"deleted offsets are not taken for a new topic or a new group", []deployment{v5, proxy}, false, offsetsDeleted},
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"a filter that the broker refuses fails the start", all, false, refusedFilter},
+		{"a group without retry queues does not start", direct, false, noRetryQueues},
+		{"a group with more retry queues than its retry topic is reported", direct, false, moreRetryQueues},
+		{"a retry in a queue that nobody reads is reported", direct, false, unreadRetry},
+		{"the name server is a URL", all, false, nameServerURL},
+		{"a consumer that shares its instance name leaves its group", direct, false, sharedInstance},
 	} {
 		if on := underTest(); slices.Contains(s.on, on) {
 			t.Run(on.name+"/"+s.name, func(t *testing.T) {
@@ -319,7 +325,7 @@ func refusedAtStart(f *brokertest.Fixture, d *driver) {
 	}
 	d.credentials = good
 	d.askAll(updateGroup, nil, fmt.Sprintf(`{"groupName":%q,"consumeEnable":false}`, d.name))
-	refused("a disabled group", "refuses")
+	refused("a disabled group", "consumeEnable")
 	d.askAll(deleteGroup, fields{"groupName": d.name}, "")
 	refused("a missing group", "updateSubGroup")
 }
@@ -436,6 +442,81 @@ func refusedFilter(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "enablePropertyFilter") {
 		f.Errorf("got %v, want an error that names the broker's setting", err)
+	}
+}
+
+func (d *driver) setRetryQueues(n int) {
+	d.askAll(updateGroup, nil, fmt.Sprintf(`{"groupName":%q,"retryQueueNums":%d}`, d.name, n))
+}
+
+func noRetryQueues(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 1)
+	d.setRetryQueues(0)
+	f.WantProblem("retryQueueNums")
+	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "updateSubGroup -q 1") {
+		f.Fatalf("got %v, want an error with the remedy", err)
+	}
+	d.setRetryQueues(1)
+	f.Consume()
+	d.setRetryQueues(0)
+	f.AwaitLog("level=ERROR", "retryQueueNums")
+}
+
+func moreRetryQueues(f *brokertest.Fixture, d *driver) {
+	f.Handle = brokertest.FailByKey
+	f.Create(orders, 1)
+	f.Create(brokertest.Retries, 1)
+	d.setRetryQueues(2)
+	f.WantProblem("retryQueueNums")
+	c := f.Consume()
+	f.AwaitLog("level=ERROR", "retryQueueNums")
+	failed := f.SendOrders("retry", 30)
+	d.await("a retry in the second queue", func() bool { return d.offset(maxOffset, brokertest.Retries, 1) > 0 })
+	f.Must(c.Stop())
+	f.Resize(brokertest.Retries, 2)
+	f.Consume()
+	f.AwaitRuns(2, failed...)
+}
+
+// unreadRetry has the state that remains after retryQueueNums was raised and lowered again.
+func unreadRetry(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 1)
+	f.Create(brokertest.Retries, 2)
+	m := brokertest.Order("unread")
+	m.Queue = 1
+	f.Send(brokertest.Retries, m)
+	f.Resize(brokertest.Retries, 1)
+	f.WantProblem("1 messages of %RETRY%")
+}
+
+func nameServerURL(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 1)
+	d.endpoint = "http://" + strings.Replace(d.endpoint, "127.0.0.1", "localhost", 1)
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("a", 1)...)
+	f.Replay("a-0")
+	f.AwaitRuns(2, "a-0")
+}
+
+// sharedInstance has a producer that keeps the connection open.
+func sharedInstance(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 2)
+	p, err := producer.NewDefaultProducer(producer.WithNameServer([]string{d.endpoint}),
+		producer.WithInstanceName(d.name), producer.WithGroupName(d.name), producer.WithCredentials(d.credentials))
+	f.Must(err)
+	f.Must(p.Start())
+	defer p.Shutdown()
+	d.more = []consumer.Option{consumer.WithInstance(d.name)}
+	c := f.Consume()
+	f.AwaitRuns(1, f.SendOrders("a", 1)...)
+	isMember := func() bool {
+		answer, err := d.try(d.masters[d.broker], remoting.ConsumerIDs, fields{"consumerGroup": d.name}, "")
+		return err == nil && bytes.Contains(answer.Body, []byte("@"+d.name))
+	}
+	d.await("the consumer to join", isMember)
+	f.Must(c.Stop())
+	if isMember() {
+		f.Error("the stopped consumer is still a member of its group")
 	}
 }
 
