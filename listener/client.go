@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/resolver"
@@ -20,7 +21,7 @@ import (
 
 // ConsumerOptions returns the options for rocketmq.NewPushConsumer. Group, namespace, batch size, retries and
 // timeout are those of l, and the instance name is unique. Add your own options, such as credentials, in more;
-// nameServers are host:port, and may be nil if more has a resolver.
+// nameServers are host:port or http://host:port, and may be nil if more has a resolver.
 //
 // Unlike a consumer without these options, this one skips no message in silence:
 //
@@ -28,12 +29,14 @@ import (
 //     that appears later is read from its oldest message.
 //   - Every five seconds the offsets are compared with the queues. One that is out of range is reported and
 //     moved, and a topic that was created again is read from its oldest message.
+//   - If an interceptor fails or panics, the messages that it has not passed on come again.
 //   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
 //     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
 //     retry gets all its retries again, up to 3 times. An orderly listener sends only dead letters.
 //
 // [DedupConcurrentListener.Run] and the listener's Subscribe refuse options that differ from those of l,
 // broadcasting, a contrary WithConsumerOrder and ConsumeFromTimestamp. One listener serves one consumer.
+// docs/brokers.md lists the options that work differently than with the plain client.
 //
 // You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
 // options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
@@ -76,6 +79,10 @@ func (l *base) attach(given *clientSettings) []consumer.Option {
 		// A broadcasting consumer would bypass the strategy, which keeps a refused consumer from getting messages.
 		consumer.WithConsumerModel(consumer.Clustering),
 		consumer.WithStrategy(c.assign),
+		consumer.WithFilterMessageHook([]hooks.FilterMessageHook{c.filter}),
+	}
+	if chain := primitive.ChainInterceptors(given.Interceptors...); chain != nil {
+		overrides = append(overrides, withOnlyInterceptor(l.intercept(chain)))
 	}
 	if l.options.orderly { // The client checks its queue lock before each batch, so make every message a batch.
 		overrides = append(overrides, consumer.WithConsumeMessageBatchMaxSize(1))

@@ -107,8 +107,15 @@ func (l *DedupConcurrentListener) draining(items []*item) bool {
 func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Topic = rmq.OriginalTopic(m, l.options.Namespace)
 	to.Err = l.restore(m)
-	to.Fields = key.Message{Topic: m.Topic, Tag: m.GetTags(), Keys: m.GetKeys(), ID: m.MsgId, Body: m.Body, Source: m}
-	to.Number, to.Properties = messageNumber(m), m
+	to.Origin = rmq.DeadLetterSource(m)
+	seen := l.afterInterceptors(m)
+	if seen != m {
+		to.Err = l.restore(seen)
+	}
+	to.Fields = key.Message{
+		Topic: seen.Topic, Tag: seen.GetTags(), Keys: seen.GetKeys(), ID: seen.MsgId, Body: seen.Body, Source: seen,
+	}
+	to.Number, to.Properties = messageNumber(m), seen
 	to.Redelivered = m.ReconsumeTimes > 0
 	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
 }

@@ -15,7 +15,7 @@ func (l *base) eachHandler(h Handler) *handler {
 	if h == nil {
 		return new(handler)
 	}
-	return &handler{One: func(ctx context.Context, m *primitive.MessageExt) error { return h(ctx, clone(m)) }}
+	return &handler{One: func(ctx context.Context, m *primitive.MessageExt) error { return h(ctx, l.forHandler(m)) }}
 }
 
 // txHandler is eachHandler for a handler with a transaction.
@@ -24,19 +24,26 @@ func (l *base) txHandler(h TxHandler) *handler {
 		return new(handler)
 	}
 	return &handler{Tx: func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
-		return h(ctx, tx, clone(m))
+		return h(ctx, tx, l.forHandler(m))
 	}}
 }
 
 // batchHandler returns a handler that calls cb with copies of the messages.
 func (l *base) batchHandler(cb Callback) *handler {
 	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
-		return asError(cb(ctx, copyAll(msgs, clone)...))
+		return asError(cb(ctx, copyAll(msgs, l.forHandler)...))
 	}
 	return &handler{
 		One:   func(ctx context.Context, m *primitive.MessageExt) error { return batch(ctx, m) },
 		Batch: batch,
 	}
+}
+
+// forHandler returns the copy of a message that a handler gets.
+func (l *base) forHandler(m *primitive.MessageExt) *primitive.MessageExt {
+	c := clone(l.afterInterceptors(m))
+	c.ReconsumeTimes = m.ReconsumeTimes // The orderly listener sets it after the interceptors have run.
+	return c
 }
 
 // clone returns a deep copy of a message. The user's code gets only copies, because the client and the listener need

@@ -89,6 +89,8 @@ type base struct {
 	client atomic.Pointer[client]   // nil unless the consumer was made with ConsumerOptions
 	send   atomic.Pointer[sendFunc] // nil unless the consumer was made with ConsumerOptions
 
+	intercepted sync.Map // from a message of the client to the interceptors' copy, while its callback runs
+
 	callback func(*handler) Callback // registers a handler and returns the function that the client calls
 }
 
@@ -111,7 +113,8 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
 		return err
 	}
-	l.group, l.options, l.store, l.callback = group, o, s, callback
+	l.group, l.options, l.store = group, o, s
+	l.callback = func(h *handler) Callback { return l.onOriginals(callback(h)) }
 	l.gate, l.ready, l.done = newGate(), make(chan struct{}), make(chan struct{})
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{

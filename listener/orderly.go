@@ -47,7 +47,8 @@ var (
 // queue_blocked_seconds shows how long a queue has been blocked.
 //
 // Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
-// this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure.
+// this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure, and the
+// client's option WithSuspendCurrentQueueTimeMillis chooses it for all others.
 //
 // Make the consumer with ConsumerOptions. Otherwise the listener cannot publish dead letters, so a message that should
 // become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip failed
@@ -180,6 +181,9 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	it.Source.ReconsumeTimes = reconsumed
 
 	pauses := []time.Duration{min(firstPause<<min(h.failures, 5), maxPause)}
+	if managed := l.client.Load(); managed != nil && managed.settings.SuspendCurrentQueueTimeMillis > 0 {
+		pauses[0] = managed.settings.SuspendCurrentQueueTimeMillis
+	}
 	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
 		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
 	}

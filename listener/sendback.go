@@ -34,7 +34,7 @@ func (l *DedupConcurrentListener) sendBackAgain(
 
 // prepareSendBack adds a property to messages that need a retry, so that they are recognised if the broker refuses
 // the retry and the client redelivers them. If a retry would get the wrong topic, it publishes the retries itself.
-func (l *DedupConcurrentListener) prepareSendBack(
+func (l *base) prepareSendBack(
 	ctx context.Context, msgs []*primitive.MessageExt, level int,
 ) consumer.ConsumeResult {
 	if slices.ContainsFunc(msgs, rmq.HasForeignRetryTopic) && l.sendAllBack(ctx, msgs, level) {
@@ -60,7 +60,7 @@ func refusedLevel(m *primitive.MessageExt) (level int, refused bool) {
 
 // sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
 // retries the whole batch, so the earlier messages are delivered twice.
-func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
+func (l *base) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
 	for _, m := range msgs {
 		if !l.sendBack(ctx, m, level) {
 			return false
@@ -71,7 +71,7 @@ func (l *DedupConcurrentListener) sendAllBack(ctx context.Context, msgs []*primi
 
 // sendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left, as the
 // broker would. It reports whether the message may be acknowledged.
-func (l *DedupConcurrentListener) sendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
+func (l *base) sendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
 	if level == deadLetter || m.ReconsumeTimes >= l.options.MaxReconsumeTimes {
 		return l.publish(ctx, m, l.copyOf(m, rmq.DeadLetterPrefix), m.ReconsumeTimes+1)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
@@ -30,9 +31,15 @@ type clientSettings struct {
 	ConsumeMessageBatchMaxSize int
 	MaxReconsumeTimes          int32
 	ConsumeTimeout             time.Duration
+	Interceptors               []primitive.Interceptor
+	Limiter                    consumer.Limiter
+	UnitName                   string
 
-	useTLS bool
-	err    error // a field is missing in this version of the client
+	SuspendCurrentQueueTimeMillis time.Duration
+
+	filterHooks []hooks.FilterMessageHook
+	useTLS      bool
+	err         error // a field is missing in this version of the client
 }
 
 // afterAllOptions returns an option that calls override with the client's final settings, and applies the options
@@ -49,10 +56,22 @@ func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.
 		apply(consumer.WithNsResolver(hookedResolver{resolver, sync.OnceFunc(func() {
 			given.err = given.copyFrom(arguments[0].Elem())
 			given.Resolver = resolver
+			if server, ok := resolver.(*primitive.HttpResolver); ok { // A later WithUnitName has found only the wrapper.
+				server.DomainWithUnit(given.UnitName)
+			}
 			for _, o := range override(&given) {
 				apply(o)
 			}
 		})}))
+		return nil
+	}
+	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), option).Interface().(consumer.Option)
+}
+
+// withOnlyInterceptor returns an option that replaces all interceptors. The client's own option can only add one.
+func withOnlyInterceptor(i primitive.Interceptor) consumer.Option {
+	option := func(arguments []reflect.Value) []reflect.Value {
+		arguments[0].Elem().FieldByName("Interceptors").Set(reflect.ValueOf([]primitive.Interceptor{i}))
 		return nil
 	}
 	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), option).Interface().(consumer.Option)
@@ -81,6 +100,7 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 			to.FieldByIndex(field.Index).Set(options.FieldByName(field.Name))
 		}
 	}
+	s.filterHooks = *pointerTo[[]hooks.FilterMessageHook](privateField(options.Addr().Interface(), "filterMessageHooks"))
 	s.useTLS = !isOldClient() && options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
 	return nil
 }
@@ -120,6 +140,7 @@ func (s *clientSettings) validate(l *base) error {
 	refuse(s.ConsumeOrderly && !o.orderly, "%w", errOrderlyConsumer)
 	refuse(!s.ConsumeOrderly && o.orderly, "%w", errConcurrentConsumer)
 	refuse(!s.AutoCommit && o.orderly, "with WithAutoCommit(false) the client skips a failed message: leave it out")
+	refuse(s.Limiter != nil && o.orderly, "an orderly consumer ignores WithLimiter: call the limiter in the handler")
 	refuse(s.FromWhere == consumer.ConsumeFromTimestamp, "ConsumeFromTimestamp skips messages of the retry topic "+
 		"and of new queues: leave it out, and set the offsets with mqadmin resetOffsetByTime")
 	return errors.Join(errs...)

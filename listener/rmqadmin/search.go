@@ -9,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -212,7 +211,7 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 func (s search) report(from rmq.QueueSet, body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
-		dead, retries := strings.HasPrefix(m.Topic, rmq.DeadLetterPrefix), int(m.ReconsumeTimes)
+		dead, retries := m.Topic == rmq.DeadLetterPrefix+s.servers.Group, int(m.ReconsumeTimes)
 		if dead { // the broker counts the move to the dead-letter queue as one more retry
 			m.Topic, retries = m.GetProperty(primitive.PropertyRetryTopic), max(retries-1, 0)
 		}

@@ -30,9 +30,21 @@ func OriginOf(m *primitive.MessageExt) (string, error) {
 	return first + ":" + unique + ":" + strconv.FormatInt(m.BornTimestamp, 36), nil
 }
 
-// SetOrigin saves the origin of m in a property, so that a copy which the client publishes keeps the same default
-// key.
+// DeadLetterSource returns the topic that m was first sent to if m is consumed from a dead-letter queue, and
+// otherwise "".
+func DeadLetterSource(m *primitive.MessageExt) string {
+	if !strings.HasPrefix(OriginalTopic(m, ""), DeadLetterPrefix) {
+		return ""
+	}
+	if topic := m.GetProperty(primitive.PropertyRetryTopic); !strings.HasPrefix(topic, DeadLetterPrefix) {
+		return topic
+	}
+	return m.GetProperty(sourceProperty)
+}
+
+// SetOrigin saves the origin of m in properties, so that a copy which the client publishes keeps the same key.
 func SetOrigin(m *primitive.MessageExt) {
+	m.WithProperty(sourceProperty, DeadLetterSource(m)) // An empty value is not set.
 	if origin, err := OriginOf(m); err == nil {
 		m.WithProperty(OriginProperty, origin)
 	}
