@@ -44,7 +44,10 @@ type call struct {
 //
 // The context of handler has the values of ctx. When ctx ends, as in a rebalance, a running handler may finish and
 // is recorded. Its context is cancelled only when another consumer may run the key, after Policy.MaxConsumeTime,
-// and when Run runs out of time at its end. Do not change the message's body or headers meanwhile.
+// and when Run runs out of time at its end.
+//
+// If handler changes the bytes of m.Body or the entries of m.Headers and fails, Handle undoes that before the retry or
+// the dead letter. Do not reuse their memory until Handle returns. Other changes to your client's message remain.
 func (l *Listener) Handle(ctx context.Context, m Message, handler func(context.Context) error) error {
 	return l.handle(ctx, &call{message: m, handler: handler})
 }
@@ -95,14 +98,16 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 	if c.message.ID == "" {
 		c.message.identity = rand.Text()
 	}
+	original := c.message.clone()
 	for pause := time.Duration(0); sleep.For(ctx, pause); {
 		var action consumer.Action
 		var cause error
 		action, pause, cause = l.deliver(ctx, c)
-		switch action {
-		case consumer.Acknowledge:
+		if action == consumer.Acknowledge {
 			return nil
-		case consumer.DeadLetter:
+		}
+		c.message.restore(&original)
+		if action == consumer.DeadLetter {
 			return l.deadLetter(ctx, c.message, cause)
 		}
 	}
@@ -186,5 +191,5 @@ func (l *Listener) callDeadLetter(ctx context.Context, m Message, cause error) (
 			err = fmt.Errorf("panic: %w", &dedup.PanicError{Value: v})
 		}
 	}()
-	return l.options.DeadLetter(ctx, m, cause)
+	return l.options.DeadLetter(ctx, m.clone(), cause)
 }

@@ -49,7 +49,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	}
 	l := &Listener{options: o, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
-		Name: name, DefaultKey: defaultKey, Decode: l.decode, FitPolicy: fitPolicy,
+		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: fitPolicy,
 		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: true,
 	}, s, shared)
 	if err != nil {

@@ -179,6 +179,55 @@ func TestHandle(t *testing.T) {
 				f.Errorf("it took %v, want 61 s", got)
 			}
 		},
+		"retries and dead letters have the message as it was passed": func(f *fixture) {
+			checkAndOverwrite := func(who string, m *anylistener.Message) {
+				if m.Topic != "orders" || string(m.Body) != "A" || fmt.Sprint(m.Headers) != "map[h:1]" {
+					f.Errorf("%s got %+v, want the original message", who, m)
+				}
+				clear(m.Body)
+				clear(m.Headers)
+				m.Headers["other"] = "2"
+			}
+			f.options.Key = func(m *key.Message) (string, error) {
+				source := m.Source.(*anylistener.Message)
+				checkAndOverwrite("the key function", source)
+				source.Topic = "other"
+				return "A", nil
+			}
+			results := []error{errTry, nil}
+			f.options.DeadLetter = func(_ context.Context, m anylistener.Message, _ error) error {
+				checkAndOverwrite("the hook", &m)
+				err := results[0]
+				results = results[1:]
+				return err
+			}
+			f.start()
+			m := anylistener.Message{Topic: "orders", Body: []byte("A"), Headers: map[string]string{"h": "1"}}
+			f.want(<-f.handle(f.Context(), m, func(context.Context) error {
+				checkAndOverwrite("the handler", &m)
+				return errTry
+			}), nil)
+			f.wantCounts(3, 0)
+		},
+		"dead letters of different topics are no duplicates": func(f *fixture) {
+			f.options.Topics = []anylistener.Topic{{Name: "%DLQ%shop", KeyWithoutTag: true}}
+			f.start()
+			for topic, header := range map[string]string{"shop-dead": "dedup-topic", "%DLQ%shop": "RETRY_TOPIC"} {
+				for _, origin := range []string{"payments", "refunds", "payments"} {
+					m := anylistener.Message{Topic: topic, Key: "A", Headers: map[string]string{header: origin}}
+					f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+				}
+			}
+			f.wantCounts(4, 0)
+		},
+		"a dead letter in its original topic has its original key": func(f *fixture) {
+			f.start()
+			m := order("A")
+			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+			m.Headers = map[string]string{"dedup-topic": m.Topic, "RETRY_TOPIC": "namespace%orders"}
+			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+			f.wantCounts(1, 0)
+		},
 		"RetryAfter lengthens the pauses up to its cap, which lets no step expire": func(f *fixture) {
 			f.options.Policy.Retention = 3 * time.Hour
 			f.start()

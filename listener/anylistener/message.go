@@ -1,7 +1,10 @@
 package anylistener
 
 import (
+	"bytes"
 	"hash/fnv"
+	"maps"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
@@ -13,14 +16,14 @@ type Message struct {
 	Tag     string            // RocketMQ's tag; it is part of the record's key unless Topic.KeyWithoutTag is set
 	Key     string            // the Kafka key or RocketMQ's KEYS, for key.Keys
 	Body    []byte            // for key.JSON
-	Headers map[string]string // for key.Property and for tracing
+	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
 
 	// ID must be the same for every delivery of this message, and different for all other messages of the topic.
 	// With Kafka, join partition, offset and timestamp. If it is empty, Policy.MaxAttempts counts only within one
 	// call of Handle, and a message without a business key runs again when it is redelivered.
 	ID string
 
-	// Source is optional. Put your client's message here if Options.DeadLetter needs it.
+	// Source is optional. Put your client's message here if Options.DeadLetter needs it. It is not copied.
 	Source any
 
 	// identity equals ID, or is a random string if ID is empty, so that two messages without an ID are not treated as
@@ -41,10 +44,52 @@ func (m *Message) number() uint64 {
 	return h.Sum64()
 }
 
+// origin returns the topic that a dead letter came from, or "" for any other message. RocketMQ and package
+// kafkalistener each name it in a header.
+func (m *Message) origin() string {
+	topic := m.Headers["dedup-topic"]
+	if strings.HasPrefix(m.Topic, "%DLQ%") {
+		topic = m.Headers["RETRY_TOPIC"]
+	}
+	if topic == m.Topic {
+		return ""
+	}
+	return topic
+}
+
+// clone returns a copy with its own body and headers.
+func (m *Message) clone() Message {
+	c := *m
+	c.Body = bytes.Clone(m.Body)
+	c.Headers = maps.Clone(m.Headers)
+	return c
+}
+
+// restore undoes changes to the body and the headers, which m shares with the user's code. It writes only after a
+// change, because other goroutines may be reading a message that nobody changes.
+func (m *Message) restore(original *Message) {
+	if !bytes.Equal(m.Body, original.Body) {
+		copy(m.Body, original.Body)
+	}
+	if !maps.Equal(m.Headers, original.Headers) {
+		clear(m.Headers)
+		maps.Copy(m.Headers, original.Headers)
+	}
+}
+
+// copyFields returns a deep copy of the fields that decode has filled in.
+func copyFields(m key.Message) *key.Message {
+	source := m.Source.(*Message).clone()
+	m.Body = source.Body
+	m.Source = &source
+	return &m
+}
+
 // decode converts the message of a call to the broker-independent consumer.Message.
 func (l *Listener) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
 	to.Topic, to.Number, to.Properties = m.Topic, m.number(), m
+	to.Origin = m.origin()
 	to.Redelivered, to.Last = c.retries > 0, c.retries >= len(l.options.Retries)
 }

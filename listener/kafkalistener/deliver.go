@@ -23,10 +23,19 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	r := Record{it.record}
 	to.Fields = key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: r}
 	to.Topic, to.Number, to.Properties = r.Topic, r.messageNumber(), r
+	to.Origin = r.origin()
 	to.Redelivered, to.Last = it.retries > 0, it.retries >= len(l.options.Retries)
 	if r.Topic == l.options.RetryTopic {
 		to.Err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic lacks the header " + headerTopic))
 	}
+}
+
+// copyFields returns a deep copy of the fields that decode has filled in.
+func copyFields(m key.Message) *key.Message {
+	r := cloneRecord(m.Source.(Record).Record)
+	m.Body = r.Value
+	m.Source = Record{r}
+	return &m
 }
 
 // action is what happens to a Kafka record after an attempt to handle it: acknowledge, retry or dead-letter.

@@ -332,8 +332,16 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 		}
 		orders := r.orders
 		r.orders = r.create("refunds")
-		stop = r.start(o, func(context.Context, *kgo.Record) error { return nil })
+		log := &handlerLog{}
+		o.Guard.Logger = slog.New(slog.NewTextHandler(log, nil))
+		stop = r.start(o, func(_ context.Context, m *kgo.Record) error {
+			t.Errorf("the handler of refunds got a record of %s", m.Topic)
+			return nil
+		})
 		time.Sleep(time.Hour)
+		if got := fmt.Sprint(log.all()); !strings.Contains(got, "no handler for this topic") {
+			t.Errorf("got the log %s, want it to say why the retry waits", got)
+		}
 		if err := stop(); err != nil {
 			t.Fatal(err)
 		}

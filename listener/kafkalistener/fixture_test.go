@@ -149,6 +149,12 @@ func (d *handlerLog) add(what string) int {
 	return len(d.runs)
 }
 
+// Write lets a handlerLog collect the lines of a logger.
+func (d *handlerLog) Write(line []byte) (int, error) {
+	d.add(string(line))
+	return len(line), nil
+}
+
 func (d *handlerLog) all() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -229,5 +235,19 @@ func fails(n int, err error) func(string) error {
 			return err
 		}
 		return nil
+	}
+}
+
+func (r *fixture) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *fixture) wantInAnyOrder(got []string, want ...string) {
+	r.Helper()
+	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+		r.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // Handler runs one record. Return nil when the work is done, and an error to get the record
-// again. An error marked by [dedup.Permanent] sends it to the dead-letter topic. Do not change
-// the record.
+// again. An error marked by [dedup.Permanent] sends it to the dead-letter topic. Each run gets its own
+// copy of the record, so a change reaches neither a retry nor a dead letter.
 //
 // The context is cancelled when another consumer may run the key, after MaxConsumeTime, and when
 // [Listener.Run] runs out of time at its end. [dedup.FromContext] returns the key and the
@@ -53,7 +53,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	}
 	l := &Listener{group: group, options: o}
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
-		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy,
+		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
 		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone,
 	}, s, shared)
 	if err != nil {
@@ -67,7 +67,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 func (l *Listener) Subscribe(topic string, h Handler) error {
 	var handler consumer.Handler[*item]
 	if h != nil {
-		handler.One = func(ctx context.Context, it *item) error { return h(ctx, it.record) }
+		handler.One = func(ctx context.Context, it *item) error { return h(ctx, cloneRecord(it.record)) }
 	}
 	return l.subscribe(topic, &handler)
 }
@@ -78,7 +78,7 @@ func (l *Listener) Subscribe(topic string, h Handler) error {
 func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 	var handler consumer.Handler[*item]
 	if h != nil {
-		handler.Tx = func(ctx context.Context, tx *sql.Tx, it *item) error { return h(ctx, tx, it.record) }
+		handler.Tx = func(ctx context.Context, tx *sql.Tx, it *item) error { return h(ctx, tx, cloneRecord(it.record)) }
 	}
 	return l.subscribe(topic, &handler)
 }

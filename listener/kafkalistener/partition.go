@@ -21,7 +21,7 @@ type partition struct {
 
 // item is a fetched record with its scheduling state.
 type item struct {
-	record  *kgo.Record   // the record for the handler; nil once the item is finished
+	record  *kgo.Record   // the record as it was stored; nil once the item is finished
 	offset  int64         // the offset at which the record was fetched
 	epoch   int32         // the leader epoch at which the record was fetched
 	retries int           // the number of retries so far

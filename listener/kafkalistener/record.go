@@ -53,6 +53,37 @@ func (r Record) messageNumber() uint64 {
 	return (uint64(r.Offset)*prime^uint64(r.Partition))*prime ^ uint64(r.Timestamp.UnixMilli())
 }
 
+// origin returns the topics that a dead letter has been in, joined by commas, or "" for any other record. A dead
+// letter that was published to one of those topics again has the origin that it had there before.
+func (r Record) origin() string {
+	var topics []string
+	for _, h := range r.Headers {
+		if h.Key != headerTopic {
+			continue
+		}
+		topic := string(h.Value)
+		if topic == r.Topic {
+			break
+		}
+		if !slices.Contains(topics, topic) {
+			topics = append(topics, topic)
+		}
+	}
+	return strings.Join(topics, ",")
+}
+
+// cloneRecord returns a deep copy. A nil key or value stays nil, because Kafka tells it from an empty one.
+func cloneRecord(r *kgo.Record) *kgo.Record {
+	c := *r
+	c.Key = slices.Clone(r.Key)
+	c.Value = slices.Clone(r.Value)
+	c.Headers = slices.Clone(r.Headers)
+	for i, h := range c.Headers {
+		c.Headers[i].Value = slices.Clone(h.Value)
+	}
+	return &c
+}
+
 // The headers of records in the retry topic and in the dead-letter topic. They follow the
 // record's own headers, which may have the same names, and headerTopic is the first of them.
 const (

@@ -56,8 +56,9 @@ func send(client *kgo.Client, r *kgo.Record) error {
 
 // produce is like ProduceSync, but it also returns when ctx ends while the record is on its way.
 func produce(ctx context.Context, client *kgo.Client, r *kgo.Record) error {
-	sent, own := make(chan error, 1), *r // the client changes the record
-	client.Produce(ctx, &own, func(_ *kgo.Record, err error) { sent <- err })
+	sent := make(chan error, 1)
+	own := cloneRecord(r) // The client and its hooks change the record.
+	client.Produce(ctx, own, func(_ *kgo.Record, err error) { sent <- err })
 	select {
 	case err := <-sent:
 		return err

@@ -39,6 +39,7 @@ func ExampleConsumeKafkaGo() {
 		for name, value := range m.Headers {
 			r.Headers = append(r.Headers, kafka.Header{Key: name, Value: []byte(value)})
 		}
+		r.Headers = append(r.Headers, kafka.Header{Key: "dedup-topic", Value: []byte(m.Topic)})
 		return dead.WriteMessages(ctx, r)
 	}
 
