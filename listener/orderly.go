@@ -87,6 +87,13 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			}
 		}()
 		concurrent, _ := primitive.GetConcurrentlyCtx(ctx)
+		if s := rmq.SimulationOf(ctx); s != nil {
+			s.Orderly = true
+			concurrent = nil
+			c = primitive.NewConsumeOrderlyContext()
+			c.MQ = s.Queue
+			ctx = primitive.WithOrderlyCtx(ctx, c)
+		}
 		switch {
 		case len(msgs) == 0:
 			return consumer.ConsumeSuccess, nil
@@ -138,7 +145,8 @@ func (l *DedupOrderlyListener) consumeNext(
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer l.queues.leave(q)
-	if time.Now().Before(q.head.due) || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
+	paused := time.Now().Before(q.head.due) && rmq.SimulationOf(ctx) == nil
+	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
@@ -204,6 +212,10 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 // again. After an error, call it again.
 func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 	it := h.batch.Items[0]
+	if s := rmq.SimulationOf(ctx); s != nil {
+		s.Dead = true
+		h.published = true
+	}
 	if !h.published {
 		if recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery); recorded || err != nil {
 			return err

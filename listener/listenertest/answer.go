@@ -19,9 +19,10 @@ const (
 	Acknowledged                    // the broker does not deliver the message again
 	SentBack                        // it comes again through the retry topic; [Consumer.Retry] makes that message
 	DeadLettered                    // it goes to the dead-letter queue; in a batch, at least one message does
+	Suspended                       // the orderly listener blocks its queue: deliver the same messages again
 )
 
-var dispositionNames = [...]string{"unanswered", "acknowledged", "sent back", "dead"}
+var dispositionNames = [...]string{"unanswered", "acknowledged", "sent back", "dead", "suspended"}
 
 // String returns the disposition in lower case.
 func (f Disposition) String() string {

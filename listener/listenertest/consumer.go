@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // defaultGroup is the consumer group, and so part of the retry topic's name, if Consumer.Group is empty.
@@ -33,6 +34,15 @@ type Consumer struct {
 	mu        sync.Mutex // guards what follows
 	callbacks map[string]listener.Callback
 	stopped   bool
+	batches   int // how many have been made
+	suspended []*batch
+}
+
+// batch is the messages of a delivery. Like the client, a Consumer delivers a suspended batch again without making new
+// copies, because the orderly listener recognises it by their addresses.
+type batch struct {
+	rmq.Simulation
+	originals, copies []*primitive.MessageExt
 }
 
 var (
@@ -90,7 +100,8 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) An
 	if len(msgs) == 0 {
 		return Answer{Err: errors.New("listenertest: deliver: no message was passed")}
 	}
-	copies := c.copies(msgs)
+	b := c.takeBatch(msgs)
+	copies := b.copies
 	topic := copies[0].Topic
 	c.mu.Lock()
 	cb, stopped := c.callbacks[topic], c.stopped
@@ -106,12 +117,43 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) An
 	answering := primitive.NewConsumeConcurrentlyContext()
 	answering.MQ = *copies[0].Queue
 	ctx = context.WithValue(c.clientContext(ctx, copies), eventLogKey{}, &n)
+	ctx = rmq.WithSimulation(ctx, &b.Simulation)
 	a, answered := call(primitive.WithConcurrentlyCtx(ctx, answering), cb, copies)
 	a.DelayLevel, a.Events = answering.DelayLevelWhenNextConsume, n.all()
 	if answered {
-		a.Disposition = c.disposition(a, copies)
+		a.Disposition = c.disposition(a, b)
+	}
+	if a.Disposition == Suspended {
+		c.suspend(b)
 	}
 	return a
+}
+
+// takeBatch returns the suspended batch of these messages, or a new one.
+func (c *Consumer) takeBatch(msgs []*primitive.MessageExt) *batch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, b := range c.suspended {
+		if slices.Equal(b.originals, msgs) {
+			c.suspended = slices.Delete(c.suspended, i, i+1)
+			return b
+		}
+	}
+	b := &batch{originals: slices.Clone(msgs), copies: c.copies(msgs)}
+	b.Queue = *b.copies[0].Queue
+	b.Queue.QueueId = c.batches
+	c.batches++
+	return b
+}
+
+// suspend keeps a batch for its next delivery, and counts that delivery as the client does.
+func (c *Consumer) suspend(b *batch) {
+	for _, m := range b.copies {
+		m.ReconsumeTimes++
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.suspended = append(c.suspended, b)
 }
 
 // clientContext adds the values that the RocketMQ client puts into a callback's context.
@@ -142,7 +184,7 @@ func call(ctx context.Context, cb listener.Callback, msgs []*primitive.MessageEx
 }
 
 // disposition returns what RocketMQ would do after this callback result: acknowledge, retry or dead-letter.
-func (c *Consumer) disposition(a Answer, msgs []*primitive.MessageExt) Disposition {
+func (c *Consumer) disposition(a Answer, b *batch) Disposition {
 	c.mu.Lock()
 	stopped := c.stopped
 	c.mu.Unlock()
@@ -154,9 +196,13 @@ func (c *Consumer) disposition(a Answer, msgs []*primitive.MessageExt) Dispositi
 	switch {
 	case stopped:
 		return Unanswered
+	case b.Orderly && a.Result != consumer.ConsumeSuccess:
+		return Suspended
+	case b.Dead:
+		return DeadLettered
 	case a.Result == consumer.ConsumeSuccess:
 		return Acknowledged
-	case a.DelayLevel < 0 || slices.ContainsFunc(msgs, exhausted):
+	case a.DelayLevel < 0 || slices.ContainsFunc(b.copies, exhausted):
 		return DeadLettered
 	}
 	return SentBack

@@ -30,6 +30,11 @@
 // that the effect of a [dedup.Step] can repeat until it is saved, and that a [dedup.StepOnce] can
 // leave a dead letter. [dedup.StepTx] needs a database in [Run].Records; count its rows in your check.
 //
+// # With the orderly listener
+//
+// The same Consumer works. A failed batch is [Suspended]: deliver the same messages again, without
+// [Consumer.Retry] and without waiting. Each batch counts as a queue of its own, so order is kept only within it.
+//
 // # With testing/synctest
 //
 // Everything works inside a bubble, with memstore or another store without a network.

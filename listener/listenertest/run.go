@@ -63,9 +63,9 @@ func (r *Run) Start(start func(c *Consumer, records store.Store) error) {
 }
 
 // Deliver delivers msgs as one batch until they are finished or dead, and returns the last
-// Answer. Messages that were sent back come again as from the retry topic; unanswered ones
-// come again to a new process. It does not wait for delays: it ends the claims of the
-// previous process instead.
+// Answer. Messages that were sent back come again as from the retry topic; suspended ones come
+// again to the same process, and unanswered ones to a new process. It does not wait for delays: it ends
+// the claims of the previous process instead. The run fails if they are not finished after 40 deliveries.
 func (r *Run) Deliver(msgs ...*primitive.Message) Answer {
 	if r.process == nil {
 		r.fail(errors.New("Deliver was called before Start"))
@@ -106,6 +106,8 @@ func (r *Run) finish(copies []*primitive.MessageExt) (a Answer) {
 				copies[i] = p.consumer.Retry(m, a.DelayLevel)
 			}
 			p.expireClaims() // a real retry delay is longer than the rest of the lease
+		case Suspended:
+			p.expireClaims()
 		default:
 			r.restart()
 		}

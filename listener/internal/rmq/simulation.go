@@ -1,0 +1,28 @@
+package rmq
+
+import (
+	"context"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// Simulation is the state of a batch that package listenertest delivers. It lets the same test consumer serve both
+// listeners. In a simulation, the orderly listener skips its pauses and publishes no dead letters.
+type Simulation struct {
+	Queue   primitive.MessageQueue // differs for each batch, because a test may deliver several at once
+	Orderly bool                   // The orderly listener sets it when it gets the batch.
+	Dead    bool                   // The orderly listener sets it when a message becomes a dead letter.
+}
+
+type simulationKey struct{}
+
+// WithSimulation returns a context for the callback that gets the batch.
+func WithSimulation(ctx context.Context, s *Simulation) context.Context {
+	return context.WithValue(ctx, simulationKey{}, s)
+}
+
+// SimulationOf returns the simulation of a callback's context, or nil for a real consumer.
+func SimulationOf(ctx context.Context) *Simulation {
+	s, _ := ctx.Value(simulationKey{}).(*Simulation)
+	return s
+}
