@@ -40,6 +40,11 @@ func (p Position) Recreated() report.Reset {
 	return report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.Offset, To: p.Oldest, Cause: report.Recreated}
 }
 
+// Lost returns the reset for a queue that the group reads again because its offset is gone.
+func (p Position) Lost() report.Reset {
+	return report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.End, To: p.Oldest, Cause: report.Lost}
+}
+
 // Findings returns a problem for each queue in which the consumer group's offset is out of range.
 func Findings(group string, positions []Position) (all []diag.Finding) {
 	for _, p := range positions {
@@ -94,7 +99,7 @@ func NewReporter(application, group string, s store.Store, log *slog.Logger) *Re
 func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {
 	reset.Application, reset.Group = r.application, r.group
 	why, fix := reset.Advice()
-	r.log.ErrorContext(ctx, fmt.Sprintf("dedup: an offset was out of range: %s: %s", why, fix),
+	r.log.ErrorContext(ctx, fmt.Sprintf("dedup: an offset was out of range or missing: %s: %s", why, fix),
 		"consumerGroup", r.group, "topic", reset.Topic, "queue", reset.Queue, "cause", string(reset.Cause),
 		"offsets", reset.Offsets(), "from", reset.From, "to", reset.To)
 	r.save(ctx, reset.Metadata())

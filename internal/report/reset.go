@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ResetCause says why an offset was out of range.
+// ResetCause says why an offset was out of range or missing.
 type ResetCause string
 
 // The causes of a [Reset].
@@ -20,6 +20,7 @@ const (
 	Trimmed   ResetCause = "trimmed"   // the broker deleted messages that the group had not finished
 	Truncated ResetCause = "truncated" // the queue ends before the offset, for example after a failover
 	Recreated ResetCause = "recreated" // the topic was deleted and created again
+	Lost      ResetCause = "lost"      // the offsets of the group have expired or were deleted
 )
 
 // Reset says that the offset of a consumer group in one queue or partition was out of range and is moved.
@@ -28,7 +29,7 @@ type Reset struct {
 	Group       string     `json:"group"`
 	Topic       string     `json:"topic"`
 	Queue       string     `json:"queue"` // such as "broker-a/3", or the number of a partition
-	From        int64      `json:"from"`  // the offset that was out of range
+	From        int64      `json:"from"`  // the offset that was out of range; the end of the queue if it was lost
 	To          int64      `json:"to"`    // where the group goes on
 	Cause       ResetCause `json:"cause"`
 
@@ -50,6 +51,9 @@ func (r Reset) Advice() (why, fix string) {
 	switch r.Cause {
 	case Trimmed:
 		return "the broker deleted messages before the group had finished them", resend
+	case Lost:
+		return "the group has lost its offsets and reads the topic again; messages whose records have expired run again",
+			"to prevent that, stop the consumers and reset the offsets to the time of the last stop"
 	case Truncated:
 		return "the queue has lost its end; messages that were written to it before this reset may not run", resend
 	}

@@ -126,30 +126,25 @@ func (b *Broker) sizeLimit(ctx context.Context, topic string) (limit int) {
 
 func (b *Broker) members(ctx context.Context) []admin.Finding {
 	name := b.listener.group
-	groups, err := b.admin.DescribeGroups(ctx, name)
-	err = cmp.Or(err, groups.Error())
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+	group, err := b.describeGroup(ctx)
+	if err != nil {
 		return []admin.Finding{requestFailed("group", err)}
 	}
-	group, subscriptions := groups[name], map[string][]string{}
-	for _, m := range group.Members {
-		if joined, ok := m.Join.AsConsumer(); ok {
-			subscriptions[m.MemberID] = slices.DeleteFunc(joined.Topics, func(topic string) bool {
-				return topic == b.listener.options.RetryTopic
-			})
-		}
+	subscriptions := map[string][]string{}
+	for id, topics := range group.topics {
+		subscriptions[id] = slices.DeleteFunc(topics, func(t string) bool { return t == b.listener.options.RetryTopic })
 	}
-	f := diag.Found("group", "%s has %d members", name, len(group.Members)).
-		If(len(group.Members) == 0, diag.Warning, "records pile up", "start a consumer")
+	f := diag.Found("group", "%s has %d members", name, group.members).
+		If(group.members == 0, diag.Warning, "records pile up", "start a consumer")
 	offered := slices.ContainsFunc(balancers(), func(g kgo.GroupBalancer) bool {
-		return g.ProtocolName() == group.Protocol
+		return g.ProtocolName() == group.balancer
 	})
 	switch {
-	case denies(group.AuthorizedOperations, kadm.OpRead):
+	case denies(group.rights, kadm.OpRead):
 		f = diag.Found("group", "the user may not join %s", name).
 			If(true, diag.Problem, noRecords, "allow Read on it")
-	case len(group.Members) > 0 && group.Protocol != "" && !offered:
-		f = diag.Found("group", "the members of %s use the balancer %s", name, group.Protocol).
+	case group.members > 0 && group.balancer != "" && !offered:
+		f = diag.Found("group", "the members of %s use the balancer %s", name, group.balancer).
 			If(true, diag.Problem, "new consumers cannot join", "have them offer range too, or stop them")
 	}
 	return []admin.Finding{

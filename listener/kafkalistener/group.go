@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
@@ -48,21 +49,19 @@ func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	name, retry := b.listener.group, b.listener.options.RetryTopic
-	groups, err := b.admin.DescribeGroups(ctx, name)
-	group := groups[name]
-	err = cmp.Or(err, groups.Error())
+	group, err := b.describeGroup(ctx)
 	switch {
-	case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
+	case err != nil:
 		return false, nil
-	case len(group.Members) == 0:
-		return false, fmt.Errorf("the group %s has no members with the classic protocol: start a consumer", name)
-	case group.State != "Stable": // subscriptions are not shown during a rebalance
+	case group.members == 0:
+		return false, fmt.Errorf("the group %s has no members: start a consumer", name)
+	case group.state != "Stable": // subscriptions are not shown during a rebalance
 		return true, nil
 	}
-	for _, m := range group.Members {
-		if joined, ok := m.Join.AsConsumer(); ok && slices.Contains(joined.Topics, topic) {
+	for _, topics := range group.topics {
+		if slices.Contains(topics, topic) {
 			waiting = true
-			if slices.Contains(joined.Topics, retry) {
+			if slices.Contains(topics, retry) {
 				return false, nil
 			}
 		}
@@ -72,4 +71,50 @@ func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, 
 	}
 	return true, fmt.Errorf("no member of %s reads %s: check kafka.retry_topic; if the consumers use another client, "+
 		"forget the key and publish the record again", name, retry)
+}
+
+// groupDescription describes a consumer group with either group protocol.
+type groupDescription struct {
+	state    string
+	members  int
+	topics   map[string][]string // the subscriptions that Kafka shows, by member ID
+	balancer string              // "" if the broker assigns the partitions
+	rights   []kadm.ACLOperation
+}
+
+// describeGroup asks Kafka about the group. A group that does not exist has no members.
+func (b *Broker) describeGroup(ctx context.Context) (groupDescription, error) {
+	groups, err := b.admin.DescribeGroups(ctx, b.listener.group)
+	err = cmp.Or(err, groups.Error())
+	if errors.Is(err, kerr.GroupIDNotFound) { // Kafka 4 also says this about a group with the new protocol.
+		return b.describeServerSideGroup(ctx)
+	}
+	g := groups[b.listener.group]
+	d := groupDescription{
+		state: g.State, members: len(g.Members), topics: map[string][]string{},
+		balancer: g.Protocol, rights: g.AuthorizedOperations,
+	}
+	for _, m := range g.Members {
+		if joined, ok := m.Join.AsConsumer(); ok {
+			d.topics[m.MemberID] = joined.Topics
+		}
+	}
+	return d, err
+}
+
+// describeServerSideGroup describes a group with the protocol of KIP-848, which kgo.ServerSideBalancer selects.
+func (b *Broker) describeServerSideGroup(ctx context.Context) (groupDescription, error) {
+	groups, err := b.admin.DescribeConsumerGroups(ctx, b.listener.group)
+	g := groups[b.listener.group]
+	err = cmp.Or(err, g.Err)
+	if errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion) {
+		return groupDescription{}, nil
+	}
+	d := groupDescription{
+		state: g.State, members: len(g.Members), topics: map[string][]string{}, rights: g.AuthorizedOperations,
+	}
+	for _, m := range g.Members {
+		d.topics[m.MemberID] = m.SubscribedTopics
+	}
+	return d, err
 }

@@ -71,6 +71,7 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 		return err
 	}
 	recreated := noOffsets && !slices.Contains([]string{topicUnknown, topicAwaited, s.id(topic)}, before)
+	lost := noOffsets && before == s.id(topic)
 	var commits []*kgo.Record
 	var resets []report.Reset
 	for p, start := range starts {
@@ -79,9 +80,12 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 			at = c.At
 		} else if noOffsets || own {
 			commits = append(commits, recordBefore(topicPartition{topic, p}, at))
-			if recreated {
+			switch end := ends[topic][p].Offset; {
+			case recreated:
 				resets = append(resets, newReset(topicPartition{topic, p}, s.previous[topic][p].Offset, at, report.Recreated))
-			} else if !noOffsets && at > 0 {
+			case lost && end > 0:
+				resets = append(resets, newReset(topicPartition{topic, p}, end, at, report.Lost))
+			case !noOffsets && at > 0:
 				resets = append(resets, newReset(topicPartition{topic, p}, 0, at, report.Trimmed))
 			}
 		}

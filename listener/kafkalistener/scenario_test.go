@@ -3,6 +3,7 @@ package kafkalistener_test
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -44,6 +45,8 @@ func TestTheScenariosOfKafka(t *testing.T) {
 	t.Parallel()
 	all := sharedScenarios()
 	all["expired offsets are refused"] = expiredOffsets
+	all["lost offsets are reported with the default start"] = lostOffsets
+	all["doctor and replay see members with the new group protocol"] = newGroupProtocol
 	all["a topic is missing at the first start and filled while the group is down"] = filledWhileDown
 	all["a record above the broker's default limit becomes a dead letter"] = aboveDefaultLimit
 	all["a refused dead letter is sent again without a run"] = refusedDeadLetter
@@ -175,6 +178,39 @@ func expiredOffsets(f *brokertest.Fixture, d *driver) {
 	f.Commit(0)
 	f.Consume()
 	f.AwaitRuns(1, waiting...)
+}
+
+func lostOffsets(f *brokertest.Fixture, d *driver) {
+	d.kafka = []kgo.Opt{d.seeds}
+	d.order = kafkalistener.OrderKey
+	f.Create(orders, 1)
+	finished := f.SendOrders("finished", 5)
+	c := f.Consume()
+	f.AwaitRuns(1, finished...)
+	f.Must(c.Stop())
+	f.WantNoReset()
+	_, err := d.admin.DeleteGroup(f.Context(), d.group)
+	f.Must(err)
+	waiting := f.SendOrders("waiting", 2)
+	f.WantReset(f.Consume(), orders, "lost", 7)
+	f.AwaitRuns(1, append(finished, waiting...)...)
+}
+
+func newGroupProtocol(f *brokertest.Fixture, d *driver) {
+	d.kafka = append(d.kafka, kgo.ServerSideBalancer())
+	f.Handle = brokertest.FailByKey
+	f.Options.Retries = 0
+	f.Create(orders, 1)
+	f.Create(retries, 1)
+	f.Consume()
+	got := fmt.Sprint(d.Operator(f.Store, f.Options).Examine(f.Context()))
+	if !strings.Contains(got, "has 1 members") {
+		f.Errorf("got %s, want one member", got)
+	}
+	f.Send(orders, brokertest.Order("dead"))
+	f.AwaitDeadLetter("dead")
+	f.Replay("dead")
+	f.AwaitRuns(2, "dead")
 }
 
 func filledWhileDown(f *brokertest.Fixture, _ *driver) {

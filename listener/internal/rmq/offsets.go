@@ -223,6 +223,9 @@ func (g GroupClient) storeOffsets(
 			if g.hasMembers(ctx, q.Set) {
 				done.Moves = append(done.Moves, q)
 			}
+		case first && q.Offset == 0 && q.seen > 0: // The history shows that this is not the first start.
+			offset = q.Oldest
+			done.Resets = append(done.Resets, q.Lost())
 		case first && q.Offset == 0 && (!q.committed || out):
 			offset = q.Oldest
 			if fromLast && !g.readsAll(ctx, q) {

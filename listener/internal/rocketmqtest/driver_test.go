@@ -134,6 +134,7 @@ type driver struct {
 	more        []consumer.Option        // likewise
 	change      func(*listener.Options)
 	orderly     bool
+	fromFirst   bool
 }
 
 func newDriver(t *testing.T, on deployment, trims bool) *driver {
@@ -385,6 +386,9 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 		return nil, err
 	}
 	options := []consumer.Option{consumer.WithNameServer([]string{d.endpoint}), consumer.WithCredentials(d.credentials)}
+	if d.fromFirst {
+		options = append(options, consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+	}
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}

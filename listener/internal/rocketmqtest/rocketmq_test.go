@@ -425,6 +425,8 @@ func offsetsDeleted(f *brokertest.Fixture, d *driver) {
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "resetOffsetByTime") {
 		f.Errorf("got %v, want an error that asks where to go on", err)
 	}
+	d.fromFirst = true
+	f.WantReset(f.Consume(), orders, "lost", 10)
 }
 
 func foreignRetryTopic(f *brokertest.Fixture, _ *driver) {
