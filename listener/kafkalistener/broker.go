@@ -32,8 +32,10 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 	if err := b.createRetryTopic(ctx); err != nil {
 		return err
 	}
-	waitForTopic := []kgo.Opt{kgo.UnknownTopicRetries(-1)} // brokers learn of a new topic a moment later
-	producer, err := kgo.NewClient(slices.Concat(b.client.Opts(), producerOptions(), waitForTopic)...)
+	producer, err := kgo.NewClient(slices.Concat(b.client.Opts(), producerOptions(), []kgo.Opt{
+		kgo.UnknownTopicRetries(-1),    // brokers learn of a new topic a moment later
+		kgo.DefaultProduceTopic(retry), // the user's client may have kgo.DefaultProduceTopicAlways
+	})...)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package kafkalistener
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -18,17 +17,22 @@ func balancers() []kgo.GroupBalancer {
 	return []kgo.GroupBalancer{kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer()}
 }
 
-// consumerOptions returns the Kafka client's options: our defaults, then the user's, then those that the user must
-// not override. A client with these options joins the group only when topics are added to it.
-func consumerOptions(group string, log *slog.Logger, user []kgo.Opt) []kgo.Opt {
-	return slices.Concat([]kgo.Opt{
+// clientDefaults returns the client options that the user may override.
+func clientDefaults(log *slog.Logger) []kgo.Opt {
+	return []kgo.Opt{
 		kgo.WithLogger(clientLog{log}),
 		kgo.Balancers(balancers()...),
 		kgo.MetadataMaxAge(15 * time.Second),     // the client finds new partitions in the metadata
 		kgo.MetadataMinAge(time.Second),          // a send to a deleted topic fails after several refreshes
 		kgo.FetchMaxWait(500 * time.Millisecond), // a resumed partition waits for the fetch that is under way
-	}, user, []kgo.Opt{
-		kgo.ConsumerGroup(group), kgo.ConsumeTopics(),
+	}
+}
+
+// options returns the Kafka client's options: our defaults, then the user's, then those that the user must
+// not override. A client with these options joins the group only when topics are added to it.
+func (m *member) options(user []kgo.Opt) []kgo.Opt {
+	return slices.Concat(clientDefaults(m.log), m.defaults, user, []kgo.Opt{
+		kgo.ConsumerGroup(m.group), kgo.ConsumeTopics(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		// Transaction markers are read, too, so that the committed offset moves past them. Otherwise it would be
 		// out of range once retention deletes them, and a loss of records would be reported.
@@ -55,21 +59,6 @@ func producerOptions() []kgo.Opt {
 		// The sequence numbers of an idempotent producer restart when a topic is purged from the client, and
 		// Kafka could then drop a new record as a duplicate.
 		kgo.DisableIdempotentWrite())
-}
-
-// startsAtEnd reports whether the options make a new group skip the records that a topic already has.
-func startsAtEnd(o []kgo.Opt) (bool, error) {
-	client, err := kgo.NewClient(o...) // only a client can read options; this one never connects
-	if err != nil {
-		return false, err
-	}
-	defer client.Close()
-	start := client.OptValue(kgo.ConsumeStartOffset)
-	if start != kgo.NewOffset().AtStart() && start != kgo.NewOffset().AtEnd() {
-		return false, errors.New("kgo.ConsumeStartOffset and kgo.ConsumeResetOffset must be AtStart or AtEnd: " +
-			"set other offsets with kafka-consumer-groups.sh --reset-offsets")
-	}
-	return start == kgo.NewOffset().AtEnd(), nil
 }
 
 // clientLog writes the Kafka client's warnings and errors to the listener's logger.

@@ -33,6 +33,9 @@ type member struct {
 	status     *status
 	history    *history
 
+	defaults        []kgo.Opt // client options that come before the user's
+	transactionalID string    // "" for a Listener
+
 	connect func(...kgo.Opt) (*kgo.Client, error)
 	consume func(context.Context, *session) error // polls until the context ends
 
@@ -58,8 +61,8 @@ type session struct {
 
 // run consumes until ctx ends, with a new client whenever a topic was deleted.
 func (m *member) run(ctx context.Context, user []kgo.Opt) (err error) {
-	o := consumerOptions(m.group, m.log, user)
-	m.fromEnd, err = startsAtEnd(o)
+	o := m.options(user)
+	m.fromEnd, err = m.checkOptions(user)
 	for err == nil && ctx.Err() == nil {
 		err = m.runSession(ctx, o)
 	}

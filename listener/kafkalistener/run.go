@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,7 +25,8 @@ type run struct {
 
 // Run consumes the subscribed topics until ctx ends. Pass the options of the client that say
 // how to reach Kafka, such as kgo.SeedBrokers and kgo.DialTLS; Run sets those of the consumer
-// group, and reads committed records only. If the dead-letter topic or the retry topic is
+// group, and reads committed records only. It refuses options that it would have to ignore, such as
+// kgo.OnPartitionsRevoked; docs/kafka.md lists them. If the dead-letter topic or the retry topic is
 // missing, Run creates it. It returns an error if the store cannot be used, if Kafka refuses the user or does not
 // answer at the start, or if the key setting of a topic has changed; see [Listener.Ready] for other problems.
 // While it runs, it detects lost records, saves the counts for dedupctl, and deletes expired records.
@@ -58,8 +58,8 @@ func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 	m := &member{
 		group: r.group, topics: topics, log: r.consumer.Log, status: r.status,
 		retryTopic: r.options.RetryTopic, ownTopics: r.options.ownTopics(),
-		history: &history{group: r.group, store: r.status.Reporter},
-		connect: kgo.NewClient, rewind: r.scheduler.rewind,
+		history:  &history{group: r.group, store: r.status.Reporter},
+		defaults: producerOptions(), connect: r.connect, rewind: r.scheduler.rewind,
 		consume: func(session context.Context, s *session) error {
 			r.poll(session, s)
 			if ctx.Err() != nil {
@@ -69,14 +69,17 @@ func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 			return nil
 		},
 	}
-	err := m.run(ctx, slices.Concat(o, producerOptions(), []kgo.Opt{
-		kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsRevoked(r.revoked), kgo.OnPartitionsLost(r.lost),
-	}))
+	err := m.run(ctx, o)
 	if err != nil {
 		err = fmt.Errorf("kafkalistener: run: %w", err)
 	}
 	return errors.Join(err, drain())
+}
+
+// connect returns a client that commits only finished records.
+func (r *run) connect(o ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(o, kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsRevoked(r.revoked), kgo.OnPartitionsLost(r.lost))...)
 }
 
 // poll passes fetched records to the scheduler until ctx ends.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -61,7 +60,7 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 	var tx *kgo.GroupTransactSession
 	reporter := health.NewReporter(t.Group, t.Group, nil, t.Logger)
 	m := &member{
-		group: t.Group, topics: t.Topics, log: t.Logger,
+		group: t.Group, topics: t.Topics, log: t.Logger, defaults: largeRecords(), transactionalID: t.ID,
 		status: newStatus(reporter), history: &history{group: t.Group, store: reporter},
 		connect: func(o ...kgo.Opt) (_ *kgo.Client, err error) {
 			tx, err = kgo.NewGroupTransactSession(append(o, kgo.TransactionalID(t.ID))...)
@@ -82,7 +81,7 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 		err = t.Metrics(m.status.Reporter)
 	}
 	if err == nil {
-		err = m.run(ctx, slices.Concat(o, largeRecords()))
+		err = m.run(ctx, o)
 	}
 	if err != nil {
 		return fmt.Errorf("kafkalistener: transform: %w", err)
