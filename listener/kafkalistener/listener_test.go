@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -118,4 +120,28 @@ func buries(r *fixture, order kafkalistener.Order) {
 	if n := r.lag(); n != 0 {
 		r.Errorf("got %d records that are not committed, want none", n)
 	}
+}
+
+// The test follows "Process records again on purpose" in docs/kafka.md.
+func TestRecordsAreProcessedAgainUnderANewApplication(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		consume := func(application string, bodies ...string) {
+			stop := r.start(kafkalistener.Options{Application: application}, func(_ context.Context, m *kgo.Record) error {
+				ran.add(string(m.Value))
+				return nil
+			})
+			r.send(bodies...)
+			time.Sleep(10 * time.Second)
+			r.must(stop())
+		}
+		consume("", "old", "old")
+		var start kadm.Offsets
+		start.AddOffset(r.orders, 0, 0, -1)
+		r.must(kadm.NewClient(r.client).CommitAllOffsets(t.Context(), r.group, start))
+		consume("billing-2", "meanwhile")
+		consume("billing-2", "meanwhile", "old")
+		r.wantInAnyOrder(ran.all(), "old", "old", "meanwhile")
+	})
 }
