@@ -2,6 +2,7 @@ package kafkalistener
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,8 +22,20 @@ type Broker struct {
 var _ admin.Broker = (*Broker)(nil)
 
 // Broker returns the listener's [admin.Broker]. Pass a client that consumes nothing, and close it yourself.
+// Searches and replays make more clients with its options, so they refuse a [kgo.HookNewClient] such as kprom.
 func (l *Listener) Broker(client *kgo.Client) *Broker {
 	return &Broker{listener: l, client: client, admin: kadm.NewClient(client)}
+}
+
+// newClient returns another client with the options of the user's client, followed by o.
+func (b *Broker) newClient(o ...kgo.Opt) (*kgo.Client, error) {
+	hooks, _ := b.client.OptValue(kgo.WithHooks).([]kgo.Hook)
+	for _, h := range hooks {
+		if _, ok := h.(kgo.HookNewClient); ok { // kprom panics when it registers its metrics a second time.
+			return nil, fmt.Errorf("the hook %T cannot be shared: give Listener.Broker a client without it", h)
+		}
+	}
+	return kgo.NewClient(slices.Concat(b.client.Opts(), o)...)
 }
 
 func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
@@ -32,10 +45,10 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 	if err := b.createRetryTopic(ctx); err != nil {
 		return err
 	}
-	producer, err := kgo.NewClient(slices.Concat(b.client.Opts(), producerOptions(), []kgo.Opt{
+	producer, err := b.newClient(append(producerOptions(),
 		kgo.UnknownTopicRetries(-1),    // brokers learn of a new topic a moment later
 		kgo.DefaultProduceTopic(retry), // the user's client may have kgo.DefaultProduceTopicAlways
-	})...)
+	)...)
 	if err != nil {
 		return err
 	}

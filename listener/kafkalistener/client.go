@@ -37,6 +37,7 @@ func (m *member) options(user []kgo.Opt) []kgo.Opt {
 		// Transaction markers are read, too, so that the committed offset moves past them. Otherwise it would be
 		// out of range once retention deletes them, and a loss of records would be reported.
 		kgo.KeepControlRecords(),
+		kgo.KeepRetryableFetchErrors(), // Otherwise the client retries a corrupt batch for ever, and in silence.
 	})
 }
 

@@ -10,8 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 type recordPool struct{}
@@ -99,6 +101,41 @@ func TestClientOptionsReplaceOurDefaultsAndMayRepeatOurSettings(t *testing.T) {
 		r.send(strings.Repeat("a", 1000))
 		if got := r.read(r.group+"-dead", 1)[0].Attrs.CompressionType(); got != 0 {
 			t.Errorf("got the compression %d, want none", got)
+		}
+	})
+}
+
+// clientCounter is like the metrics hook kprom, which panics if two clients use it at once.
+type clientCounter struct {
+	t    *testing.T
+	open int
+}
+
+func (c *clientCounter) OnClientClosed(*kgo.Client) { c.open-- }
+
+func (c *clientCounter) OnNewClient(*kgo.Client) {
+	c.open++
+	if c.open > 1 {
+		c.t.Error("two clients share the hook")
+	}
+}
+
+func TestAHookServesOneClientAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeFixture(t, 1)
+		r.send("a")
+		hook := kgo.WithHooks(&clientCounter{t: t})
+		r.must(r.runBriefly("listener", hook))
+		client, err := kgo.NewClient(append(r.kafka, hook)...)
+		r.must(err)
+		defer client.Close()
+		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
+		r.must(err)
+		search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 1}
+		err = l.Broker(client).Search(t.Context(), search, func(admin.Message) bool { return true })
+		if err == nil || !strings.Contains(err.Error(), "a client without") {
+			t.Errorf("got %v, want a refusal of the hook", err)
 		}
 	})
 }

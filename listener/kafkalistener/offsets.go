@@ -121,6 +121,7 @@ func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 		case errors.Is(err, kgo.ErrClientClosed): // the context of kgo.WithContext has ended
 			s.end(err)
 		case f.Topic == "", errors.Is(err, kerr.UnknownTopicID): // These errors are reported elsewhere.
+		case kerr.IsRetriable(f.Err) && !errors.Is(f.Err, kerr.CorruptMessage): // For example, the leader has changed.
 		default:
 			s.status.fetchFailed(f.Topic, err)
 		}

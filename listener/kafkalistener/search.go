@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -115,9 +114,9 @@ func takeLatest(ranges map[topicPartition]offsetRange, n int64) map[topicPartiti
 
 // read passes the committed records in ranges to visit, until it returns false. It deletes the finished ranges.
 func (b *Broker) read(ctx context.Context, ranges map[topicPartition]offsetRange, visit func(*kgo.Record) bool) error {
-	reader, err := kgo.NewClient(append(slices.Clip(b.client.Opts()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	reader, err := b.newClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), // the last offset may be a transaction marker
-		kgo.ConsumePartitions(firstOffsets(ranges)))...)
+		kgo.ConsumePartitions(firstOffsets(ranges)))
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,13 @@
 package kafkalistener
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
@@ -21,6 +23,7 @@ type status struct {
 	topics   []diag.Finding             // the findings of the latest topic check
 	group    []diag.Finding             // why the member is not in its group
 	fetches  map[diag.Finding]time.Time // when each fetch error last occurred
+	stopped  []diag.Finding             // fetch errors that do not recur, because the client gives up
 	inGroup  bool
 	wasReady bool
 }
@@ -44,8 +47,22 @@ func (s *status) checked(findings []diag.Finding, err error) {
 }
 
 func (s *status) fetchFailed(topic string, err error) {
-	f := diag.Found("topic", "%s cannot be read: %v", topic, err).If(true, diag.Problem, noRecords, checkAccess)
-	s.update(func() { s.fetches[f] = time.Now() })
+	_, stopped := errors.AsType[*kgo.ErrDecompressTooLarge](err)
+	fix := checkAccess
+	switch {
+	case stopped:
+		fix = "raise kgo.MaxDecompressBatchBytes and restart the consumer"
+	case errors.Is(err, kerr.CorruptMessage):
+		fix = "check the broker's log and disk"
+	}
+	f := diag.Found("topic", "%s cannot be read: %v", topic, err).If(true, diag.Problem, noRecords, fix)
+	s.update(func() {
+		if !stopped {
+			s.fetches[f] = time.Now()
+		} else if !slices.Contains(s.stopped, f) {
+			s.stopped = append(s.stopped, f)
+		}
+	})
 }
 
 func (s *status) joined() {
@@ -63,7 +80,7 @@ func (s *status) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	all := slices.Concat(s.topics, s.group, slices.Collect(maps.Keys(s.fetches)))
+	all := slices.Concat(s.topics, s.group, s.stopped, slices.Collect(maps.Keys(s.fetches)))
 	s.SetProblems(all)
 	failing := slices.ContainsFunc(all, func(f diag.Finding) bool { return f.Level == diag.Problem })
 	if s.inGroup && !failing && !s.wasReady {
