@@ -60,7 +60,8 @@ func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
 	}{
 		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, MessageID: "m2"}, "forget the key"},
 		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "forget the key"},
-		"replay of a conflict with steps":   {dedup.Permanent(errBug), replay, "--message-id"},
+		"replay of a conflict with steps":   {dedup.Permanent(errBug), admin.Change{Action: admin.Replay, MessageID: "m2"}, "--message-id"},
+		"replay of the dead letter":         {dedup.Permanent(errBug), replay, "made dead again"},
 		"a replay that is taken back":       {nil, replay, "made done again"},
 		"mark-done of a key that has steps": {errBug, admin.Change{Action: admin.MarkDone}, "<nil>"},
 	} {
@@ -69,7 +70,8 @@ func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
 			s.pay(2, nil)
 			e, _ := s.Get(s.Context(), key("1"))
 			found, err := s.Messages(s.Context(), key("1"), 0)
-			if err != nil || len(found) != 2 || found[0].Conflict || !found[1].Conflict || e.Error != "conflict" {
+			keepsError := e.Status != admin.Done // An unfinished key shows why its own message has failed.
+			if err != nil || len(found) != 2 || found[0].Conflict || !found[1].Conflict || (e.Error != "conflict") != keepsError {
 				s.Errorf("%s: got %+v, %v and the error class %q, want the second message as a conflict", name, found, err, e.Error)
 			}
 			s.down = errors.New("down")

@@ -28,6 +28,7 @@ type attempt struct {
 	machine     protocol.Machine
 	action      protocol.Action // the next step, as the state machine last returned it
 	observerCtx context.Context // the context that a RunObserver returned for the handler, or nil
+	replaced    *store.Record   // the unfinished record of another message that was read before the claim, or nil
 
 	waitTime, claimTime, storeWaitTime, runTime, settleTime time.Duration
 

@@ -71,7 +71,7 @@ func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
 }
 
 // claim claims the attempts' keys in one store call and passes the answers to their state machines. Taking over
-// another owner's expired lease may need a second call. claim overwrites the slice.
+// another owner's expired lease, or another message's record, may need more calls. claim overwrites the slice.
 func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	claims := g.claims.Take(len(attempts))
 	defer g.claims.Give(claims)
@@ -79,7 +79,8 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 		config := &a.machine.Config
 		(*claims)[i] = store.Claim{
 			Key: a.key, Owner: a.owner, Lease: config.Lease, AttemptRetention: config.AttemptRetention,
-			NoTakeOver: a.machine.NoTakeOver(), Err: protocol.ErrNoResult,
+			NoTakeOver: a.machine.NoTakeOver(), SameMessageOnly: g.inspector != nil && a.machine.SameMessageOnly(),
+			Err: protocol.ErrNoResult,
 		}
 	}
 	if linger := g.options.Linger; len(attempts) == 1 && linger > 0 && g.scheduler.stats().Running > 0 {
@@ -92,6 +93,9 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	g.store.Claim(call, *claims)
 	for i, a := range attempts {
 		c, config := &(*claims)[i], &a.machine.Config
+		if c.Err == nil && c.Result.OtherMessage {
+			g.readOtherRecord(call, a, c)
+		}
 		if a.ordered && grantedAgain(c) {
 			g.refuseDeadLetter(call, a, c)
 		}
@@ -113,7 +117,8 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 			g.reachability.ObserveClaim(&in, c.Lease)
 		}
 		a.claimTime, a.action = now-a.machine.Began, a.machine.Step(in)
-		if c.NoTakeOver && !a.machine.NoTakeOver() {
+		replacesOther := c.SameMessageOnly && !a.machine.SameMessageOnly()
+		if replacesOther || (c.NoTakeOver && !a.machine.NoTakeOver()) {
 			attempts[takeOvers] = attempts[i]
 			takeOvers++
 		}
@@ -191,6 +196,9 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 			in.Jitter, in.StoreDown = rand.Float64(), g.writeBack.Failing()
 		}
 		r.action, _ = r.step(in)
+		if s.Err == nil && r.replaced != nil && r.machine.Result.Conflict {
+			g.restoreOtherRecord(ctx, &r.attempt)
+		}
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -42,6 +44,37 @@ func (c ConflictAction) String() string {
 
 var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: records that are shared with the Java "+
 	"library have no fingerprint", store.ErrInvalid)
+
+// readOtherRecord reads the record that another message has left unfinished, and adds the fingerprint of its steps to
+// the refused claim. A granted claim would replace that record, and a release could not bring it back.
+func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim) {
+	a.replaced = nil
+	r, err := g.inspector.Get(ctx, c.Key)
+	switch {
+	case errors.Is(err, store.ErrNoRecord):
+	case err != nil:
+		c.Err = err
+	case r.Status == store.StatusRetrying, r.Status == store.StatusDead:
+		a.replaced = &r
+		c.Result.Attempt = r.Attempt + 1
+		c.Result.Fingerprint = steps.Fingerprint(r.Steps)
+	}
+}
+
+// restoreOtherRecord gives a released key back its earlier status, message and expiry. This is needed if a conflict was
+// found only after the claim, as by a Verifier.
+func (g *Guard) restoreOtherRecord(ctx context.Context, a *attempt) {
+	ctx, done := g.deadlines.Limit(ctx)
+	defer done()
+	owner := g.newOwner(a.replaced.Owner.Message())
+	if a.replaced.Owner.IsDead() {
+		owner = owner.AsDead()
+	}
+	if err := g.markKey(ctx, a.key, owner, a.replaced.ExpiresIn, a.replaced.Status == store.StatusDead); err != nil {
+		g.logger.log(ctx, slog.LevelWarn, "dedup: a record could not be restored after a conflict, so dedupctl may "+
+			"show a dead letter as retrying", slog.String("key", a.key.String()), slog.Any("error", err))
+	}
+}
 
 // addStepsFingerprint adds to a granted claim the fingerprint that earlier attempts have saved with their steps.
 // It cannot wait for the handler's first step, because a Verifier, or a handler that calls no step, could complete the

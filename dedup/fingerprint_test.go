@@ -366,3 +366,77 @@ func TestAFingerprintIsRefusedWithJava(t *testing.T) {
 	b := newFixture(t, func(s store.Store) store.Store { return new(storetest.Faults).Wrap(withJava{s}) })
 	want(t, b.Deliver(t.Context(), payment("10", short()), mustNotRun(t)), dedup.Deferred, store.ErrInvalid)
 }
+
+// unfinishedStates has the ways in which a message with the given handler leaves its key unfinished.
+func unfinishedStates(handler func(context.Context) error) map[string]func(*testing.T, *fixture, dedup.Delivery) {
+	return map[string]func(*testing.T, *fixture, dedup.Delivery){
+		"retrying": func(t *testing.T, b *fixture, d dedup.Delivery) { b.Deliver(t.Context(), d, handler) },
+		"dead after its last retry": func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.MarkDead(t.Context(), d, b.Deliver(t.Context(), d, handler))
+		},
+		"dead after a permanent error": func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.Deliver(t.Context(), d, func(ctx context.Context) error { return dedup.Permanent(handler(ctx)) })
+		},
+		"crashed": func(t *testing.T, b *fixture, d dedup.Delivery) {
+			b.Deliver(t.Context(), d, handler)
+			owner := store.NewOwner().For(d.Message)
+			b.one.Claim(t.Context(), store.Claim{Key: d.Key, Owner: owner, Lease: time.Second, AttemptRetention: time.Hour})
+		},
+	}
+}
+
+var keptForAWeek = dedup.Policy{Retention: 168 * time.Hour, AttemptRetention: 3 * time.Hour}
+
+func TestAConflictWithStepsChangesNothingInTheRecord(t *testing.T) {
+	for state, leave := range unfinishedStates(saveAStepAndFail) {
+		for _, way := range []string{"alone", "ordered", "in a batch", "without message numbers"} {
+			t.Run(state+"/"+way, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					b, first, second := newFixture(t, nil), payment("10", keptForAWeek), payment("99", keptForAWeek)
+					first.Ordered, second.Ordered = way == "ordered", way == "ordered"
+					if way == "without message numbers" {
+						first.Message, second.Message = 0, 0
+					}
+					leave(t, b, first)
+					time.Sleep(5 * time.Second)
+					before, _ := b.store.Get(t.Context(), first.Key)
+					var r dedup.Result
+					if way == "in a batch" {
+						o := dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }}
+						r = b.DeliverBatch(t.Context(), []dedup.Delivery{second, {Key: key("other")}}, o)[0]
+					} else {
+						r = b.Deliver(t.Context(), second, mustNotRun(t))
+					}
+					b.MarkDead(t.Context(), second, r)
+					if got, err := b.store.Get(t.Context(), first.Key); got != before || err != nil || !r.Dead() {
+						t.Errorf("got %+v and the record\n%+v, %v; want a dead letter and\n%+v", r, got, err, before)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAConflictThatAVerifierFindsLeavesTheKeyToTheFirstMessage(t *testing.T) {
+	for state, leave := range unfinishedStates(fail) {
+		t.Run(state, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, first, second := newFixture(t, nil), payment("10", keptForAWeek), payment("99", keptForAWeek)
+				second.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+					return dedup.Unknown, dedup.ErrConflict
+				}
+				leave(t, b, first)
+				time.Sleep(5 * time.Second)
+				describe := func() string {
+					r, err := b.store.Get(t.Context(), first.Key)
+					return fmt.Sprint(r.Status, r.Owner.IsDead(), r.Owner.Message(), r.ExpiresIn, err)
+				}
+				before := describe()
+				want(t, b.Deliver(t.Context(), second, mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+				if got := describe(); got != before {
+					t.Errorf("got the record %s, want %s", got, before)
+				}
+			})
+		})
+	}
+}

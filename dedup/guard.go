@@ -27,6 +27,7 @@ import (
 type Guard struct {
 	store       store.Store
 	transactor  store.Transactor // nil if the store has no transactions
+	inspector   store.Inspector  // nil if the store cannot read a record without a claim
 	withJava    bool             // the store shares its records with the Java library
 	options     Options
 	runObserver RunObserver   // nil unless Options.Observer implements RunObserver
@@ -87,6 +88,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 	}
 	g.runObserver, _ = o.Observer.(RunObserver)
 	g.transactor, _ = s.(store.Transactor)
+	g.inspector, _ = store.As[store.Inspector](s)
 	g.scheduler, g.writeBack = &scheduler{guard: g, firesAt: protocol.Never}, newWriteBack(g)
 	return g, nil
 }

@@ -109,6 +109,7 @@ func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	}
 	w.Count(e.Key, c)
 	switch {
+	case e.Conflict && e.Attempt > 0: // The key is unfinished, and keeps the error of the message that has run.
 	case retention > 0 && e.Conflict:
 		w.AddMetadata(e.Key, report.MetaError, ClassOf(ErrConflict), retention)
 	case retention == 0 || e.Err == nil:

@@ -46,7 +46,8 @@
 //     returns within its deadline. Errors carry an [ErrorClass].
 //  10. Two applications never see each other's records.
 //  11. Saved [Steps] stay through renewals, releases, takeovers and dead letters. They go when the key is
-//     completed or forgotten, and when its record expires.
+//     completed or forgotten, and when its record expires. A claim on a record with steps raises its
+//     AttemptRetention to what is left of the record's retention, so that the steps do not expire sooner.
 //  12. A done record keeps its [Fingerprint]. Every answer that a key is done contains it.
 //
 // A store does not promise that records survive when the server loses its data,

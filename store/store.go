@@ -52,11 +52,15 @@ type Claim struct {
 	Key              Key
 	Owner            Owner
 	Lease            time.Duration // how long the claim holds without renewal
-	AttemptRetention time.Duration // how long the claim is remembered after its lease
+	AttemptRetention time.Duration // how long the claim is remembered after its lease; see also rule 11
 
 	// NoTakeOver leaves an expired claim of another owner as it is, so that the owner can still renew it. The answer
 	// is then Busy with LeaseLeft 0. A released key is granted as usual.
 	NoTakeOver bool
+
+	// SameMessageOnly leaves a retrying or dead record as it is, unless its owner ID names the same message, see
+	// [Owner.For]; 0 matches no message. Where the claim would have been granted, the answer is Busy with OtherMessage.
+	SameMessageOnly bool
 
 	// Linger is how long the store may wait for other calls, to send this one with them.
 	Linger time.Duration

@@ -249,6 +249,8 @@ func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
 				s.produce(t, "K", "--body", "42")
 				const get = "get K --timeout 0"
 				s.answers(t, get, `step: +lock \(finished\)\nexpires`, "exit status 3 in step pay", "dead letter")
+				s.produce(t, "K", "--body", "43") // This conflict must leave the dead letter as it is.
+				s.answers(t, "get K", `(?s) yes .* yes .*Conflict: `, `status: +dead`, "exit status 3 in step pay")
 				s.says(t, 0, get+" -o json", `"steps":[{"name":"lock","status":"finished"}]`)
 				s.says(t, 0, get+" --body", `lock (finished) {"text":"L-42\u001b"}`)
 				s.says(t, 2, "forget K --reason=r", "step lock (finished)\n"+admin.Forget.Effect())
@@ -262,7 +264,7 @@ func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
 				if keys := strings.Fields(s.read("keys")); len(keys) != 3 || len(slices.Compact(keys)) != 1 {
 					t.Errorf("got %q, want the same step key in three attempts", s.read("keys"))
 				}
-			})
+			}, "key: keys", "key: keys, fingerprint: 'json:@this'")
 		})
 	}
 }

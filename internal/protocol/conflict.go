@@ -24,6 +24,24 @@ func (m *Machine) foundDone(now time.Duration, recorded store.Fingerprint) Actio
 	return m.end(Skipped, nil)
 }
 
+// SameMessageOnly reports whether the next claim must leave the record of another message as it is, because the
+// fingerprint of its steps has not been compared yet.
+func (m *Machine) SameMessageOnly() bool {
+	return m.Config.Fingerprint != 0 && !m.Config.Shadow && !m.mayReplaceOther
+}
+
+// foundOtherMessage handles the answer that another message has left the key unfinished. v has the fingerprint of its
+// steps. A conflict ends the delivery without a claim; otherwise the claim is sent again.
+func (m *Machine) foundOtherMessage(v store.ClaimResult) Action {
+	if Conflicts(m.Config.Fingerprint, v.Fingerprint) {
+		m.Result.Conflict = true
+		m.Result.Attempt = v.Attempt
+		return m.end(Deferred, ErrConflict)
+	}
+	m.mayReplaceOther = true
+	return Action{Kind: Claim}
+}
+
 // refuseConflict releases a key whose saved steps have another fingerprint. It ignores SkipConflicts, because a message
 // may be acknowledged only if its key is done.
 func (m *Machine) refuseConflict(now time.Duration) Action {

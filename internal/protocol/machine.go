@@ -31,12 +31,14 @@ type Machine struct {
 	retryUntil time.Duration // when to stop retrying the current store call
 	ackBy      time.Duration // when to acknowledge a success even if it could not be recorded
 
+	mayReplaceOther bool // the next claim may replace the unfinished record of another message
+
 	maybeClaimed bool          // the store may hold our claim, although its reply was lost or came too late
 	mayTakeOver  bool          // the next claim may replace another owner's expired claim
 	claimLost    bool          // the store has said that we no longer own the claim
 	renewing     bool          // a lease renewal is in flight
-	renewAt      time.Duration // when the next lease renewal is due
 	earlierCrash bool          // an earlier attempt at the key never reported a result: its process probably crashed
+	renewAt      time.Duration // when the next lease renewal is due
 	crashes      int           // how many counted runs of this message never reported a result
 	handlerStart time.Duration // when the handler was allowed to start
 	notAtFault   bool          // the handler's failure is not this message's fault, so it counts as no attempt
@@ -132,7 +134,7 @@ type Input struct {
 	Jitter         float64       // a random number in [0,1) that spreads retries over time
 	Aborted        error         // set if the caller has given up; nothing is retried or started then
 	Err            error
-	ClaimResult    store.ClaimResult // a granted claim has the fingerprint of the saved steps, if any
+	ClaimResult    store.ClaimResult // Claimed and OtherMessage come with the fingerprint of the saved steps, if any
 	Finding        store.Finding
 	CompleteResult store.CompleteResult
 	ErrorKind      ErrorKind // how the handler marked its error

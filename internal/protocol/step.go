@@ -23,6 +23,9 @@ func (m *Machine) claimed(in Input) Action {
 	case store.Claimed:
 		return m.grant(in)
 	case store.Busy:
+		if in.ClaimResult.OtherMessage {
+			return m.foundOtherMessage(in.ClaimResult)
+		}
 		if in.ClaimResult.LeaseLeft == 0 && m.NoTakeOver() && in.Aborted == nil {
 			return m.leaseExpired(in)
 		}
@@ -41,7 +44,7 @@ func (m *Machine) claimed(in Input) Action {
 // After ClaimTimeout the delivery waits for the store, runs without a claim, or is left for redelivery.
 func (m *Machine) claimFailed(in Input) Action {
 	class := store.ErrorClassOf(in.Err)
-	m.mayTakeOver = false
+	m.mayTakeOver, m.mayReplaceOther = false, false
 	m.maybeClaimed = m.maybeClaimed || class == store.MaybeApplied && !m.Config.InTx
 	if in.Aborted != nil {
 		return m.deferUnclaimed(in.Err)

@@ -76,6 +76,9 @@ func (s *Store) decide(c *call) (changed bool) {
 	if c.row.exists() {
 		old.Steps = "not read" // The rules only keep or clear the steps, and sql/swap.sql does the same.
 	}
+	if c.row.hasSteps {
+		old.Steps = store.NewSteps(1, "not read") // A version tells the rules that steps exist.
+	}
 	c.record = old
 	switch c.op {
 	case opClaim, opTransact:

@@ -11,7 +11,7 @@ import (
 
 // recordColumns is the SQL for the values that row.targets receives.
 const recordColumns = "{state}, owner, IFNULL(attempts, 1), IFNULL(runs, 0), IFNULL(lease_ms, 0), retention_ms," +
-	" IFNULL(fencing_token, 0), {fingerprint}, {expiry}, {clock}"
+	" IFNULL(fencing_token, 0), {fingerprint}, {expiry}, {clock}, data IS NOT NULL"
 
 // row is a record as a SELECT has returned it. The zero row stands for a key without a row.
 type row struct {
@@ -19,12 +19,13 @@ type row struct {
 	owner                                                               []byte
 	attempts, runs, lease, retention, fencingToken, fingerprint, expiry int64
 	now                                                                 int64 // when the SELECT began
+	hasSteps                                                            bool
 }
 
 func (r *row) targets() []any {
 	return []any{
 		&r.state, &r.owner, &r.attempts, &r.runs, &r.lease, &r.retention, &r.fencingToken, &r.fingerprint, &r.expiry,
-		&r.now,
+		&r.now, &r.hasSteps,
 	}
 }
 

@@ -34,6 +34,8 @@ type Store struct {
 	headers *headerCache                                   // nil with noLayout
 	markers [slotCount / slotStride]atomic.Pointer[marker] // see markerFor
 
+	copiedUntil atomic.Int64 // when the layout expires from the markers that copyMarker has written
+
 	resets     neterr.ResetLimiter
 	callPool   sync.Pool // holds zeroed *[]call buffers
 	batchers   serverBatchers
@@ -103,6 +105,9 @@ func (s *Store) prepareClaim(ctx context.Context, c *call, r *store.Claim) error
 	if r.NoTakeOver {
 		c.args[2] = 1
 	}
+	if r.SameMessageOnly {
+		c.args[2] += 2
+	}
 	c.fast, c.interpret = fastClaim(ctx, c.name, value, lease, attemptRetention), interpretClaim
 	return nil
 }
@@ -115,6 +120,8 @@ func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
 		return store.ClaimResult{}, err
 	case answer[0] == 0:
 		return store.ClaimResult{}, store.ErrNotOwner
+	case answer[0] == 6:
+		return store.ClaimResult{State: store.Busy, OtherMessage: true}, nil
 	}
 	v := store.ClaimResult{State: elementOrZero(claimStates[:], answer[0]), ExpiryRestored: answer[2] == 1}
 	switch v.State {

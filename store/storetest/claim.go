@@ -43,6 +43,31 @@ var claimCases = []Case{{
 		x.wantClaimed(other)
 	},
 }, {
+	Name: "a claim with SameMessageOnly leaves the record of another message as it is",
+	Why:  "a conflicting message would remove a dead letter from the operator's list, and shorten its retention",
+	run: func(x *tester) {
+		request := func(k store.Key, message uint64) store.Claim {
+			r := x.request(k, store.NewOwner().For(message))
+			r.SameMessageOnly = true
+			return r
+		}
+		dead, released := request(x.key("dead"), 1), request(x.key("released"), 1)
+		x.claimAndDeadLetter(dead.Key, dead.Owner, long)
+		x.wantClaimed(released)
+		x.release(released.Key, released.Owner, true, nil)
+		expired, owner := x.claimAndExpire("expired")
+		for _, k := range []store.Key{dead.Key, released.Key, expired} {
+			for _, message := range []uint64{0, 2} {
+				if v := x.wantState(request(k, message), store.Busy); !v.OtherMessage {
+					x.failf("claim: got %+v, want OtherMessage", v)
+				}
+			}
+		}
+		x.wantState(request(dead.Key, 1), store.DeadLettered)
+		x.wantAttempt(request(released.Key, 1), 2)
+		x.renew(expired, owner, nil)
+	},
+}, {
 	Name: "a take-over counts as an attempt and as no run",
 	Why:  "a message that kills its process every time would never be dead-lettered, or its whole batch would",
 	run: func(x *tester) {

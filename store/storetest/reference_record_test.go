@@ -64,19 +64,28 @@ func claim(rec *record, r store.Claim) (store.ClaimResult, error) {
 		return store.ClaimResult{State: store.Done, ExpiryRestored: rearmed, Fingerprint: rec.fingerprint}, nil
 	case rec.state == parked && rec.token.Blocks(r.Owner):
 		return store.ClaimResult{State: store.DeadLettered, ExpiryRestored: rearmed}, nil
-	case rec.state == parked:
-		rec.runs = 0
 	case rec.state == givenBack && rec.token == r.Owner:
 		return store.ClaimResult{}, store.ErrNotOwner
 	case rec.owned(r.Owner):
 		return grant(rec, r, rec.attempt), nil
 	case rec.state == inFlight && (!rec.lapsed() || r.NoTakeOver):
 		return store.ClaimResult{State: store.Busy, LeaseLeft: max(0, time.Until(rec.until)), ExpiryRestored: rearmed}, nil
+	case r.SameMessageOnly && (r.Owner.Message() == 0 || r.Owner.Message() != rec.token.Message()):
+		return store.ClaimResult{State: store.Busy, OtherMessage: true}, nil
+	case rec.state == parked:
+		rec.runs = 0
 	}
 	return grant(rec, r, rec.attempt+1), nil
 }
 
 func grant(rec *record, r store.Claim, attempt int) store.ClaimResult {
+	if rec.steps != "" {
+		left := time.Until(rec.expires)
+		if rec.state == inFlight {
+			left = min(left, rec.horizon)
+		}
+		r.AttemptRetention = max(r.AttemptRetention, left)
+	}
 	rec.state, rec.token, rec.attempt = inFlight, r.Owner, attempt
 	rec.lease, rec.horizon = r.Lease, r.AttemptRetention
 	rec.arm()

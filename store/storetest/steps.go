@@ -49,6 +49,24 @@ var stepCases = []Case{{
 		x.wantSteps(k, a, store.NewSteps(contenders, ""))
 	},
 }, {
+	Name: "later claims do not shorten the retention of a dead letter's steps",
+	Rule: 11,
+	Why:  "after a duplicate has failed, the steps would expire early, and a replay would run them again",
+	run: func(x *tester) {
+		k, a := x.claimWithSteps(x.request(x.key("kept"), store.NewOwner().For(1)))
+		x.deadLetter(k, a, long, nil)
+		for range 2 {
+			duplicate := x.request(k, store.NewOwner().For(2))
+			duplicate.AttemptRetention = x.h.Unit
+			x.wantClaimed(duplicate)
+			x.release(k, duplicate.Owner, true, nil)
+		}
+		x.wait(2 * x.h.Unit)
+		replay := x.request(k, store.NewOwner())
+		x.wantClaimed(replay)
+		x.wantSteps(k, replay.Owner, firstSteps)
+	},
+}, {
 	Name: "different steps with the saved version are refused",
 	Why:  "an owner that a delayed claim has brought back would replace its successor's steps, and commit a step twice",
 	run: func(x *tester) {

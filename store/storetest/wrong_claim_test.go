@@ -136,6 +136,25 @@ var wrongClaims = []wrong{{
 	},
 	caught: []string{"a claim with NoTakeOver leaves an expired claim to its owner"},
 }, {
+	mistake: "ignores SameMessageOnly",
+	change: func(s *reference) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			r.SameMessageOnly = false
+			return claim(rec, r)
+		}
+	},
+	caught: []string{"a claim with SameMessageOnly leaves the record of another message as it is"},
+}, {
+	mistake: "keeps steps only for the attempt retention of the latest claim",
+	change: func(s *reference) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			v, err := claim(rec, r)
+			rec.horizon = r.AttemptRetention
+			return v, err
+		}
+	},
+	caught: []string{"later claims do not shorten the retention of a dead letter's steps"},
+}, {
 	mistake: "never ends a lease",
 	change: func(s *reference) {
 		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {

@@ -21,8 +21,7 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 	case !r.hasKnownStatus():
 		return false, store.ClaimResult{State: store.Corrupt}, nil
 	case r.Status == Parked && !r.Owner.Blocks(q.Owner):
-		r.Runs = 0
-		return r.grant(q, r.Attempts+1, now)
+		return r.takeOver(q, now)
 	case r.Status == Consumed, r.Status == Parked:
 		v = store.ClaimResult{State: store.Done, Fingerprint: r.Fingerprint}
 		if r.Status == Parked {
@@ -45,14 +44,38 @@ func (r *Record) claimFromAnother(q *store.Claim, now int64) (bool, store.ClaimR
 		left := time.Duration(max(ends-now, 0)) * time.Millisecond
 		return restored, store.ClaimResult{State: store.Busy, LeaseLeft: left, ExpiryRestored: restored}, nil
 	}
+	return r.takeOver(q, now)
+}
+
+// takeOver grants a retrying or dead key to a new owner, unless the claim has SameMessageOnly and another message.
+func (r *Record) takeOver(q *store.Claim, now int64) (bool, store.ClaimResult, error) {
+	sameMessage := q.Owner.Message() != 0 && q.Owner.Message() == r.Owner.Message()
+	if q.SameMessageOnly && !sameMessage {
+		return false, store.ClaimResult{State: store.Busy, OtherMessage: true}, nil
+	}
+	if r.Status == Parked {
+		r.Runs = 0
+	}
 	return r.grant(q, r.Attempts+1, now)
+}
+
+// retentionLeft returns how much longer an unfinished record lives, not counting a running lease.
+func (r *Record) retentionLeft(now int64) int64 {
+	if r.Status == Parked {
+		return min(r.Expires-now, r.Retention)
+	}
+	return min(r.Expires-now, r.AttemptRetention)
 }
 
 // leaseEnds returns the time at which the claim's lease ends. For a released claim it is the time of the release.
 func (r *Record) leaseEnds() int64 { return r.Expires - r.AttemptRetention }
 
 func (r *Record) grant(q *store.Claim, attempt, now int64) (bool, store.ClaimResult, error) {
-	r.Attempts, r.Lease, r.AttemptRetention = attempt, q.Lease.Milliseconds(), q.AttemptRetention.Milliseconds()
+	retention := q.AttemptRetention.Milliseconds()
+	if version, _ := r.Steps.Split(); version > 0 {
+		retention = max(retention, r.retentionLeft(now))
+	}
+	r.Attempts, r.Lease, r.AttemptRetention = attempt, q.Lease.Milliseconds(), retention
 	r.transition(Consuming, q.Owner, now)
 	return true, store.ClaimResult{State: store.Claimed, Attempt: int(attempt), Runs: int(r.Runs)}, nil
 }
