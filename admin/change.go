@@ -27,16 +27,21 @@ const (
 	Replay   Action = "replay"
 )
 
+// sameStepKey warns that running a key again does not repeat a call that has an idempotency key.
+const sameStepKey = "The business key and StepKey stay the same, so a service that has seen them skips the call, " +
+	"even after a refund. To charge a corrected amount, send a message with a new business key."
+
 // Effect tells the person who confirms the action what it does. It is "" for an unknown action.
 func (a Action) Effect() string {
 	return map[Action]string{
-		Forget: "The records are removed. The next delivery runs, even if the work was done. Finished steps run again.",
+		Forget: "The records are removed. The next delivery runs, even if the work was done. Finished steps run again. " +
+			sameStepKey,
 		Release: "The next delivery can run at once. A handler that is still running is cancelled, but may overlap " +
 			"with it. Finished steps are kept and do not run again.",
 		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened. " +
 			"Saved steps are removed, and the remaining steps do not run.",
 		Replay: "The messages are sent to this consumer group again and run, even if the work was done. " +
-			"A retrying or dead key resumes after its finished steps; any other key runs all its steps again.",
+			"A retrying or dead key resumes after its finished steps; any other key runs all its steps again. " + sameStepKey,
 	}[a]
 }
 
@@ -98,6 +103,7 @@ type Result struct {
 	Entry     Entry  // as it was before the change, with its steps
 	MessageID string // Replay: the message that was found
 	Changed   bool   // the action was carried out; for a Replay, the message was sent
+	Warning   string // Replay: why the run of a done or forgotten key may succeed without an effect
 
 	// Err is nil if the change has its effect, or would be made without DryRun. A Replay has its effect when
 	// the key is done again.

@@ -23,7 +23,8 @@ func (m *Message) conflictsWith(r store.Record) bool {
 // or continue its steps, and the operator may not know that.
 func conflictError(m *Message) error {
 	return fmt.Errorf("message %s has another fingerprint than the message that ran: to run it, undo the earlier "+
-		"work, forget the key and repeat the replay; to replay another message, use --message-id", printable(m.ID, ""))
+		"work, forget the key and repeat the replay; to replay another message, use --message-id. %s",
+		printable(m.ID, ""), sameStepKey)
 }
 
 // markConflicts sets Conflict in each message that has another fingerprint than the record of its key.

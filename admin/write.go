@@ -176,6 +176,9 @@ func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 		return a.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
 	}
 	s.sent = began
+	if s.Entry.Status != Retrying && s.Entry.Status != Dead {
+		s.Warning = sameStepKey
+	}
 	return nil
 }
 

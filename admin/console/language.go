@@ -121,11 +121,11 @@ var words = map[string]string{
 	admin.CachedUnreachable.NextDelivery(): "可能被去重：该幂等键未完成，但缓存无响应",
 	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被去重",
 
-	admin.Forget.Effect():   "去重记录会被删除。即使业务已经处理过，下一条消息也会再次执行。已完成的步骤也会重新执行。",
+	admin.Forget.Effect():   "去重记录会被删除。即使业务已经处理过，下一条消息也会再次执行。已完成的步骤也会重新执行。" + sameStepKey,
 	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消，但两者可能短暂并发。已完成的步骤会保留，不再执行。",
 	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。已保存的步骤会被删除，剩余步骤不再执行。",
 	admin.Replay.Effect(): "消息会经 Broker 重新投递给本消费者组。即使业务已经处理过，也会再次执行。" +
-		"待重试和死信状态的幂等键会跳过已完成的步骤，其他状态的会重新执行全部步骤。",
+		"待重试和死信状态的幂等键会跳过已完成的步骤，其他状态的会重新执行全部步骤。" + sameStepKey,
 
 	"it is done already": "已经是已完成状态",
 	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",
@@ -138,3 +138,5 @@ var words = map[string]string{
 
 	admin.ErrOtherConsumer.Error(): "这个幂等键的应用或 Topic 属于其他消费者，请使用那个消费者的配置",
 }
+
+const sameStepKey = "业务键和 StepKey 不会改变，下游见过它们就会跳过这次调用，退款之后也是如此。要按修正后的金额扣款，请用新的业务键发送消息。"

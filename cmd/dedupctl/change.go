@@ -77,9 +77,11 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	ctx, stop := untilHangup(ctx)
 	defer stop()
 	told, sum := 0, outcomes{total: len(entries)}
+	var warning string
 	err = a.Apply(ctx, o.Change, entries, func(r admin.Result) {
 		told++
 		sum.count(r)
+		warning = cmp.Or(warning, r.Warning)
 		if r.Err != nil || o.DryRun || op.format == "json" {
 			bar.clear()
 			o.printResult(op, r)
@@ -87,6 +89,9 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 		bar.show(told, len(entries))
 	})
 	bar.clear()
+	if warning != "" {
+		fmt.Fprintln(op.stderr, "dedupctl: warning:", warning)
+	}
 	return o.summarize(op, sum, err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -81,6 +82,34 @@ func TestGetAndThePageShowAConflict(t *testing.T) {
 		matches(t, s.ctl(t, 0, "get", "K", "-o", "json"), `"dead_letter":false,"body_bytes".*"dead_letter":true,"conflict":true`)
 		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)in the dead-letter queue.*its fingerprint differs`)
+	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
+}
+
+// This follows "Correct an amount" in docs/keys.md. The bank charges each idempotency key once.
+func TestACorrectedAmountNeedsANewKeyIfTheBankGetsStepKey(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		bank := t.TempDir()
+		call(t, nil, "consume", "-c", s.file, "--step", "charge=touch '"+bank+"'/$DEDUP_STEP_KEY").says(t, consuming)
+		charges := func() int {
+			files, _ := os.ReadDir(bank)
+			return len(files)
+		}
+		s.produce(t, "K", "--body", `{"amount":10}`)
+		s.answers(t, "get K", `status: +done`)
+		s.produce(t, "K", "--body", `{"amount":99}`)
+		s.answers(t, "get K", `Conflict: `)
+		id := regexp.MustCompile(`Conflict: (\S+)`).FindStringSubmatch(s.ctl(t, 0, "get", "K"))[1]
+		replay := "replay -y --reason=r --message-id " + id + " " + s.topic + ":" + s.topic + "::K"
+		s.says(t, 1, replay, "send a message with a new business key")
+		s.says(t, 0, forgetK, "1 of 1")
+		s.says(t, 0, replay, "warning: The business key and StepKey stay the same")
+		afterReplay := charges()
+		s.produce(t, "K-2", "--body", `{"amount":99}`)
+		s.answers(t, "get K-2", `status: +done`)
+		if afterReplay != 1 || charges() != 2 {
+			t.Errorf("got %d charges after the replay and %d after the new key, want 1 and 2", afterReplay, charges())
+		}
 	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
 }
 
