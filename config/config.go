@@ -170,7 +170,7 @@ func Default() Config {
 				Prefix:       settings.RedisPrefix,
 			},
 			MySQL: MySQL{
-				MaxOpen:      16,
+				MaxOpen:      40, // enough for a transaction in each handler, with either broker
 				MaxLifetime:  30 * time.Minute,
 				DialTimeout:  5 * time.Second,
 				ReadTimeout:  10 * time.Second, // the sweeper's timeout for one batch

@@ -141,7 +141,7 @@
 //	store.mysql.tls.cert_file    none          PEM file with the certificate of this client; needs key_file
 //	store.mysql.tls.key_file     none          PEM file with its private key
 //	store.mysql.tls.server_name  from address  name in the certificate of the server
-//	store.mysql.max_open         16            connections, 4 to 10000
+//	store.mysql.max_open         40            connections, 4 to 10000
 //	store.mysql.max_idle         all           connections that stay open when idle, up to max_open
 //	store.mysql.max_lifetime     30m           age at which a connection is replaced
 //	store.mysql.dial_timeout     5s            time to connect; timeout in the dsn has priority

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 )
 
 // checkKey warns if a topic's "key" setting would miss duplicates or skip distinct messages. With records shared
@@ -55,5 +56,20 @@ func (c Config) checkCombinations(r *report) {
 	if c.RocketMQ.TLS {
 		r.warn("rocketmq.tls", "the client encrypts the connection but does not verify the server")
 	}
+	c.checkPoolSize(r)
 	c.Store.warn(r)
+}
+
+// checkPoolSize warns if the MySQL pool has no connection for a transaction in each handler.
+func (c Config) checkPoolSize(r *report) {
+	const path = "store.mysql.max_open"
+	field, handlers := "rocketmq.consume_goroutines", c.RocketMQ.ConsumeGoroutines
+	if c.UsesKafka() {
+		field, handlers = "kafka.parallel", c.Kafka.Parallel
+	}
+	needed := handlers + settings.MySQLReservedConns
+	if c.Store.Uses("mysql") && r.valid(path, field) && c.Store.MySQL.MaxOpen < needed {
+		r.warn(path, "%d: handlers that use transactions or StepTx will wait for each other, because %s is %d; "+
+			"if yours do, set %d or more", c.Store.MySQL.MaxOpen, field, handlers, needed)
+	}
 }

@@ -61,6 +61,9 @@ const (
 	CacheRetention    = 15 * time.Minute // of the cache in a layered store
 )
 
+// MySQLReservedConns is how many connections of a pool transactions leave free, for renewals and other store calls.
+const MySQLReservedConns = 2
+
 // Defaults and bounds of the sweeper.
 const (
 	SweepBatch = 5000

@@ -84,7 +84,7 @@ func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
-		b.through.SetMaxOpenConns(2)
+		b.through.SetMaxOpenConns(4)
 		shortly := func(k store.Key) error { // more briefly than the server waits for a row
 			return briefly(t, 600*time.Millisecond, func(ctx context.Context) error {
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
@@ -96,6 +96,8 @@ func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 		_, err := b.transact(k, func(ctx context.Context, _ *sql.Tx, _ int) error {
 			wantErrorText(t, shortly(k), "set innodb_lock_wait_timeout below")
 			_, err := b.transact(newKey(), func(context.Context, *sql.Tx, int) error {
+				wantErrorText(t, shortly(newKey()), "transactions hold 2 of the pool's 4 connections")
+				b.through.SetMaxOpenConns(2)
 				wantErrorText(t, shortly(newKey()), "all 2 connections of the pool are in use: raise SetMaxOpenConns")
 				return nil
 			})

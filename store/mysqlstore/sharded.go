@@ -69,6 +69,10 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("mysqlstore: sharded: %w", err)
 	}
+	for _, s := range shards {
+		first := slices.IndexFunc(shards, func(other *Store) bool { return other.db == s.db })
+		s.txLimiter.Store(shards[first].txLimiter.Load())
+	}
 	return &Sharded{pick: pick, shards: append([]*Store(nil), shards...)}, nil
 }
 

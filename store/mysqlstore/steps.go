@@ -42,6 +42,11 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	if err := k.ValidateOwned(t); err != nil {
 		return fmt.Errorf("mysqlstore: transact: %w", err)
 	}
+	release, err := s.txLimiter.Load().acquire(ctx, s.db)
+	if err != nil {
+		return s.transactFailed(err, store.NotApplied)
+	}
+	defer release()
 	x := &transaction{store: s}
 	s.initCall(&x.record, opSaveSteps, k, t)
 	if err := x.begin(ctx, x.setSavepoint); err != nil {

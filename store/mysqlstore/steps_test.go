@@ -364,3 +364,41 @@ func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 		b.sold(k, 2)
 	})
 }
+
+func TestTransactionsLeaveConnectionsForRenewals(t *testing.T) {
+	t.Parallel()
+	const handlers = 8
+	for _, size := range []int{2, 6} {
+		for _, kind := range []string{"steps", "handlers"} {
+			t.Run(fmt.Sprint(kind, " with a pool of ", size), func(t *testing.T) {
+				db := pool(t, testserver.SharedSQL(t), "")
+				a := migrated(t, db, mysqlstore.Options{Table: table(t, db)})
+				b := migrated(t, db, mysqlstore.Options{Table: table(t, db)})
+				held := requests(newKeys(handlers))
+				s, _ := mysqlstore.NewSharded(func(k store.Key) int { return int(k.ID[len(k.ID)-1] % 2) }, a, b)
+				claimMany(within(t, ample), s, held)
+				db.SetMaxOpenConns(size)
+				ctx, errs := within(t, ample), make(chan error)
+				for _, c := range held {
+					renew := func() error { return single.Of(s).Renew(ctx, c.Key, c.Owner) }
+					go func() {
+						if kind == "steps" {
+							errs <- s.TransactStep(ctx, c.Key, c.Owner, func(context.Context, *sql.Tx) (store.Steps, error) {
+								return store.NewSteps(1, ""), renew()
+							})
+							return
+						}
+						r := store.TxRequest{Key: newKey(), Owner: c.Owner, Retention: time.Hour}
+						_, err := s.Transact(ctx, r, func(context.Context, *sql.Tx, int) error { return renew() })
+						errs <- err
+					}()
+				}
+				for range handlers {
+					if err := <-errs; err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+	}
+}

@@ -27,6 +27,7 @@ type Store struct {
 	claimSlots semaphore
 	otherSlots semaphore
 	writeSlots semaphore
+	txLimiter  atomic.Pointer[txLimiter] // shards with the same pool share it
 	prepared   preparedStatements
 	scopes     atomic.Pointer[scopeCache]
 	rangeRows  int // scanRangeRows, except in tests
@@ -66,6 +67,7 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 	s.scopes.Store(new(scopeCache))
 	s.claimSlots, s.otherSlots = make(semaphore, maxClaimBatches), make(semaphore, maxOtherBatches)
 	s.writeSlots = make(semaphore, maxLargeWrites)
+	s.txLimiter.Store(new(txLimiter))
 	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
 	return s, nil
 }

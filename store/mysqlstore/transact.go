@@ -14,7 +14,8 @@ import (
 
 // Transact runs do in a transaction that also writes the record. Your tables must be
 // reachable through the Store's pool, which needs one connection for each do that runs
-// at the same time. Other claims of the key wait meanwhile, and get Busy after
+// at the same time, and two more for other calls. With a smaller pool, transactions wait
+// for each other. Other claims of the key wait while do runs, and get Busy after
 // innodb_lock_wait_timeout.
 //
 // do must return the errors of its statements. If it hides a deadlock, after which the
@@ -30,6 +31,11 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if err := r.Validate(); err != nil {
 		return store.ClaimResult{}, fmt.Errorf("mysqlstore: transact: %w", err)
 	}
+	release, err := s.txLimiter.Load().acquire(ctx, s.db)
+	if err != nil {
+		return store.ClaimResult{}, s.transactFailed(err, store.NotApplied)
+	}
+	defer release()
 	x := &transaction{store: s}
 	s.initCall(&x.record, opTransact, r.Key, r.Owner)
 	x.record.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // only for decide
