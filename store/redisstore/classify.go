@@ -61,10 +61,8 @@ var errorReplies = []struct {
 // An unknown error counts as MaybeApplied.
 func classify(err error) (class store.ErrorClass, retry bool) {
 	if text, ok := serverError(err); ok {
-		for _, r := range errorReplies {
-			if strings.HasPrefix(text, r.prefix) {
-				return r.class, r.retry
-			}
+		if i := replyIndex(text); i >= 0 {
+			return errorReplies[i].class, errorReplies[i].retry
 		}
 		return store.MaybeApplied, false
 	}
@@ -81,6 +79,17 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 	return store.MaybeApplied, errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
 }
 
+// replyIndex returns the position of an error reply in errorReplies, or -1.
+func replyIndex(text string) int {
+	text += " " // A proxy may send the error code alone.
+	for i, r := range errorReplies {
+		if strings.HasPrefix(text, r.prefix) {
+			return i
+		}
+	}
+	return -1
+}
+
 // storeError wraps the error of an operation that was tried only once, or that only reads.
 func storeError(op string, err error) error {
 	class, _ := classify(err)
@@ -95,7 +104,7 @@ func errorCode(err error) string {
 }
 
 // serverError returns the text of err if err is an error reply from Redis. It strips the script name and line
-// number that Redis 6.2 and Kvrocks put before an error raised inside a script.
+// number that Redis 6.2 and Kvrocks put before an error raised inside a script, and the prefix of a proxy.
 func serverError(err error) (text string, ok bool) {
 	e, ok := backport.AsType[redis.Error](err)
 	if !ok {
@@ -108,11 +117,29 @@ func serverError(err error) (text string, ok bool) {
 		_, text, _ = strings.Cut(text[i+len(line):], ": ")
 		text = strings.TrimPrefix(text, "-")
 	}
-	const kvrocks = "Invalid argument: " // Kvrocks puts this before WRONGTYPE.
-	if i := strings.Index(text, kvrocks+"WRONGTYPE "); i >= 0 {
-		text = text[i+len(kvrocks):]
+	return withoutProxyPrefix(text), true
+}
+
+// withoutProxyPrefix removes the words before a known error reply, as in "ERR READONLY". It stops at a quotation mark
+// and at the name of a record, because a business key can contain any word.
+func withoutProxyPrefix(text string) string {
+	for rest := text; rest != ""; {
+		if replyIndex(rest) >= 0 {
+			return rest
+		}
+		word, after, _ := strings.Cut(rest, " ")
+		if strings.ContainsAny(word, "'\"`{") || strings.Contains(word, compatPrefix) {
+			break
+		}
+		rest = strings.TrimPrefix(after, "-")
 	}
-	return text, true
+	return text
+}
+
+// isUnknownReply reports whether err is an error reply that errorReplies does not list.
+func isUnknownReply(err error) bool {
+	text, ok := serverError(err)
+	return ok && replyIndex(text) < 0
 }
 
 // isServerError reports whether err is an error reply from Redis, as opposed to a network or client error.

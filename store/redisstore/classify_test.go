@@ -35,6 +35,9 @@ var replyRows = []struct {
 	again bool
 }{
 	{"LOADING Redis is loading the dataset in memory", store.NotApplied, true},
+	{"ERR LOADING Redis is loading the dataset in memory", store.NotApplied, true}, // a proxy, as are the next two
+	{"ERR timeout for 'a READONLY b'", store.MaybeApplied, false},
+	{"ERR timeout for MSGDEDUP:app:topic:a READONLY b", store.MaybeApplied, false},
 	{"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.", store.NotApplied, true},
 	{"CLUSTERDOWN Hash slot not served", store.NotApplied, true},
 	{"TRYAGAIN Multiple keys request during rehashing of slot", store.NotApplied, true},

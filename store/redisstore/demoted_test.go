@@ -1,8 +1,10 @@
 package redisstore_test
 
 import (
+	"bufio"
 	"context"
 	"net"
+	"regexp"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -82,5 +84,73 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		if _, err := s.Get(within(t, ample), k); err != store.ErrNoRecord {
 			t.Errorf("%s: second call: got %v, want the new master's answer", fault, err)
 		}
+	}
+}
+
+// rewording is a connection through a proxy that changes the error replies of its server.
+type rewording struct {
+	net.Conn
+	replies  *bufio.Reader
+	template string // $1 is the original text
+	unread   []byte
+}
+
+var errorReply = regexp.MustCompile(`^-([A-Z]+ [^\r]*)`)
+
+func (c *rewording) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		line, err := c.replies.ReadBytes('\n')
+		if err != nil {
+			return 0, err
+		}
+		c.unread = errorReply.ReplaceAll(line, []byte("-"+c.template))
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
+}
+
+// connectRewording returns a client that has idle connections to first through such a proxy. New ones lead to next.
+func connectRewording(t *testing.T, template, first, next string) *redis.Client {
+	var moved atomic.Bool
+	client := connect(t, next, func(o *redis.Options) {
+		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			if moved.Load() {
+				return new(net.Dialer).DialContext(ctx, network, next)
+			}
+			conn, err := new(net.Dialer).DialContext(ctx, network, first)
+			return &rewording{Conn: conn, replies: bufio.NewReader(conn), template: template}, err
+		}
+	})
+	ctx := within(t, ample)
+	client.Ping(ctx)
+	client.Pipelined(ctx, func(p redis.Pipeliner) error { return p.Ping(ctx).Err() }) // Pipelines may have their own pool.
+	moved.Store(true)
+	return client
+}
+
+func TestAProxyMayRewordErrors(t *testing.T) {
+	t.Parallel()
+	old, next := testserver.Redis(t), testserver.Shared(t, "DEDUP_TEST_REDIS")
+	admin := connect(t, old.Addr(), nil)
+	prefixed := []string{"ERR $1", "(error) $1", "ERR backend 10.0.0.1:6379: -$1"}
+	for _, template := range prefixed {
+		t.Run("a server without our scripts/"+template, func(t *testing.T) {
+			admin.ScriptFlush(within(t, ample))
+			s := open(t, connectRewording(t, template, old.Addr(), next))
+			if _, err := s.Get(within(t, ample), newKey()); err != store.ErrNoRecord {
+				t.Errorf("got %v, want no record", err)
+			}
+		})
+	}
+	if err := admin.Do(within(t, ample), "replicaof", "127.0.0.1", "1").Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, template := range append(prefixed, "ERR READONLY", "ERR this instance takes no writes") {
+		t.Run("a failover/"+template, func(t *testing.T) {
+			s := open(t, connectRewording(t, template, old.Addr(), next))
+			_, _ = s.Claim(within(t, ample), request(newKey(), store.NewOwner())) // It finds the old connection.
+			answers(t, s, newKey(), store.Claimed)
+		})
 	}
 }

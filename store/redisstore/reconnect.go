@@ -14,13 +14,15 @@ import (
 )
 
 // repairConnections reacts to the errors of one try. If a server did not reply, a cluster client
-// reloads its slot map. If an error points to bad connections, the idle connections are closed.
+// reloads its slot map. If an error points to bad connections, the idle connections are closed. That includes an
+// unknown error reply, because a proxy may report a demoted master in its own words.
 func (s *Store) repairConnections(ctx context.Context, calls []*call) {
 	if slices.ContainsFunc(calls, func(c *call) bool { return c.err != nil && !isServerError(c.err) }) {
 		s.reloadSlots(ctx)
 	}
-	if i := slices.IndexFunc(calls, func(c *call) bool { return isConnectionError(c.err) }); i >= 0 {
-		s.closeIdleConns(calls[i].name, calls[i].err)
+	badConn := func(c *call) bool { return isConnectionError(c.err) || isUnknownReply(c.err) }
+	if i := slices.IndexFunc(calls, badConn); i >= 0 {
+		s.resetConns(calls[i].name, calls[i].err)
 	} else if calls[0].err == nil {
 		s.resets.Succeeded()
 	}
@@ -38,7 +40,14 @@ func (s *Store) reloadSlots(ctx context.Context) {
 // after a failover. go-redis closes a connection only after it has failed, so each stale connection would otherwise
 // fail one call.
 func (s *Store) closeIdleConns(name string, err error) {
-	if !isConnectionError(err) || !s.resets.Allow(isServerError(err)) {
+	if isConnectionError(err) {
+		s.resetConns(name, err)
+	}
+}
+
+// resetConns closes the idle connections to the server of the named key after err, at most once a second.
+func (s *Store) resetConns(name string, err error) {
+	if !s.resets.Allow(isServerError(err)) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
