@@ -397,3 +397,46 @@ func TestWrongValuesOfCompactAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactRecordsAreFoundAfterACopyToAnotherKindOfServer(t *testing.T) {
+	t.Parallel()
+	server, cluster := shared(t), connectCluster(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), nil)
+	for name, c := range map[string]struct{ from, to redis.UniversalClient }{
+		"into a cluster": {server, cluster}, "out of a cluster": {cluster, server},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, keys := newCompactFleet(t, c.from), newKeys(30)
+			s := f.open(fewKeys)
+			for _, k := range keys {
+				f.runOnce(s, k)
+				f.pack(k)
+			}
+			if err := errors.Join(s.Wait(within(t, ample)), f.moveTo(c.to)); err != nil {
+				t.Fatal(err)
+			}
+			for _, compact := range []int{manyKeys, 0, fewKeys} {
+				s := f.open(compact)
+				for _, k := range keys {
+					answers(t, s, k, store.Done)
+				}
+			}
+		})
+	}
+}
+
+// moveTo copies the fleet's Redis keys to another server, on which later Stores are opened.
+func (f *compactFleet) moveTo(to redis.UniversalClient) error {
+	from := f.client
+	f.client = to
+	copyKeys := func(ctx context.Context, node *redis.Client) error {
+		names, err := node.Keys(ctx, f.prefix+"*").Result()
+		for _, name := range names {
+			err = errors.Join(err, to.Restore(ctx, name, time.Hour, node.Dump(ctx, name).Val()).Err())
+		}
+		return err
+	}
+	if cluster, ok := from.(*redis.ClusterClient); ok {
+		return cluster.ForEachMaster(within(f.t, ample), copyKeys)
+	}
+	return copyKeys(within(f.t, ample), from.(*redis.Client))
+}

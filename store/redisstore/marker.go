@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -83,9 +84,46 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 			c.marker = &marker{clock: answer[0], layouts: uint32(answer[1]), until: answer[2], asked: asked}
 			cached.Store(c.marker)
 			delete(byCall, c)
+			if c.retention > 0 {
+				s.copyMarker(c.marker)
+			}
 		}
 	}
 	return byCall
+}
+
+// copyMarker adds the Store's layout to the markers that the other kind of client reads, so that the digests are found
+// after the data has been copied into or out of a cluster. It works in the background, because a complete must not wait
+// for another master. After a failure, the next write of a marker tries again.
+func (s *Store) copyMarker(m *marker) {
+	copied, until := s.copiedUntil.Load(), m.until+markerSlack.Milliseconds()
+	if copied >= m.until || !s.copiedUntil.CompareAndSwap(copied, until) {
+		return
+	}
+	writes := make([]*call, len(s.markers))
+	if s.settings.cluster {
+		writes = writes[:1]
+	}
+	for i := range writes {
+		writes[i] = &call{
+			op: "copy marker", script: markerScript, name: s.markerName(!s.settings.cluster, i*slotStride),
+			args: [3]int64{int64(s.layout), until - m.clock},
+		}
+	}
+	s.background.Go(func() {
+		s.doDetached(writes...)
+		if slices.ContainsFunc(writes, (*call).unanswered) {
+			s.copiedUntil.Store(0)
+		}
+	})
+}
+
+// markerName returns the name of the marker that a cluster client or a plain client reads for a group of slots.
+func (s *Store) markerName(cluster bool, firstSlot int) string {
+	if cluster {
+		return s.options.Prefix + "compact:{" + slotNumbers()[firstSlot] + "}"
+	}
+	return s.options.Prefix + "compact"
 }
 
 // HasCompactRecords reports whether Scan may omit done keys, because this Store or another one writes compact records
@@ -102,11 +140,8 @@ func (s *Store) HasCompactRecords(ctx context.Context) (bool, error) {
 // markerCall returns the call that reads a marker. Without compact records, that is one GET. The script
 // has no flags, because a server that refuses writes refuses every script with flags.
 func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
-	c := &call{op: "read marker", script: markerScript.plain, name: s.options.Prefix + "compact"}
+	c := &call{op: "read marker", script: markerScript.plain, name: s.markerName(s.settings.cluster, firstSlot)}
 	c.args[0] = int64(s.layout)
-	if s.settings.cluster {
-		c.name += ":{" + slotNumbers()[firstSlot] + "}"
-	}
 	if s.layout == noLayout {
 		c.lookUp, c.fast, c.interpret = true, newTextCmd(ctx, "get", c.name), interpretMarker
 	}
