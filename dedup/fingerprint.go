@@ -57,7 +57,7 @@ func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim)
 	case r.Status == store.StatusRetrying, r.Status == store.StatusDead:
 		a.replaced = &r
 		c.Result.Attempt = r.Attempt + 1
-		c.Result.Fingerprint = steps.Fingerprint(r.Steps)
+		c.Result.Fingerprint = steps.RequiredFingerprint(r.Steps, a.message)
 	}
 }
 
