@@ -269,6 +269,7 @@ func TestCompactRecordsOnAServerThatFails(t *testing.T) {
 			(cmd.Name() == "hsetnx" || cmd.Args()[3] == s.BucketOf(keys[0]))
 	}})
 	f.runOnce(s, keys[0])
+	_ = s.Wait(within(t, ample)) // The first complete copies the marker in the background.
 	r.took()
 	f.runOnce(s, keys[1])
 	wantCommands(t, r, "a new key in a bucket that exists, beside HMGET and HSETNX", "set set")
@@ -329,6 +330,7 @@ func TestADuplicateThatIsCancelledLeavesNoClaim(t *testing.T) {
 	s := f.open(fewKeys)
 	f.runOnce(s, k)
 	f.pack(k)
+	_ = s.Wait(within(t, ample)) // The first complete copies the marker in the background.
 	ctx, cancel := context.WithCancel(within(t, ample))
 	f.client.AddHook(afterHook{func(error) { cancel() }})
 	if v, err := s.Claim(ctx, request(k, store.NewOwner())); v.State != store.Done {
@@ -430,8 +432,12 @@ func (f *compactFleet) moveTo(to redis.UniversalClient) error {
 	f.client = to
 	copyKeys := func(ctx context.Context, node *redis.Client) error {
 		names, err := node.Keys(ctx, f.prefix+"*").Result()
-		for _, name := range names {
-			err = errors.Join(err, to.Restore(ctx, name, time.Hour, node.Dump(ctx, name).Val()).Err())
+		for _, name := range names { // DUMP and RESTORE would need servers of the same version.
+			if fields := node.HGetAll(ctx, name).Val(); len(fields) > 0 {
+				err = errors.Join(err, to.HSet(ctx, name, fields).Err())
+			} else {
+				err = errors.Join(err, to.Set(ctx, name, node.Get(ctx, name).Val(), time.Hour).Err())
+			}
 		}
 		return err
 	}
