@@ -81,7 +81,8 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	if err != nil {
 		return done, err
 	}
-	if !strings.HasPrefix(topic, RetryPrefix) { // Too few queues only delay retries, and do not prevent a start.
+	// A group without retry queues must not start. A retry topic with too few queues only delays retries.
+	if !strings.HasPrefix(topic, RetryPrefix) {
 		for _, s := range sets {
 			if p := g.CheckRetryQueues(ctx, s); p != nil {
 				return done, p

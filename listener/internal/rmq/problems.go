@@ -146,19 +146,32 @@ func (g GroupClient) CheckRetryQueues(ctx context.Context, s QueueSet) *Problem 
 
 // retryQueues returns the group's retryQueueNums on the broker of s. It is not known if the server refuses to tell.
 func (g GroupClient) retryQueues(ctx context.Context, s QueueSet) (_ int, known bool) {
-	fields := map[string]string{"group": g.Group}
-	body, err := g.Call(ctx, s.Master, remoting.GetGroup, fields)
-	if HasCode(err, remoting.NotSupported) { // RocketMQ 4 can only list all groups.
-		var all struct{ SubscriptionGroupTable map[string]json.RawMessage }
-		body, err = g.Call(ctx, s.Master, remoting.GetAllGroups, fields)
-		_ = json.Unmarshal(body, &all) // After an error, the group is not found.
-		body = all.SubscriptionGroupTable[g.Group]
-	}
+	body, err := g.groupSettings(ctx, s)
 	var group struct{ RetryQueueNums *int }
 	if err != nil || json.Unmarshal(body, &group) != nil || group.RetryQueueNums == nil {
 		return 0, false
 	}
 	return *group.RetryQueueNums, true
+}
+
+// groupSettings returns the group's settings on the broker of s as JSON. RocketMQ 4 can only list all groups. It must
+// not get the request for a single group, because its older releases never answer a request that they do not know.
+func (g GroupClient) groupSettings(ctx context.Context, s QueueSet) ([]byte, error) {
+	v4, err := g.isV4(ctx, s)
+	if unlessRefused(err) != nil {
+		return nil, err
+	}
+	fields := map[string]string{"group": g.Group}
+	if !v4 {
+		return g.Call(ctx, s.Master, remoting.GetGroup, fields)
+	}
+	body, err := g.Call(ctx, s.Master, remoting.GetAllGroups, fields)
+	if err != nil {
+		return nil, err
+	}
+	var all struct{ SubscriptionGroupTable map[string]json.RawMessage }
+	err = json.Unmarshal(body, &all)
+	return all.SubscriptionGroupTable[g.Group], err
 }
 
 // isForbidden reports whether a server has denied a request with this text. Its code alone does not say why.

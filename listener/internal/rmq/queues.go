@@ -101,6 +101,12 @@ func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64
 	return offset, err == nil, err
 }
 
+// isV4 reports whether the broker of s runs RocketMQ 4. Only that version has an offset for a missing queue.
+func (g GroupClient) isV4(ctx context.Context, s QueueSet) (bool, error) {
+	_, found, err := g.committed(ctx, s, markerQueue+1)
+	return found, err
+}
+
 // Commit stores the group's offset in one queue.
 func (g GroupClient) Commit(ctx context.Context, s QueueSet, id int, offset int64) error {
 	fields := map[string]string{"commitOffset": strconv.FormatInt(offset, 10)}
@@ -129,7 +135,7 @@ func (g GroupClient) ExactPosition(ctx context.Context, s QueueSet, id int) (hea
 	if err != nil || p.Offset >= p.End {
 		return p, found, err
 	}
-	_, v4, err := g.committed(ctx, s, markerQueue+1) // only RocketMQ 4 has an offset for a missing queue
+	v4, err := g.isV4(ctx, s)
 	for from := max(p.Offset, p.Oldest); v4 && from < p.End; from = p.Oldest {
 		body, next, err := g.pull(ctx, s, id, from, 1, consumer.MessageSelector{})
 		if len(body) > 0 {

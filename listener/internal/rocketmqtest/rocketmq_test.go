@@ -65,6 +65,7 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"a filter that the broker refuses fails the start", all, false, refusedFilter},
 		{"a group without retry queues does not start", direct, false, noRetryQueues},
+		{"retry queues are checked on a broker that ignores unknown requests", []deployment{v4}, false, olderBroker},
 		{"a group with more retry queues than its retry topic is reported", direct, false, moreRetryQueues},
 		{"a retry in a queue that nobody reads is reported", direct, false, unreadRetry},
 		{"the name server is a URL", all, false, nameServerURL},
@@ -461,7 +462,20 @@ func noRetryQueues(f *brokertest.Fixture, d *driver) {
 	d.setRetryQueues(1)
 	f.Consume()
 	d.setRetryQueues(0)
+	f.Resize(brokertest.Retries, 2) // Without a change of the route, the next check may be a minute away.
 	f.AwaitLog("level=ERROR", "retryQueueNums")
+}
+
+// olderBroker gives no answer to a request that only RocketMQ 5 knows, like the older releases of RocketMQ 4.
+func olderBroker(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 1)
+	d.setRetryQueues(0)
+	master := d.masters[d.broker]
+	known := func(request *remoting.Command) bool { return request.Code != remoting.GetGroup }
+	d.endpoint = rerouted(d, master, relay(d.T, master, known, nil))
+	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "retryQueueNums") {
+		f.Errorf("got %v, want an error about retryQueueNums", err)
+	}
 }
 
 func moreRetryQueues(f *brokertest.Fixture, d *driver) {
