@@ -35,7 +35,7 @@ type clientSettings struct {
 	Limiter                    consumer.Limiter
 	UnitName                   string
 
-	SuspendCurrentQueueTimeMillis time.Duration
+	SuspendCurrentQueueTimeMillis time.Duration //nolint:staticcheck // The name must be that of the client's field.
 
 	filterHooks []hooks.FilterMessageHook
 	useTLS      bool
