@@ -14,22 +14,34 @@ import (
 // Keys takes the KEYS property, which producers set with WithKeys, or the key of a Kafka
 // record. A message without one has no key. Several KEYS are an error: the client joins them
 // with blanks, so the keys A and B look like the one key "A B". Use [Property]("KEYS") to
-// take the whole list as one key.
+// take the whole list as one key. Blanks at the end of KEYS are dropped; a Kafka key keeps them.
 func Keys() Func { return builtin{"keys", keysKey}.extract }
 
 func keysKey(m *Message) (string, error) {
-	if !m.WholeKeys && strings.Contains(m.Keys, " ") {
+	keys := m.trimKeys(m.Keys)
+	if !m.WholeKeys && strings.Contains(keys, " ") {
 		return "", errors.New("key.Keys: KEYS holds a blank, as if there were several keys: " +
 			"send one key without blanks, or use property:KEYS for the whole list")
 	}
-	return m.Keys, nil
+	return keys, nil
+}
+
+// trimKeys drops the blanks at the end of RocketMQ's KEYS. Up to v2.1.1, rocketmq-client-go puts one after each key.
+func (m *Message) trimKeys(keys string) string {
+	if m.WholeKeys {
+		return keys
+	}
+	return strings.TrimRight(keys, " ")
 }
 
 // Property takes the message property called name. A message without it has no
-// key. The listener refuses an empty name.
+// key. The listener refuses an empty name. Blanks at the end of RocketMQ's KEYS are dropped, as in [Keys].
 func Property(name string) Func {
 	if name == "" {
 		return invalid("key.Property: the name is empty, want the name of a message property")
+	}
+	if name == "KEYS" {
+		return builtin{"property:KEYS", func(m *Message) (string, error) { return m.trimKeys(m.Property(name)), nil }}.extract
 	}
 	return builtin{"property:" + name, func(m *Message) (string, error) { return m.Property(name), nil }}.extract
 }
