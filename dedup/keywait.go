@@ -50,9 +50,7 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	}
 	left := min(maxPoll, limit-wait.elapsed(now))
 	if left <= 0 {
-		if d.MaxWait > 0 {
-			r.Err = fmt.Errorf("%w: %w", ErrExhausted, r.Err)
-		}
+		r.Err = d.waitTimedOut(r.Err)
 		return false
 	}
 	poll := maxPoll
@@ -64,12 +62,32 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 		wait.graceEnds, left = m.GraceEnds, min(left, breaker.MaxPause)
 	}
 	err := g.waiters.Wait(ctx, &d.Key, poll, left)
+	var minPause time.Duration
+	if r.Attempt > 0 { // The handler or the Verifier may have been called.
+		minPause = protocol.FailurePause
+	}
+	for end := now + min(minPause, left); err == nil && g.now() < end; {
+		err = g.waiters.Wait(ctx, &d.Key, poll, end-g.now())
+	}
 	wait.pauses++
 	wait.total += g.now() - now
-	if err != nil {
+	switch {
+	case err != nil:
 		r.Err = fmt.Errorf("%w: %w", err, r.Err)
+	case left < minPause:
+		r.Err = d.waitTimedOut(r.Err)
+	default:
+		return true
 	}
-	return err == nil
+	return false
+}
+
+// waitTimedOut returns the error of a delivery that has no time left to wait after err.
+func (d *Delivery) waitTimedOut(err error) error {
+	if d.MaxWait > 0 {
+		return fmt.Errorf("%w: %w", ErrExhausted, err)
+	}
+	return err
 }
 
 // permanentRefusals are the errors that keep a delivery from running however long it waits.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
@@ -345,6 +347,38 @@ func TestAMessageWithoutRetriesWaitsForWhateverHoldsItUp(t *testing.T) {
 			if took := time.Since(began); took != time.Minute || !errors.Is(r.Err, dedup.ErrBusy) {
 				t.Errorf("%s: ended after %v with %v, want after a minute, because the key is busy", name, took, r.Err)
 			}
+		}
+	})
+}
+
+func TestAWaitingDeliveryAsksAFailingVerifierOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := memstore.New(memstore.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		down := errors.New("the bank is down")
+		fail := func(context.Context) error { return down }
+		d := dedup.Delivery{Key: store.Key{Application: "billing", Topic: "orders", ID: "A1"}}
+		g.Deliver(t.Context(), d, fail)
+		go func(duplicate dedup.Delivery) { // The end of each duplicate wakes the waiting delivery.
+			for range 30 {
+				time.Sleep(70 * time.Millisecond)
+				g.Deliver(t.Context(), duplicate, fail)
+			}
+		}(d)
+		calls := 0
+		d.MaxWait = 2500 * time.Millisecond
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+			calls++
+			return dedup.Unknown, down
+		}
+		if r := g.Deliver(t.Context(), d, fail); calls != 3 || !errors.Is(r.Err, dedup.ErrExhausted) {
+			t.Errorf("got %d calls and %v, want 3 and ErrExhausted", calls, r.Err)
 		}
 	})
 }

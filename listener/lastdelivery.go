@@ -11,6 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -33,6 +35,9 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 			it.Delivery.MaxWait = l.options.LastWait
 			waiting = append(waiting, it)
 		}
+	}
+	if slices.ContainsFunc(waiting, func(it *item) bool { return it.Result.Attempt > 0 }) {
+		sleep.For(ctx, protocol.FailurePause) // The handler or the Verifier may just have failed.
 	}
 	if len(waiting) > 0 {
 		l.core.Process(ctx, waiting, l.options.Parallel)

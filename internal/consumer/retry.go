@@ -42,12 +42,13 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 		return Acknowledge, 0
 	case r.Dead():
 		return DeadLetter, 0
-	case r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err):
-		return Wait, max(longPause, RequestedDelay(r))
-	case interrupted, !countsAsFailure:
+	case interrupted, r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err), !countsAsFailure && r.Attempt > 0:
+		// The handler or the Verifier may have been called.
+		return Wait, max(protocol.FailurePause, RequestedDelay(r))
+	case !countsAsFailure:
 		return Wait, max(min(r.RetryAfter, longPause), shortPause, RequestedDelay(r))
 	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0 && !r.Shadow && !r.Unprotected:
-		return Retry, longPause // The earlier steps are saved, so another run repeats nothing.
+		return Retry, protocol.FailurePause // The earlier steps are saved, so another run repeats nothing.
 	case *retries >= len(pauses):
 		return DeadLetter, 0
 	}

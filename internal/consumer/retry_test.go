@@ -35,6 +35,11 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 			dedup.Result{Outcome: dedup.Deferred, Err: dedup.NotStarted(errors.New("refused")), Attempt: 1},
 			false, 0, 0, consumer.Wait, time.Second,
 		},
+		"a failed Verifier or commit": {
+			dedup.Result{Outcome: dedup.Deferred, Err: errors.New("refused"), Attempt: 2},
+			false, 0, 0, consumer.Wait, time.Second,
+		},
+		"in an outage, without a delay": {failed(0), true, 0, 0, consumer.Wait, time.Second},
 		"a duplicate in the batch": {
 			dedup.Result{Outcome: dedup.Deferred, Err: limited, RetryAfter: 5 * m}, false, 0, 0, consumer.Wait, 5 * m,
 		},

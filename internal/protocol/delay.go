@@ -2,6 +2,9 @@ package protocol
 
 import "time"
 
+// FailurePause is the shortest pause before a handler or a Verifier is called again after a failure that uses no retry.
+const FailurePause = time.Second
+
 // DelayedError is the error that dedup.RetryAfter returns.
 type DelayedError struct {
 	Err   error
