@@ -88,10 +88,19 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	}
 	if err := g.check(ctx, outer, d, &p); err != nil {
 		a.action = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})
+		a.machine.Result.RetryAfter = a.cappedDelay(d.Err)
 		return
 	}
 	a.owner = g.newOwner(a.message)
 	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
+}
+
+// cappedDelay returns the delay that err asks for with [RetryAfter], up to the cap. A permanent error has none.
+func (a *attempt) cappedDelay(err error) time.Duration {
+	if IsPermanent(err) {
+		return 0
+	}
+	return min(protocol.RequestedDelay(err), max(a.maxDelay, limits.MinDuration))
 }
 
 // check returns an error if a delivery is invalid, cancelled, or made from inside the handler of the same key.

@@ -133,7 +133,7 @@ type Delivery struct {
 	Tx func(context.Context, *sql.Tx) error
 
 	// Err, if set, says why the message cannot run, for example because it has no key. The delivery is
-	// deferred with this error, counted and logged; the store is not called.
+	// deferred with this error, counted and logged; the store is not called. It may come from [RetryAfter].
 	Err error
 
 	wait keyWait

@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -23,7 +22,7 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 		SettleTime: a.settleTime, properties: a.properties,
 	}
 	if e.Outcome == Failed && !e.Dead() {
-		e.RetryAfter = min(protocol.RequestedDelay(e.Err), max(a.maxDelay, limits.MinDuration))
+		e.RetryAfter = a.cappedDelay(e.Err)
 	}
 	if e.Outcome == Deferred && e.Attempt > 0 && hasMark[notStarted](e.Err) {
 		e.Err = NotStarted(e.Err) // The guard may have joined the handler's error with a reason such as ErrDraining.

@@ -43,7 +43,8 @@ import (
 
 // They are compiled and never run.
 var _ = []any{
-	topics, wrap, configured, keys, tags, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
+	topics, wrap, configured, keys, afterPrefix, tags,
+	inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
@@ -86,6 +87,14 @@ func keys() listener.Options {
 			{Name: "refunds", Key: key.Property("REFUND_ID"), MissingKey: key.MissingDeadLetter},
 		},
 	}
+}
+
+func afterPrefix(m *key.Message) (string, error) {
+	if len(m.Body) < 5 || m.Body[0] != 0 {
+		return "", dedup.Permanent(errors.New("the body has no schema prefix"))
+	}
+	no, err := key.JSON("order.no")(&key.Message{Body: m.Body[5:]})
+	return no, dedup.Permanent(err)
 }
 
 func tags() listener.Topic {

@@ -43,8 +43,8 @@ var (
 //
 // A failed message blocks its queue and runs again after 1 s, then after twice as long each time, up to 30 s. It
 // becomes a dead letter only through [dedup.Permanent], Policy.MaxAttempts, Options.MaxReconsumeTimes or
-// key.MissingDeadLetter. Waiting for a busy key or for the store uses no attempt and has no limit. The gauge
-// queue_blocked_seconds shows how long a queue has been blocked.
+// a key that cannot be read (see key.Missing). Waiting for a busy key or for the store uses no attempt and has no
+// limit. The gauge queue_blocked_seconds shows how long a queue has been blocked.
 //
 // Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
 // this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure, and the

@@ -38,4 +38,7 @@ func (m *Message) Property(name string) string {
 // Return "" for a message without a key; the listener's MissingKey says what happens then,
 // and after an error. Do not keep or change the message, nor append to its body, which shares
 // its array with the next message. Return a copy, not a string that points into the body.
+//
+// Wrap an error with dedup.RetryAfter or dedup.NotStarted to have the message retried, whatever MissingKey says.
+// Both use up a retry. Wrap it with dedup.Permanent to make the message a dead letter at once.
 type Func func(*Message) (string, error)

@@ -5,16 +5,18 @@ import "fmt"
 // Missing says what to do with a message that has no business key, because its body lacks
 // the field or because the key is misspelt in your settings. Zero means MissingDefault.
 //
-// A message whose key function fails never runs. It goes to the dead-letter queue with
-// MissingDeadLetter, and is retried otherwise.
+// A message whose key function fails does not run, except in shadow mode. It goes to the dead-letter queue with
+// MissingDeadLetter, and is retried with MissingRetry. With MissingDefault it is retried, too, unless the listener
+// keeps order and the function is one of this package: a retry cannot help then, so it is a dead letter at once.
+// A [Func] of your own can choose for each error.
 type Missing uint8
 
 const (
 	// MissingDefault runs the message under the listener's default key. If the producer
 	// sends it again, it runs again. A warning names the topic once.
 	MissingDefault Missing = iota + 1
-	// MissingRetry retries the message, which goes to the dead-letter queue in the end.
-	// Choose it if your key function can fail for a moment.
+	// MissingRetry retries the message, which goes to the dead-letter queue after its last retry.
+	// An ordered queue waits meanwhile.
 	MissingRetry
 	// MissingDeadLetter sends the message to the dead-letter queue at once and logs an
 	// error. Choose it when running twice costs money. Correct the key, then send the

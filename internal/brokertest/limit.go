@@ -26,6 +26,7 @@ func limitScenarios() []scenario {
 		{name: "Retention shorter than the retries is refused", run: shortRetentionIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
+		{name: "a key function can ask for a later try", run: keyFunctionAsksForRetry},
 		{name: "a changed key is refused at the start", short: true, run: changedKey},
 		{name: "a changed key skips nothing if the store was down at the start", run: changedKeyInOutage},
 	}
@@ -116,6 +117,26 @@ func missingKeyIsDeadLetter(f *Fixture) {
 	f.Send(Orders, Order("keyless"))
 	f.AwaitDeadLetter("keyless")
 	f.AwaitRuns(0, "keyless")
+}
+
+func keyFunctionAsksForRetry(f *Fixture) {
+	const delay = 3 * time.Second
+	var failedAt atomic.Pointer[time.Time]
+	f.Options.MissingKey = key.MissingDeadLetter
+	f.Options.Key = func(m *key.Message) (string, error) {
+		now := time.Now()
+		if failedAt.CompareAndSwap(nil, &now) {
+			return "", dedup.RetryAfter(errors.New("the registry is down"), delay)
+		}
+		if waited := now.Sub(*failedAt.Load()); waited < delay-time.Millisecond { // Brokers count in milliseconds.
+			f.Errorf("the key function was called again after %v, want at least %v", waited, delay)
+		}
+		return m.Property(IDHeader), nil
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("later"))
+	f.AwaitRuns(1, "later")
 }
 
 // outageOnLastTry checks that a store outage during a message's last retry does not make it a dead letter, although

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -101,12 +102,14 @@ func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) e
 		c.warnOnce(m, "the fingerprint of a message cannot be computed: outside shadow mode it would not run")
 		return nil
 	}
-	return refusal(m, r, fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err))
+	dead := m.Last || isFinal(d, r, r.Fingerprint, err)
+	return refusal(dead, fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err))
 }
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID.
 func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err error) error {
+	dead := m.Last || isFinal(d, r, r.Key, err)
 	if err == nil && r.MissingKey == key.MissingDefault || r.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
 		if d.Key.ID, err = c.broker.DefaultKey(&m.Fields); err == nil {
@@ -117,13 +120,28 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err er
 		err = errors.New("it finds nothing")
 	}
 	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, c.messageID(m), keyExpression(r), err)
-	return refusal(m, r, err)
+	return refusal(dead, err)
 }
 
-// refusal returns the error for a message that cannot run. The error is permanent, so that the message becomes a dead
-// letter, if MissingKey asks for that or no retry is left.
-func refusal(m *Message, r *Topic, err error) error {
-	if r.MissingKey == key.MissingDeadLetter || m.Last {
+// isFinal reports whether a message gets no retry after the key or fingerprint function f has failed with err, or,
+// if err is nil, has found nothing.
+func isFinal(d *dedup.Delivery, r *Topic, f key.Func, err error) bool {
+	switch {
+	case dedup.IsPermanent(err):
+		return true
+	case dedup.IsNotStarted(err), protocol.RequestedDelay(err) > 0:
+		return false
+	case err != nil && d.Ordered && r.MissingKey == key.MissingDefault:
+		// A built-in function fails in the same way each time, so retries would only block the queue.
+		expression, _ := f.Expression() // Validate has checked it.
+		return expression != ""
+	}
+	return r.MissingKey == key.MissingDeadLetter
+}
+
+// refusal returns the error for a message that cannot run. If dead is set, the error makes it a dead letter.
+func refusal(dead bool, err error) error {
+	if dead {
 		return dedup.Permanent(neverRanError{err})
 	}
 	return err
@@ -145,12 +163,27 @@ func keyExpression(r *Topic) string {
 
 // callKey calls the user's key function and turns a panic into an error.
 func callKey(f key.Func, m *key.Message) (id string, err error) {
+	err = Protect(func() error {
+		id, err = f(m)
+		return err
+	})
+	return id, err
+}
+
+// Protect calls the user's code and turns a panic into an error. That includes a panic in the methods of the returned
+// error, as with a nil pointer.
+func Protect(f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %w", &dedup.PanicError{Value: v})
 		}
 	}()
-	return f(m)
+	err = f()
+	if err != nil {
+		_ = err.Error()
+		_ = errors.Is(err, ErrKey)
+	}
+	return err
 }
 
 // neverRanError says that a message becomes a dead letter because its key or its fingerprint cannot be computed.

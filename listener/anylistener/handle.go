@@ -185,11 +185,6 @@ func (l *Listener) deadLetter(ctx context.Context, m Message, cause error) error
 }
 
 // callDeadLetter calls Options.DeadLetter once and turns a panic into an error.
-func (l *Listener) callDeadLetter(ctx context.Context, m Message, cause error) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("panic: %w", &dedup.PanicError{Value: v})
-		}
-	}()
-	return l.options.DeadLetter(ctx, m.clone(), cause)
+func (l *Listener) callDeadLetter(ctx context.Context, m Message, cause error) error {
+	return consumer.Protect(func() error { return l.options.DeadLetter(ctx, m.clone(), cause) })
 }

@@ -317,12 +317,14 @@ func TestHandle(t *testing.T) {
 			f.options.DeadLetter = func(ctx context.Context, m anylistener.Message, cause error) error {
 				switch calls++; calls {
 				case 1:
-					return errTry
+					return (*dedup.PanicError)(nil)
 				case 2:
 					if !slices.ContainsFunc(f.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 }) {
 						f.Error("blocked_queues is not 1")
 					}
 					panic(errTry)
+				case 3:
+					return errTry
 				}
 				return hook(ctx, m, cause)
 			}
