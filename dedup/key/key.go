@@ -41,7 +41,8 @@ func Property(name string) Func {
 		return invalid("key.Property: the name is empty, want the name of a message property")
 	}
 	if name == "KEYS" {
-		return builtin{"property:KEYS", func(m *Message) (string, error) { return m.trimKeys(m.Property(name)), nil }}.extract
+		trimmed := func(m *Message) (string, error) { return m.trimKeys(m.Property(name)), nil }
+		return builtin{"property:KEYS", trimmed}.extract
 	}
 	return builtin{"property:" + name, func(m *Message) (string, error) { return m.Property(name), nil }}.extract
 }
