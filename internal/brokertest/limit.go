@@ -26,7 +26,7 @@ func limitScenarios() []scenario {
 		{name: "Retention shorter than the retries is refused", run: shortRetentionIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
-		{name: "a key function can ask for a later try", run: keyFunctionAsksForRetry},
+		{name: "a key function can ask for a later try", short: true, run: keyFunctionAsksForRetry},
 		{name: "a changed key is refused at the start", short: true, run: changedKey},
 		{name: "a changed key skips nothing if the store was down at the start", run: changedKeyInOutage},
 	}
