@@ -62,6 +62,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 		noRetry := it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
 		final := requested || noRetry || it.Result.Dead()
 		if final && !it.Finished() {
+			l.core.LogDeadLetter(it)
 			d := it.Delivery
 			d.Message = storedNumber(it.Source)
 			marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })

@@ -224,6 +224,9 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 			return errors.New("to publish a dead letter, make the consumer with the listener's ConsumerOptions")
 		}
 		h.published = l.publish(ctx, it.Source, l.copyOf(it.Source, rmq.DeadLetterPrefix), int32(h.failures)+1)
+		if h.published {
+			l.core.LogDeadLetter(it)
+		}
 	}
 	if !h.published {
 		time.AfterFunc(blockedTime, l.core.Health.Block(fmt.Sprint(it.Source.Queue)))

@@ -147,6 +147,7 @@ func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	case retryInTopic:
 		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
 	case deadLetter:
+		r.consumer.LogDeadLetter(delivered)
 		go r.forwardDead(it, delivered.Delivery, *result)
 	}
 }
