@@ -21,6 +21,7 @@ tidy:
 
 generate:
 	go run ./scripts/gate -write
+	go test ./cmd/dedupctl/internal/pairtest -run Refusals -write
 
 cross:
 	GOOS=darwin go vet work

@@ -1,0 +1,76 @@
+package pairtest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+)
+
+var write = flag.Bool("write", false, "rewrite the table of refusals in docs/guarantees.md and its translation")
+
+// refusals lists the combinations with which a consumer must not start. All others must start.
+var refusals = []struct {
+	english, chinese string
+	remedy           string // a part of the error
+	applies          func(testCase) bool
+}{
+	{
+		"a transaction handler, and a store on Redis or in memory", "事务处理函数，搭配 Redis 或内存存储",
+		"use mysqlstore or sqlitestore",
+		func(c testCase) bool { return c.is("handler", "transaction") && !c.sql() },
+	},
+	{
+		"a transaction handler, and shadow mode", "事务处理函数，搭配影子模式",
+		"use a handler without one, or dedup.Enforce",
+		func(c testCase) bool { return c.is("handler", "transaction") && c.shadow() },
+	},
+	{
+		"a transaction handler, and `on_store_down: run`", "事务处理函数，搭配 `on_store_down: run`",
+		"set the topic's Policy.OnStoreDown (on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)",
+		func(c testCase) bool { return c.is("handler", "transaction") && c.is("OnStoreDown", "run") },
+	},
+	{
+		"the orderly listener, and `on_store_down: run`", "顺序监听器，搭配 `on_store_down: run`",
+		"leave it out for an orderly consumer",
+		func(c testCase) bool { return c.orderly() && c.is("OnStoreDown", "run") },
+	},
+	{
+		"a fingerprint, and records that are shared with Java", "指纹，搭配与 Java 共用的记录",
+		"Fingerprint: leave it out",
+		func(c testCase) bool { return !c.is("Fingerprint", "none") && c.is("store", "Redis with Java") },
+	},
+}
+
+// remedies returns the remedy of each refusal that applies to the case.
+func (c testCase) remedies() (remedies []string) {
+	for _, r := range refusals {
+		if r.applies(c) {
+			remedies = append(remedies, r.remedy)
+		}
+	}
+	return remedies
+}
+
+func TestThePagesListTheRefusals(t *testing.T) {
+	english := "| refused at start | the error says |\n|---|---|\n"
+	chinese := "| 启动时拒绝的组合 | 错误信息中的提示 |\n|---|---|\n"
+	for _, r := range refusals {
+		english += fmt.Sprintf("| %s | `%s` |\n", r.english, r.remedy)
+		chinese += fmt.Sprintf("| %s | `%s` |\n", r.chinese, r.remedy)
+	}
+	section := regexp.MustCompile(`(?s)(<!-- refusals:begin -->\n)(.*)(<!-- refusals:end -->)`)
+	for name, table := range map[string]string{"guarantees.md": english, "guarantees.zh.md": chinese} {
+		path := "../../../../docs/" + name
+		page, err := os.ReadFile(path)
+		must(t, err)
+		if *write {
+			page = section.ReplaceAll(page, []byte("${1}"+table+"${3}"))
+			must(t, os.WriteFile(path, page, 0o644))
+		}
+		if found := section.FindSubmatch(page); found == nil || string(found[2]) != table {
+			t.Errorf("docs/%s is not up to date: run make generate", name)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package pairtest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
+)
+
+// backend is a store that all cases share. Each case has a consumer group of its own.
+type backend struct {
+	records store.Store
+	db      *sql.DB // has the table "effects"; nil if the store has no transactions
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openStores returns a backend for each value of the dimension "store".
+func openStores(t *testing.T) map[string]backend {
+	opened := func(s store.Store, err error) store.Store {
+		t.Helper()
+		must(t, err)
+		return s
+	}
+	client := redis.NewClient(redisstore.ClientOptions(testserver.Redis(t).Addr()))
+	t.Cleanup(func() { must(t, client.Close()) })
+
+	server := testserver.MariaDB(t, "--innodb-flush-log-at-trx-commit=0")
+	connector, err := mysql.MySQLDriver{}.OpenConnector(server.DSN("dedup", "innodb_lock_wait_timeout=1"))
+	must(t, err)
+	db := sql.OpenDB(mysqlstore.Connector(connector))
+	db.SetMaxOpenConns(64)
+	db.SetMaxIdleConns(64)
+	t.Cleanup(func() { must(t, db.Close()) })
+	table, err := mysqlstore.New(db, mysqlstore.Options{})
+	must(t, err)
+	must(t, table.Migrate(t.Context()))
+
+	path := filepath.Join(t.TempDir(), "records.db")
+	file, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{Synchronous: "NORMAL"})
+	must(t, err)
+	t.Cleanup(func() { must(t, file.Close()) })
+	fileDB, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(60000)")
+	must(t, err)
+	t.Cleanup(func() { must(t, fileDB.Close()) })
+
+	for _, db := range []*sql.DB{db, fileDB} {
+		_, err := db.Exec("CREATE TABLE effects (consumer_group VARCHAR(64))")
+		must(t, err)
+	}
+	cache := opened(redisstore.New(client, redisstore.Options{Prefix: "cache:"}))
+	return map[string]backend{
+		"memory":          {opened(memstore.New(memstore.Options{})), nil},
+		"Redis":           {opened(redisstore.New(client, redisstore.Options{})), nil},
+		"compact Redis":   {opened(redisstore.New(client, redisstore.Options{Prefix: "compact:", Compact: 100_000})), nil},
+		"Redis with Java": {opened(redisstore.NewJavaCompatible(client, redisstore.Options{})), nil},
+		"MySQL":           {table, db},
+		"SQLite":          {file, fileDB},
+		"layered":         {opened(layeredstore.New(table, cache, layeredstore.Options{})), db},
+	}
+}
+
+var errOutage = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errors.New("outage")}
+
+// withOutage returns a store that refuses all claims while down returns true.
+func withOutage(s store.Store, down func() bool) store.Store {
+	if transactor, ok := s.(store.Transactor); ok {
+		return failingTransactor{failingStore{s, down}, transactor}
+	}
+	return failingStore{s, down}
+}
+
+type failingStore struct {
+	store.Store
+	down func() bool
+}
+
+func (s failingStore) Unwrap() store.Store { return s.Store }
+
+// Check hides the check of the real store. It makes more calls than the rest of a case, and is the same for all cases.
+func (failingStore) Check(context.Context) error { return nil }
+
+func (s failingStore) Claim(ctx context.Context, claims []store.Claim) {
+	if !s.down() {
+		s.Store.Claim(ctx, claims)
+		return
+	}
+	for i := range claims {
+		claims[i].Err = errOutage
+	}
+}
+
+type failingTransactor struct {
+	failingStore
+	transactor store.Transactor
+}
+
+func (s failingTransactor) Transact(
+	ctx context.Context, r store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+) (store.ClaimResult, error) {
+	if s.down() {
+		return store.ClaimResult{}, errOutage
+	}
+	return s.transactor.Transact(ctx, r, do)
+}

@@ -1,0 +1,194 @@
+package pairtest
+
+// This file has what a user writes: the settings, the handler, the key function and the Verifier.
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	retries        = 6
+	maxAttempts    = 2
+	retryPause     = 100 * time.Millisecond
+	requestedPause = 400 * time.Millisecond // for RetryAfter
+)
+
+var (
+	retryPauses = slices.Repeat([]time.Duration{retryPause}, retries)
+	errFailure  = errors.New("failure")
+
+	storeDownActions = map[string]dedup.StoreDownAction{
+		"wait": dedup.WaitForStore, "retry": dedup.RetryLater, "run": dedup.RunUnprotected,
+	}
+)
+
+func (s *scenario) topic(name string) listener.Topic {
+	t := listener.Topic{Name: name, Key: s.customKey}
+	t.MissingKey, _ = key.ParseMissing(s.testCase["MissingKey"]) // The values are the valid names.
+	t.Policy.OnStoreDown = storeDownActions[s.testCase["OnStoreDown"]]
+	if s.is("Key", "JSON") {
+		t.Key = key.JSON("no")
+	}
+	if s.is("Key", "Keys") {
+		t.Key = key.Keys()
+	}
+	if !s.is("Fingerprint", "none") {
+		t.Fingerprint = key.JSON("amount")
+	}
+	if s.is("Fingerprint", "skip") {
+		t.Policy.OnConflict = dedup.SkipConflict
+	}
+	if s.shadow() {
+		t.Policy.Mode = dedup.Shadow
+	}
+	if s.is("MaxAttempts", "2") {
+		t.Policy.MaxAttempts = maxAttempts
+	}
+	if !s.is("Verifier", "none") {
+		t.Policy.Verifier = s.verify
+	}
+	return t
+}
+
+// guard has long timeouts, so that a busy machine does not add outages to the case. An outage begins to count after
+// ClaimTimeout, so a case with one keeps that default.
+func (s *scenario) guard() dedup.Options {
+	o := dedup.Options{
+		Logger:   slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Observer: dedup.ObserverFunc(s.observe), CallTimeout: 10 * time.Second, ClaimTimeout: 20 * time.Second,
+	}
+	if s.is("outage", "yes") {
+		o.ClaimTimeout = settings.ClaimTimeout
+	}
+	return o
+}
+
+// observe records a delivery. An outage ends with the first delivery that has not waited for the store.
+func (s *scenario) observe(_ context.Context, e dedup.Event) {
+	if e.Outcome == dedup.Deferred && errors.Is(e.Err, errOutage) {
+		s.record(outageAction + "retry")
+		s.down.Store(false)
+		return
+	}
+	if e.Unprotected && s.count(refusedClaims) > 0 {
+		s.record(outageAction + "run")
+		s.down.Store(false)
+	}
+	if e.Outcome.Finished() {
+		s.record(finished + e.Property("id"))
+		return
+	}
+	s.record(failed + e.Property("id"))
+}
+
+// storeIsDown is called for each claim. If messages are to wait, the outage ends some time after their claim timeout.
+func (s *scenario) storeIsDown() bool {
+	if !s.down.Load() {
+		return false
+	}
+	s.record(refusedClaims)
+	// With every setting, an ordered queue waits for the store before it publishes a dead letter.
+	waits := s.storeDownAction() == "wait" || (s.orderly() && s.count(failed+subject) > 0)
+	return !waits || time.Since(s.times(refusedClaims)[0]) < settings.ClaimTimeout+time.Second
+}
+
+func (s *scenario) customKey(m *key.Message) (string, error) {
+	if s.is("Key", "custom, asks for a retry") && m.Property("id") == subject {
+		call := s.record(keyCalls)
+		if call == 1 {
+			return "", dedup.RetryAfter(errFailure, requestedPause)
+		}
+	}
+	var order struct{ No string }
+	err := json.Unmarshal(m.Body, &order)
+	if s.is("Key", "custom, changes the message") {
+		clear(m.Body)
+	}
+	return order.No, err
+}
+
+// verify answers for the subject as the case says. The work of the other messages has not happened.
+func (s *scenario) verify(_ context.Context, k store.Key) (dedup.Finding, error) {
+	if k.Topic != payments || k.ID == "B" || k.ID == "C" {
+		return dedup.NotHappened, nil
+	}
+	call := s.record(verifierCalls)
+	switch {
+	case s.is("Verifier", "happened"):
+		return dedup.Happened, nil
+	case s.is("Verifier", "fails once") && call == 1:
+		return dedup.Unknown, errFailure
+	}
+	return dedup.NotHappened, nil
+}
+
+// handle is the handler of every topic. m has the topic that the handler was registered for. change overwrites the
+// client's message.
+func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change func()) error {
+	s.checkUnchanged("a handler", m)
+	first := s.record(runs+m.id) == 1
+	if m.id == paymentRetry && first {
+		return errFailure
+	}
+	if m.id != subject {
+		return nil
+	}
+	if err := s.work(ctx, tx); err != nil {
+		return err
+	}
+	switch {
+	case s.is("code", "fails"), s.is("code", "fails once") && first:
+		return errFailure
+	case s.is("code", "RetryAfter once") && first:
+		return dedup.RetryAfter(errFailure, requestedPause)
+	case s.is("code", "NotStarted once") && first:
+		return dedup.NotStarted(errFailure)
+	case s.is("code", "NotStarted joined"):
+		return errors.Join(dedup.NotStarted(errFailure), errFailure)
+	case s.is("code", "Permanent"):
+		return dedup.Permanent(errFailure)
+	case s.is("code", "panics"):
+		panic("failure")
+	case s.is("code", "changes the message"):
+		change()
+		return errFailure
+	}
+	return nil
+}
+
+// work has the subject's effect: it inserts a row, or calls a step.
+func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
+	step := func(context.Context) (int, error) { return s.record(stepCalls), nil }
+	insert := func(ctx context.Context, tx *sql.Tx) (int, error) {
+		_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES (?)", s.group)
+		return 1, err
+	}
+	switch {
+	case s.is("handler", "transaction"):
+		_, err = insert(ctx, tx)
+	case s.is("handler", "Step"):
+		_, err = dedup.Step(ctx, "pay", step)
+	case s.is("handler", "StepOnce"):
+		_, err = dedup.StepOnce(ctx, "pay", step)
+	case s.is("handler", "StepTx"):
+		_, err = dedup.StepTx(ctx, "pay", insert)
+	case s.is("handler", "undecodable Step"):
+		_, err = dedup.Step(ctx, "pay", func(context.Context) ([]error, error) {
+			s.record(stepCalls)
+			return []error{errFailure}, nil
+		})
+	}
+	return err
+}
