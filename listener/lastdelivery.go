@@ -111,12 +111,13 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 }
 
 // split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
-// acknowledged. It acts only where the client's retry of the whole batch would do harm: a done message has no
-// retries left and would become a dead letter, or all the other messages have failed permanently. It also acts after
-// [dedup.RetryAfter], because the client drops the delay level when its own request for a retry fails.
+// acknowledged. It acts only where the client's retry of the whole batch would do harm: a message was republished and
+// would be doubled, a done message has no retries left and would become a dead letter, or all the other messages have
+// failed permanently. It also acts after [dedup.RetryAfter], because the client drops the delay level when its own
+// request for a retry fails.
 func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
-	atRisk := func(it *item) bool { return it.Finished() && l.isLast(it) }
+	atRisk := func(it *item) bool { return it.Moved || (it.Finished() && l.isLast(it)) }
 	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
 	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
 	if l.draining(items) || !harmful && !delayed {
