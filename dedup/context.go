@@ -129,7 +129,7 @@ func protect(fn func() error, done func(error)) {
 	}()
 	err = fn()
 	if err != nil {
-		// The methods of an error can panic, as those of a nil pointer do. Here that does not end the process.
+		// Call the error's methods here, where a panic is recovered. They can panic if err holds a nil pointer.
 		_ = err.Error()
 		_ = errors.Is(err, ErrGoexit)
 	}

@@ -45,8 +45,8 @@ func (c ConflictAction) String() string {
 var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: records that are shared with the Java "+
 	"library have no fingerprint", store.ErrInvalid)
 
-// readOtherRecord reads the record that another message has left unfinished, and adds the fingerprint of its steps to
-// the refused claim. A granted claim would replace that record, and a release could not bring it back.
+// readOtherRecord reads the record that another message has left unfinished, and puts the fingerprint of its steps into
+// c.Result. It reads without claiming, because a claim would overwrite the record's status, message and expiry.
 func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim) {
 	a.replaced = nil
 	r, err := g.inspector.Get(ctx, c.Key)
@@ -61,8 +61,8 @@ func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim)
 	}
 }
 
-// restoreOtherRecord gives a released key back its earlier status, message and expiry. This is needed if a conflict was
-// found only after the claim, as by a Verifier.
+// restoreOtherRecord writes back the status, message and expiry that the record had before this attempt claimed it.
+// This is needed if a conflict was found only after the claim, for example by a Verifier.
 func (g *Guard) restoreOtherRecord(ctx context.Context, a *attempt) {
 	ctx, done := g.deadlines.Limit(ctx)
 	defer done()

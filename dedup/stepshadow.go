@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// runShadowStep calls the function of a step and saves nothing. It only logs a broken rule, because an error would
-// make every retry repeat the earlier steps.
+// runShadowStep calls the function of a step and saves nothing. An invalid name or result is only logged, because
+// returning an error would make every retry repeat the earlier steps.
 func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (zero T, err error) {
 	err = errStepPanicked
 	ctx, end := r.guard.observeStep(ctx, c.name)
@@ -29,7 +29,7 @@ func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (zero T, err 
 	return *c.decoded.(*T), nil
 }
 
-// callUnrecorded calls the step's function. That of a StepTx gets a transaction that leaves the record alone.
+// callUnrecorded calls the step's function. For a StepTx, it opens a transaction that does not touch the record.
 func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failure error) {
 	if c.kind != txStep {
 		return c.fn(ctx, nil)

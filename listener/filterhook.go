@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// filter is called by the client with the messages of each pull. It runs the user's filter hooks, and ignores the
-// result of one that fails: the client would ignore the error instead, and skip all the messages.
+// filter is called by the client with the messages of each pull, and runs the user's filter hooks. If a hook fails,
+// filter keeps the messages. The plain client would ignore the error and skip them all.
 func (c *client) filter(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
 	msgs := pull.Msg
 	for _, hook := range c.settings.filterHooks {

@@ -47,8 +47,8 @@ var (
 // limit. The gauge queue_blocked_seconds shows how long a queue has been blocked.
 //
 // Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
-// this process. A callback that sets SuspendCurrentQueueTimeMillis chooses the pause after its failure, and the
-// client's option WithSuspendCurrentQueueTimeMillis chooses it for all others.
+// this process. To choose the pause after a failure, set SuspendCurrentQueueTimeMillis in the callback. If the callback
+// does not set it, the client's option WithSuspendCurrentQueueTimeMillis applies.
 //
 // Make the consumer with ConsumerOptions. Otherwise the listener cannot publish dead letters, so a message that should
 // become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip failed

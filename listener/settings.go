@@ -56,7 +56,7 @@ func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.
 		apply(consumer.WithNsResolver(hookedResolver{resolver, sync.OnceFunc(func() {
 			given.err = given.copyFrom(arguments[0].Elem())
 			given.Resolver = resolver
-			if server, ok := resolver.(*primitive.HttpResolver); ok { // A later WithUnitName has found only the wrapper.
+			if server, ok := resolver.(*primitive.HttpResolver); ok { // Our wrapper hides it from a later WithUnitName.
 				server.DomainWithUnit(given.UnitName)
 			}
 			for _, o := range override(&given) {

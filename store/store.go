@@ -58,8 +58,9 @@ type Claim struct {
 	// is then Busy with LeaseLeft 0. A released key is granted as usual.
 	NoTakeOver bool
 
-	// SameMessageOnly leaves a retrying or dead record as it is, unless its owner ID names the same message, see
-	// [Owner.For]; 0 matches no message. Where the claim would have been granted, the answer is Busy with OtherMessage.
+	// SameMessageOnly keeps the claim from taking over another message's retrying or dead record. The store then
+	// answers Busy with OtherMessage instead of granting the claim. The owner IDs name the messages, see [Owner.For];
+	// message 0 always counts as another message.
 	SameMessageOnly bool
 
 	// Linger is how long the store may wait for other calls, to send this one with them.

@@ -32,8 +32,8 @@ type Message struct {
 	Last        bool  // the broker has no retry left for it
 	Err         error // why it cannot run, such as a body that cannot be decompressed
 
-	// Origin is the topic that a dead letter came from, if the message is one of another group. It becomes part of the
-	// key, because one dead-letter topic holds the messages of several topics.
+	// Origin is the original topic if the message is another group's dead letter. It becomes part of the key, because
+	// one dead-letter topic holds the messages of several topics.
 	Origin string
 }
 
@@ -123,8 +123,8 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err er
 	return refusal(dead, err)
 }
 
-// isFinal reports whether a message gets no retry after the key or fingerprint function f has failed with err, or,
-// if err is nil, has found nothing.
+// isFinal reports whether a message becomes a dead letter at once after its key or fingerprint function f has failed. A
+// nil err means that f has found nothing.
 func isFinal(d *dedup.Delivery, r *Topic, f key.Func, err error) bool {
 	switch {
 	case dedup.IsPermanent(err):

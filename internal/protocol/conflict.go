@@ -24,8 +24,8 @@ func (m *Machine) foundDone(now time.Duration, recorded store.Fingerprint) Actio
 	return m.end(Skipped, nil)
 }
 
-// SameMessageOnly reports whether the next claim must leave the record of another message as it is, because the
-// fingerprint of its steps has not been compared yet.
+// SameMessageOnly reports whether the next claim must set store.Claim.SameMessageOnly. The flag protects another
+// message's record until the fingerprint of its saved steps has been compared.
 func (m *Machine) SameMessageOnly() bool {
 	return m.Config.Fingerprint != 0 && !m.Config.Shadow && !m.mayReplaceOther
 }

@@ -91,9 +91,9 @@ func (c *optionCheck) want(option string, value any, why string) {
 	c.refuseIf(c.client.OptValue(option) != value, option, why)
 }
 
-// refuseCallback refuses the rebalance callback that unset removes. Calling it beside ours would be unsafe, because
-// such a callback often commits all polled records. A client does not tell whether the user has set one, but the
-// option is invalid without a group.
+// refuseCallback refuses a rebalance callback of the user, because such a callback often commits all polled records.
+// unset is the option that sets the callback to nil. The client does not show whether the user has set one, so we look
+// for an option that is invalid alone (it needs a group) and valid when followed by unset.
 func (c *optionCheck) refuseCallback(option string, unset kgo.Opt) {
 	sets := func(o kgo.Opt) bool { return kgo.ValidateOpts(o) != nil && kgo.ValidateOpts(o, unset) == nil }
 	c.refuseIf(slices.ContainsFunc(c.user, sets), option, "Run handles rebalances; to do that yourself, use anylistener")

@@ -53,8 +53,8 @@ func (r Record) messageNumber() uint64 {
 	return (uint64(r.Offset)*prime^uint64(r.Partition))*prime ^ uint64(r.Timestamp.UnixMilli())
 }
 
-// origin returns the topics that a dead letter has been in, joined by commas, or "" for any other record. A dead
-// letter that was published to one of those topics again has the origin that it had there before.
+// origin returns the topics that a dead letter has been in, joined by commas, or "" for any other record. The list
+// stops before the record's current topic, so a dead letter that is sent back to a topic keeps the key it had there.
 func (r Record) origin() string {
 	var topics []string
 	for _, h := range r.Headers {

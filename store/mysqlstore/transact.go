@@ -219,7 +219,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	if isReadOnly(err) { // The server has refused the commit and rolled back.
 		return x.store.transactFailed(err, store.NotApplied)
 	}
-	if x.record.op == opSaveSteps && x.record.steps == "" { // The record was not written, so it cannot tell.
+	if x.record.op == opSaveSteps && x.record.steps == "" { // No record shows whether the commit happened.
 		return x.store.transactFailed(err, store.MaybeApplied)
 	}
 	x.store.closeIdleConns(err)

@@ -123,9 +123,9 @@
 // The marker is a Redis key named Options.Prefix followed by "compact". It lists each bucket count that is in use, for
 // as long as there may be digests with that count. Every Store reads it after a claim, caches it for 10 seconds, and
 // looks for digests with each listed count. A cluster has a marker for every 64 slots, with ":{number}" after the name.
-// So Stores with and without the option, or with different values, can share records. Each Store also writes the
-// markers of the other kind of client, about once a minute, so the data can be copied into or out of a cluster. If the
-// marker is evicted or deleted, Stores with another setting miss the digests until a complete has written it again.
+// So Stores with and without the option, or with different values, can share records. About once a minute, a Store on a
+// single server also writes a cluster's markers, and vice versa, so the data can be copied into or out of a cluster. If
+// the marker is evicted or deleted, Stores with another setting miss the digests until a complete has written it again.
 //
 // If Redis refuses to write a digest, the complete writes a full record for the whole retention. If the process ends
 // between the two steps, the key is done for 30 seconds only. Its message has not been acknowledged then. A complete

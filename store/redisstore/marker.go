@@ -92,9 +92,9 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 	return byCall
 }
 
-// copyMarker adds the Store's layout to the markers that the other kind of client reads, so that the digests are found
-// after the data has been copied into or out of a cluster. It works in the background, because a complete must not wait
-// for another master. After a failure, the next write of a marker tries again.
+// copyMarker adds the Store's layout to a cluster's markers if the client is a plain one, and vice versa. The digests
+// are then still found after the data has been copied into or out of a cluster. It works in the background, because a
+// complete must not wait for another master. After a failure, the next write of a marker tries again.
 func (s *Store) copyMarker(m *marker) {
 	copied, until := s.copiedUntil.Load(), m.until+markerSlack.Milliseconds()
 	if copied >= m.until || !s.copiedUntil.CompareAndSwap(copied, until) {

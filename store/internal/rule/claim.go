@@ -47,7 +47,8 @@ func (r *Record) claimFromAnother(q *store.Claim, now int64) (bool, store.ClaimR
 	return r.takeOver(q, now)
 }
 
-// takeOver grants a retrying or dead key to a new owner, unless the claim has SameMessageOnly and another message.
+// takeOver grants a retrying or dead key to a new owner. With SameMessageOnly, it answers Busy if the record belongs to
+// another message.
 func (r *Record) takeOver(q *store.Claim, now int64) (bool, store.ClaimResult, error) {
 	sameMessage := q.Owner.Message() != 0 && q.Owner.Message() == r.Owner.Message()
 	if q.SameMessageOnly && !sameMessage {

@@ -133,9 +133,9 @@ func allPairs() (pairs []pair) {
 	return pairs
 }
 
-// pairwiseCases returns cases in which every pair occurs. It is greedy, like AETG (Cohen et al., 1997): of some random
-// cases with the first missing pair, it takes the one that leaves the fewest missing. A case whose handler never gets
-// the message counts only for that first pair, because it would hide the effect of its other values.
+// pairwiseCases returns cases in which every pair occurs. It is greedy, like AETG (Cohen et al., 1997): it makes 50
+// random cases that contain the first missing pair, and keeps the one that covers the most missing pairs. If the
+// handler never runs in a case, the case covers only that first pair, because its other values cannot show an effect.
 func pairwiseCases() (cases []testCase) {
 	const candidates = 50
 	random := rand.New(rand.NewPCG(0, 0))

@@ -17,7 +17,7 @@ const (
 	blocked ending = "blocking its queue"
 )
 
-// expectation is what the documentation promises for the subject.
+// expectation is what the documentation promises for the subject, which is the message under test.
 type expectation struct {
 	end  ending
 	runs int
@@ -139,7 +139,7 @@ func (s *scenario) checkSubject(end ending) {
 			fewest--
 		}
 	}
-	if want.runs > 0 && s.batches() && s.is("handler", "batch") { // Marks and MaxAttempts ignore a call with several.
+	if want.runs > 0 && s.batches() && s.is("handler", "batch") { // A call with several messages is not counted.
 		most++
 	}
 	if end != want.end {

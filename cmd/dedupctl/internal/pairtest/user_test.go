@@ -62,8 +62,8 @@ func (s *scenario) topic(name string) listener.Topic {
 	return t
 }
 
-// guard has long timeouts, so that a busy machine does not add outages to the case. An outage begins to count after
-// ClaimTimeout, so a case with one keeps that default.
+// guard returns options with long timeouts, so that a busy machine does not look like a store outage. A case with an
+// outage keeps the default ClaimTimeout, because on_store_down applies only after that timeout.
 func (s *scenario) guard() dedup.Options {
 	o := dedup.Options{
 		Logger:   slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
