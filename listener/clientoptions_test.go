@@ -46,7 +46,7 @@ func onBothListeners(t *testing.T, name string, test func(*clientFixture)) {
 			records, err := memstore.New(memstore.Options{})
 			f.must(err)
 			f.listener = newListenerOfKind(t, orderly, "billing", records, listener.Options{
-				Key: key.Keys(), MaxReconsumeTimes: 2, DelayLevels: f.broker.DelayLevels(),
+				Key: key.Keys(), BatchSize: 8, MaxReconsumeTimes: 2, DelayLevels: f.broker.DelayLevels(),
 				Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(f, nil))},
 			})
 			test(f)
@@ -195,6 +195,23 @@ func TestRetriesAndDeadLettersOfOtherTopics(t *testing.T) {
 			f.Errorf("got a dead letter of %q, want one of refunds", got)
 		}
 		f.awaitLog("topic=refunds")
+	})
+	onBothListeners(t, "the retry of a dropped topic costs the next message no retry", func(f *clientFixture) {
+		f.must(f.broker.CreateTopic(f.topic, 1))
+		f.send("%RETRY%billing", "refunds")
+		f.send("%RETRY%billing", f.topic)
+		var ran atomic.Pointer[primitive.MessageExt]
+		f.consume(func(_ context.Context, m *primitive.MessageExt) error {
+			ran.Store(m)
+			return nil
+		})
+		eventually(f, "the order runs", func() bool { return ran.Load() != nil })
+		if got := ran.Load().ReconsumeTimes; got != 0 {
+			f.Errorf("the order has used %d retries, want 0", got)
+		}
+		if got := f.awaitDeadLetter().GetProperty(primitive.PropertyRetryTopic); got != "refunds" {
+			f.Errorf("got a dead letter of %q, want one of refunds", got)
+		}
 	})
 	onBothListeners(t, "another group's dead letters keep their topics apart", func(f *clientFixture) {
 		f.topic = "%DLQ%shipping"

@@ -32,7 +32,8 @@ func (c *client) filter(pull *hooks.FilterMessageContext) ([]*primitive.MessageE
 }
 
 // checkRetries logs the retries of topics for which the client has no callback, and returns the messages to deliver.
-// A concurrent consumer sends such retries back. An orderly one would skip them, so they become dead letters here.
+// An orderly consumer would skip such retries, so they become dead letters here. A concurrent one sends back the whole
+// batch that begins with one, so it is sent back alone here if a message that can run follows it.
 func (c *client) checkRetries(q *primitive.MessageQueue, msgs []*primitive.MessageExt) (kept []*primitive.MessageExt) {
 	l := c.listener
 	c.mu.Lock()
@@ -42,28 +43,39 @@ func (c *client) checkRetries(q *primitive.MessageQueue, msgs []*primitive.Messa
 		return msgs
 	}
 	handled := l.core.Topics() // The client keeps a callback after Unsubscribe.
-	for _, m := range msgs {
-		topic := rmq.OriginalTopic(m, l.options.Namespace)
-		if _, ok := subscribed[rmq.OriginalTopic(m, "")]; ok || slices.Contains(handled, topic) {
+	canRun := func(m *primitive.MessageExt) bool {
+		_, ok := subscribed[rmq.OriginalTopic(m, "")]
+		return ok || slices.Contains(handled, rmq.OriginalTopic(m, l.options.Namespace))
+	}
+	for i, m := range msgs {
+		if canRun(m) {
 			kept = append(kept, m)
 			continue
 		}
 		l.core.Log.Error("dedup: a retry cannot run here: subscribe all processes of the group to its topic",
-			"consumerGroup", l.group, "topic", topic, "msgId", m.MsgId,
+			"consumerGroup", l.group, "topic", rmq.OriginalTopic(m, l.options.Namespace), "msgId", m.MsgId,
 			"deadLetter", l.options.orderly || m.ReconsumeTimes >= l.options.MaxReconsumeTimes)
-		if !l.options.orderly {
+		sharesBatch := l.options.BatchSize > 1 && slices.ContainsFunc(msgs[i:], canRun)
+		if !l.options.orderly && !sharesBatch {
 			kept = append(kept, m)
 			continue
 		}
-		m.Queue = q // The client sets it only after the hooks.
-		l.awaitDeadLetter(m)
+		m.Queue = q      // The client sets it only after the hooks.
+		_ = l.restore(m) // After an error, the copy has a property that names its compression.
+		if l.options.orderly {
+			l.awaitDeadLetter(m)
+			continue
+		}
+		sent := l.sendBack(context.Background(), m, 0)
+		if !sent {
+			kept = append(kept, m)
+		}
 	}
 	return kept
 }
 
 // awaitDeadLetter publishes m to the dead-letter queue, and tries again until that works or the consumer has stopped.
 func (l *base) awaitDeadLetter(m *primitive.MessageExt) {
-	_ = l.restore(m) // After an error, the dead letter has a property that names its compression.
 	for !l.publish(context.Background(), m, l.copyOf(m, rmq.DeadLetterPrefix), m.ReconsumeTimes+1) {
 		select {
 		case <-l.gate.stopped:
