@@ -60,7 +60,7 @@ func (c Config) checkCombinations(r *report) {
 	c.Store.warn(r)
 }
 
-// checkPoolSize warns if the MySQL pool has no connection for a transaction in each handler.
+// checkPoolSize warns if the MySQL pool is too small for all handlers to run a transaction at once.
 func (c Config) checkPoolSize(r *report) {
 	const path = "store.mysql.max_open"
 	field, handlers := "rocketmq.consume_goroutines", c.RocketMQ.ConsumeGoroutines

@@ -80,7 +80,7 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner sto
 }
 
 // markKey claims and settles the business key, which leaves an owner ID with the dead-letter flag in the record. If
-// the settlement fails, the very short lease frees the key. With block, the record also refuses the owner's message.
+// the settlement fails, the very short lease frees the key. If block is set, that message cannot claim it again.
 func (g *Guard) markKey(
 	ctx context.Context, k store.Key, owner store.Owner, retention time.Duration, block bool,
 ) error {

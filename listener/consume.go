@@ -120,7 +120,7 @@ func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
 }
 
-// route describes one call of a callback by the client.
+// route has the topic and the handler that the RocketMQ client has chosen for a batch.
 type route struct {
 	core.Route[*primitive.MessageExt]
 	err error // wraps ErrGroup if the caller is a consumer of another group

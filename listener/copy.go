@@ -18,7 +18,7 @@ func (l *base) eachHandler(h Handler) *handler {
 	return &handler{One: func(ctx context.Context, m *primitive.MessageExt) error { return h(ctx, l.forHandler(m)) }}
 }
 
-// txHandler is eachHandler for a handler with a transaction.
+// txHandler returns a transaction handler that calls h with a copy of the message. It has no function if h is nil.
 func (l *base) txHandler(h TxHandler) *handler {
 	if h == nil {
 		return new(handler)
