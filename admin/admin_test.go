@@ -114,7 +114,9 @@ func (s *shop) selected(selection admin.Selection) []admin.Entry {
 }
 
 func (s *shop) apply(c admin.Change, entries []admin.Entry) (all error) {
-	c.Who, c.Reason, c.Wait = "ann", "fixed", cmp.Or(c.Wait, -1)
+	c.Who = "ann"
+	c.Reason = "fixed"
+	c.Wait = cmp.Or(c.Wait, -1)
 	err := s.Apply(s.Context(), c, entries, func(r admin.Result) {
 		if c.Wait >= 0 || !errors.Is(r.Err, admin.ErrNotRun) {
 			all = errors.Join(all, r.Err)
@@ -131,7 +133,8 @@ var (
 
 func TestMessagesAreMergedAndBounded(t *testing.T) {
 	inShop(t, func(s *shop) {
-		sent, tagged := time.Now(), key("A")
+		sent := time.Now()
+		tagged := key("A")
 		tagged.Tag = "paid"
 		s.messages = []admin.Message{
 			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent.Add(time.Hour), Retries: 2, Dead: true},
@@ -305,7 +308,8 @@ func TestAChangeThatStopsBetweenTwoLayersCanBeFoundAndRepeated(t *testing.T) {
 		if got := s.deliver("1", 1, nil); err != nil || len(s.sent) != 1 || got != dedup.Ran {
 			s.Errorf("got %v, %v and %v, want the message to be sent and run", err, s.sent, got)
 		}
-		forget, done := admin.Change{Action: admin.Forget}, admin.Selection{Status: admin.Done}
+		forget := admin.Change{Action: admin.Forget}
+		done := admin.Selection{Status: admin.Done}
 		recent.down = errors.New("down")
 		if err := s.apply(forget, s.selected(done)); !errors.Is(err, recent.down) {
 			s.Errorf("got %v, want the error of the cache", err)
@@ -363,7 +367,8 @@ func TestReplayStopsWithTheBrokerAndLosesSightOfNoKey(t *testing.T) {
 			s.Errorf("got %v and %v, want all keys to stay dead", err, dead)
 		}
 		began := time.Now()
-		s.down, s.sent = nil, nil
+		s.down = nil
+		s.sent = nil
 		err = s.apply(admin.Change{Action: admin.Replay, Rate: 2}, s.selected(admin.Selection{Error: "bug"}))
 		if err != nil || len(s.sent) != 10 || time.Since(began) != 5*time.Second {
 			s.Errorf("got %v, %v in %v, want all ten in 5s", s.sent, err, time.Since(began))

@@ -31,7 +31,8 @@ var ErrNoConsumer = errors.New("no consumer would run it")
 func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 	refusals := map[string]error{} // by topic
 	for i := range changes {
-		s, topic := &changes[i], changes[i].Entry.Key.Topic
+		s := &changes[i]
+		topic := changes[i].Entry.Key.Topic
 		if s.Err != nil && s.message == nil { // if a message was found, choosing it with its ID would not help either
 			continue
 		}
@@ -107,7 +108,8 @@ func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange)
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
 		}
 		if s.Err == nil {
-			search.Keys, open[s.Entry.Key.Bounded()] = append(search.Keys, s.Entry.Key), s
+			search.Keys = append(search.Keys, s.Entry.Key)
+			open[s.Entry.Key.Bounded()] = s
 		}
 	}
 	if len(open) == 0 {
@@ -146,7 +148,8 @@ func (s *keyChange) consider(m Message, id string) (exact bool) {
 		exact = m.Number == s.Entry.Record.Owner.Message()
 	}
 	if exact || s.message == nil || m.Sent.After(s.message.Sent) {
-		s.message, s.MessageID = &m, m.ID
+		s.message = &m
+		s.MessageID = m.ID
 	}
 	return exact
 }

@@ -122,17 +122,21 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 		if r.Application != application {
 			continue
 		}
-		reported, alive = true, alive || r.Alive()
+		reported = true
+		alive = alive || r.Alive()
 		switch c := r.Cache; {
 		case c.Shared():
-			sharedNow, sharedLately = sharedNow || r.Alive(), sharedLately || r.Age < c.Retention
+			sharedNow = sharedNow || r.Alive()
+			sharedLately = sharedLately || r.Age < c.Retention
 		case c.Memory != "" && c.Memory != own.Memory && r.Alive():
-			f.memories, f.retention = append(f.memories, c.Memory), max(f.retention, c.Retention)
+			f.memories = append(f.memories, c.Memory)
+			f.retention = max(f.retention, c.Retention)
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || !alive && sharedLately)
 	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
-		f.memories, f.retention = []string{anyMemory}, own.Retention
+		f.memories = []string{anyMemory}
+		f.retention = own.Retention
 	}
 	return f
 }

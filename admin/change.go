@@ -174,7 +174,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	changes := make([]keyChange, len(entries))
 	for i, e := range entries {
 		s := &changes[i]
-		s.Entry, s.caches = e, a.foreignCaches(nodes, e.Key.Application)
+		s.Entry = e
+		s.caches = a.foreignCaches(nodes, e.Key.Application)
 		s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
 	}
 	if c.Action != Replay {

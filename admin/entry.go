@@ -78,15 +78,18 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 	}
 	startKnown := e.Status != Running
 	if n := nodes[r.Owner.Node()]; n != nil {
-		e.Owner, e.OwnerGone = n.Process, !n.Alive()
+		e.Owner = n.Process
+		e.OwnerGone = !n.Alive()
 		if e.Status == Running && n.Longest[k.String()] > 0 {
-			e.Age, startKnown = n.Longest[k.String()]+n.Age, true
+			e.Age = n.Longest[k.String()] + n.Age
+			startKnown = true
 		}
 	}
 	if startKnown {
 		e.Since = fromNow(-e.Age)
 	}
-	e.LeaseEnds, e.Expires = fromNow(max(r.LeaseLeft, 0)), fromNow(r.ExpiresIn)
+	e.LeaseEnds = fromNow(max(r.LeaseLeft, 0))
+	e.Expires = fromNow(r.ExpiresIn)
 	return e
 }
 
@@ -151,7 +154,8 @@ func (a *Admin) annotate(
 		case report.MetaDead:
 			e.Error = cmp.Or(e.Error, n.Text)
 		case report.MetaOperator:
-			e.Operator, e.OperatorAt = n.Text, report.Local(time.Now().Add(-n.Age))
+			e.Operator = n.Text
+			e.OperatorAt = report.Local(time.Now().Add(-n.Age))
 		case report.MetaMemoryCaches:
 			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
 				e.Cached = CachedInMemory

@@ -93,7 +93,8 @@ func (a *Admin) search(ctx context.Context, k store.Key, depth int) (found []Mes
 		return nil, 0, err
 	}
 	search := Search{Keys: keys, Depth: cmp.Or(depth, settings.ReplayDepth), All: true}
-	topics, withoutKey := search.Topics(), map[uint64]bool{}
+	topics := search.Topics()
+	withoutKey := map[uint64]bool{}
 	var full, foreign bool
 	err = a.options.Broker.Search(ctx, search, func(m Message) bool {
 		switch {
@@ -115,7 +116,9 @@ func (a *Admin) search(ctx context.Context, k store.Key, depth int) (found []Mes
 		case len(found) == maxMessages:
 			full = true
 		default:
-			m.Send, m.Size, m.Body = nil, len(m.Body), shortened(m.Body)
+			m.Send = nil
+			m.Size = len(m.Body)
+			m.Body = shortened(m.Body)
 			m.ID = printable(m.ID, "") // a producer can choose the ID
 			found = append(found, m)
 		}
@@ -184,7 +187,8 @@ func (m *Message) has(k store.Key) bool {
 	if m.Key.ID != k.ID && m.Key.Bounded().ID != k.Bounded().ID {
 		return false
 	}
-	got, want := m.Key.Bounded(), k.Bounded()
+	got := m.Key.Bounded()
+	want := k.Bounded()
 	return cmp.Or(want.Application, got.Application) == got.Application &&
 		cmp.Or(want.Topic, got.Topic) == got.Topic && cmp.Or(want.Tag, got.Tag) == got.Tag
 }
@@ -192,7 +196,8 @@ func (m *Message) has(k store.Key) bool {
 // merge combines m with another copy of the same message: a retry, a dead letter or the original. It keeps the higher
 // retry count and the earlier send time, and sets Dead if either copy is a dead letter.
 func (m *Message) merge(other Message) {
-	m.Retries, m.Dead = max(m.Retries, other.Retries), m.Dead || other.Dead
+	m.Retries = max(m.Retries, other.Retries)
+	m.Dead = m.Dead || other.Dead
 	if other.Sent.Before(m.Sent) {
 		m.Sent = other.Sent
 	}

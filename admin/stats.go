@@ -55,7 +55,8 @@ func (a *Admin) Stats(ctx context.Context, since time.Time) (Stats, error) {
 	if err != nil {
 		return Stats{}, err
 	}
-	s, now := Stats{Since: since.Truncate(time.Hour), Gauges: map[string]float64{}}, time.Now().Truncate(time.Minute)
+	s := Stats{Since: since.Truncate(time.Hour), Gauges: map[string]float64{}}
+	now := time.Now().Truncate(time.Minute)
 	for i := range s.Minutes {
 		s.Minutes[i].Start = now.Add(time.Duration(i+1-len(s.Minutes)) * time.Minute)
 	}
@@ -83,7 +84,8 @@ func (s *Stats) count(r *report.Report) {
 	}
 	for name, c := range r.Topics {
 		t := s.topic(r.Application, name)
-		s.Total, t.Total = s.Total.Plus(c), t.Total.Plus(c)
+		s.Total = s.Total.Plus(c)
+		t.Total = t.Total.Plus(c)
 	}
 }
 

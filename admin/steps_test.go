@@ -155,13 +155,16 @@ func TestAStepWithoutAResultCanBeResolved(t *testing.T) {
 	} {
 		for _, remedy := range []admin.Action{admin.Replay, admin.MarkDone, admin.Forget} {
 			inShop(t, func(s *shop) {
-				o, result, failure := &order{shop: s}, c.result, c.failure
+				o := &order{shop: s}
+				result := c.result
+				failure := c.failure
 				pay := func(ctx context.Context) error {
 					_, err := dedup.StepOnce(ctx, "pay", func(context.Context) (string, error) { o.payments++; return result, failure })
 					return err
 				}
 				o.run(1, pay)
-				result, failure = "", nil
+				result = ""
+				failure = nil
 				if err := s.apply(replay, s.selected(everything)); err != nil || !dedup.IsPermanent(o.run(1, pay).Err) {
 					s.Errorf("%s: got %v, want a replay alone to end in a dead letter again", status, err)
 				}

@@ -80,7 +80,8 @@ type Census struct {
 
 // Census lists all records. It calls progress, if that is not nil, with the number so far.
 func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) {
-	c, n := Census{Records: map[Status]int{}}, 0
+	c := Census{Records: map[Status]int{}}
+	n := 0
 	err := a.walk(ctx, Selection{}, func(e Entry) bool {
 		r := sizing.Record{Key: e.Key}
 		c.Records[e.Status]++

@@ -42,7 +42,8 @@ func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, fi
 	}
 	for _, s := range sent {
 		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && a.failedSince(ctx, s) {
-			s.Err, ended = errRetried, true
+			s.Err = errRetried
+			ended = true
 		}
 		finish(s.Result)
 	}

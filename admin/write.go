@@ -77,7 +77,8 @@ func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
 	case now.Status != s.Entry.Record.Status || now.Owner != s.Entry.Record.Owner:
 		return ErrChanged
 	}
-	s.Entry.Record.Steps, s.Entry.Record.Fingerprint = now.Steps, now.Fingerprint
+	s.Entry.Record.Steps = now.Steps
+	s.Entry.Record.Fingerprint = now.Fingerprint
 	if c.Action == Replay && s.message.conflictsWith(now) {
 		return conflictError(s.message)
 	}
@@ -111,7 +112,9 @@ func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 }
 
 func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
-	one, k, owner := single.Of(a.store), s.Entry.Key, s.Entry.Record.Owner
+	one := single.Of(a.store)
+	k := s.Entry.Key
+	owner := s.Entry.Record.Owner
 	switch c.Action {
 	case Release:
 		if owner.IsZero() {
@@ -256,7 +259,9 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 // returns how many runs of the key have failed. The record keeps its steps and its count of attempts, and does not
 // expire sooner than it would have.
 func (a *Admin) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
-	one, k, retention := single.Of(a.database()), e.Key, max(settings.ChangeRetention, e.Record.ExpiresIn)
+	one := single.Of(a.database())
+	k := e.Key
+	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {
 	case err != nil:

@@ -271,7 +271,8 @@ func (c Config) String() string {
 	for i, t := range topics {
 		topics[i].Policy = fromDedup(c.PolicyOf(t))
 	}
-	c.Topics, c.Defaults = topics, fromDedup(c.PolicyOf(Topic{}))
+	c.Topics = topics
+	c.Defaults = fromDedup(c.PolicyOf(Topic{}))
 	text, err := yaml.Marshal(c)
 	if err != nil {
 		return "config: " + err.Error()

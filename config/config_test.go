@@ -84,9 +84,11 @@ func TestLoadedValues(t *testing.T) {
 	want := config.Default()
 	want.Application = "billing"
 	want.RocketMQ.NameServers = []string{"10.0.0.1:9876", "10.0.0.2:9876"}
-	want.RocketMQ.Group, want.RocketMQ.ConsumeFrom = "billing", "first"
+	want.RocketMQ.Group = "billing"
+	want.RocketMQ.ConsumeFrom = "first"
 	want.Store.Redis.Addrs = []string{"10.0.0.5:6379"}
-	want.Store.Redis.Username, want.Store.Redis.Password = "dedup", "example-only"
+	want.Store.Redis.Username = "dedup"
+	want.Store.Redis.Password = "example-only"
 	want.Store.Redis.PasswordFile = filepath.Join("testdata", "redis.password")
 	want.Store.Redis.TLS = config.TLS{Enabled: true, ServerName: "redis.internal"}
 	want.Defaults = config.Policy{Lease: 30 * time.Second, MaxConsumeTime: 5 * time.Minute, Retention: 72 * time.Hour}
@@ -113,9 +115,12 @@ defaults: {max_consume_time: 5m, max_attempts: 3, on_store_down: run, store_wait
 		MaxAttempts: 3, Mode: dedup.Enforce, OnStoreDown: dedup.RunUnprotected, StoreWait: time.Minute,
 		BusyWait: 5 * time.Second, OnConflict: dedup.DeadLetterConflict,
 	}
-	longer, unlimited := base, base
+	longer := base
+	unlimited := base
 	longer.Lease = time.Minute
-	unlimited.MaxAttempts, unlimited.OnStoreDown, unlimited.OnConflict = 0, dedup.RetryLater, dedup.SkipConflict
+	unlimited.MaxAttempts = 0
+	unlimited.OnStoreDown = dedup.RetryLater
+	unlimited.OnConflict = dedup.SkipConflict
 	for i, want := range []dedup.Policy{base, longer, unlimited} {
 		if got := c.PolicyOf(c.Topics[i]); !reflect.DeepEqual(got, want) {
 			t.Errorf("topic %d: got %+v, want %+v", i, got, want)
@@ -170,8 +175,11 @@ func TestProblemsCanBeTakenApart(t *testing.T) {
 
 func TestNoFormattingShowsASecret(t *testing.T) {
 	c := config.Default()
-	c.RocketMQ.SecretKey, c.Store.Redis.Password, c.Store.Redis.Sentinel.Password = "hunter2", "hunter2", "hunter2"
-	c.Store.MySQL.DSN, c.Store.MySQL.Password = "u:hunter2@tcp(a:1)/d", "hunter2"
+	c.RocketMQ.SecretKey = "hunter2"
+	c.Store.Redis.Password = "hunter2"
+	c.Store.Redis.Sentinel.Password = "hunter2"
+	c.Store.MySQL.DSN = "u:hunter2@tcp(a:1)/d"
+	c.Store.MySQL.Password = "hunter2"
 	var out bytes.Buffer
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d", "%T"} {
 		fmt.Fprintf(&out, verb+"\n", c)
@@ -221,8 +229,11 @@ func TestValidateOfAConfigurationMadeByHand(t *testing.T) {
 	if err := c.Validate(); err == nil || !strings.HasPrefix(err.Error(), "config: application: missing; ") {
 		t.Errorf("got %v, want what is missing", err)
 	}
-	c.Application, c.RocketMQ.Group, c.RocketMQ.NameServers = "a", "g", []string{"127.0.0.1:9876"}
-	c.Store.Redis.Addrs, c.Topics = []string{"[::1]:6379"}, []config.Topic{{Name: "orders"}}
+	c.Application = "a"
+	c.RocketMQ.Group = "g"
+	c.RocketMQ.NameServers = []string{"127.0.0.1:9876"}
+	c.Store.Redis.Addrs = []string{"[::1]:6379"}
+	c.Topics = []config.Topic{{Name: "orders"}}
 	if err := c.Validate(); err != nil {
 		t.Error(err)
 	}

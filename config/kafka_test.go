@@ -20,7 +20,8 @@ topics:
 func TestAKafkaConsumerNeedsNoRocketMQ(t *testing.T) {
 	c := load(t, minimalKafka)
 	want := config.Default().Kafka
-	want.Brokers, want.Group = []string{"10.0.0.1:9092"}, "billing"
+	want.Brokers = []string{"10.0.0.1:9092"}
+	want.Group = "billing"
 	if !c.UsesKafka() || c.Application != "billing" || !reflect.DeepEqual(c.Kafka, want) {
 		t.Errorf("got %+v of the application %q, want %+v of billing", c.Kafka, c.Application, want)
 	}

@@ -89,9 +89,11 @@ func around(key, value string) map[string]any {
 		"store.mysql.address": "a:1", "store.mysql.database": "d", "store.mysql.username": "u", "store.sqlite.file": "f"}
 	section := strings.Split(key, ".")
 	if section[0] == "kafka" {
-		s["kafka.brokers"], s["kafka.group"] = "a:1", "GROUP"
+		s["kafka.brokers"] = "a:1"
+		s["kafka.group"] = "GROUP"
 	} else {
-		s["rocketmq.name_servers"], s["rocketmq.group"] = "a:1", "GROUP"
+		s["rocketmq.name_servers"] = "a:1"
+		s["rocketmq.group"] = "GROUP"
 	}
 	switch {
 	case section[0] == "store" && section[1] == "sweep":
@@ -99,7 +101,8 @@ func around(key, value string) map[string]any {
 	case section[0] == "store" && len(section) > 2:
 		s["store.type"] = section[1]
 	case key == "kafka.sasl.mechanism" && value != "none":
-		s["kafka.sasl.username"], s["kafka.sasl.password"] = "u", "p"
+		s["kafka.sasl.username"] = "u"
+		s["kafka.sasl.password"] = "p"
 	}
 	if path, ok := strings.CutSuffix(key, ".insecure"); ok {
 		s[path+".enabled"] = true
@@ -112,7 +115,8 @@ func nested(t *testing.T, settings map[string]any) string {
 	topic := map[string]any{}
 	top := map[string]any{"topics[]": topic}
 	for key, value := range settings {
-		section, names := top, strings.Split(key, ".")
+		section := top
+		names := strings.Split(key, ".")
 		for _, name := range names[:len(names)-1] {
 			if section[name] == nil {
 				section[name] = map[string]any{}
@@ -166,7 +170,8 @@ func TestAWaitCanBeTurnedOff(t *testing.T) {
 		c := load(t, with(fmt.Sprintf("topics: [{name: a, busy_wait: %s}, {name: b}]", off))+
 			"defaults: {busy_wait: 2s}\nlinger: "+off)
 		for _, c := range []config.Config{c, load(t, c.String())} {
-			own, inherited := c.PolicyOf(c.Topics[0]).BusyWait, c.PolicyOf(c.Topics[1]).BusyWait
+			own := c.PolicyOf(c.Topics[0]).BusyWait
+			inherited := c.PolicyOf(c.Topics[1]).BusyWait
 			if c.Linger != 0 || own != 0 || inherited != 2*time.Second {
 				t.Errorf("%s: got linger %v and busy_wait %v and %v, want 0, 0 and 2s", off, c.Linger, own, inherited)
 			}

@@ -169,7 +169,8 @@ const maxSecret = 64 << 10
 // readSecrets loads the secrets named by keys such as password_file. Relative paths are resolved against dir.
 func readSecrets(section reflect.Value, path, dir string, r *report) {
 	for i := range section.NumField() {
-		field, info := section.Field(i), section.Type().Field(i)
+		field := section.Field(i)
+		info := section.Type().Field(i)
 		name := join(path, info.Tag.Get("yaml"))
 		if field.Kind() == reflect.Struct {
 			readSecrets(field, name, dir, r)

@@ -24,9 +24,13 @@ func TestEnvironmentSetsWhatTheFileDoesNotName(t *testing.T) {
 	t.Setenv("DEDUP_ROCKETMQ_GROUP", "refunds")
 	t.Setenv("DEDUP_LOG_LEVEL", "debug")
 	c := load(t, minimal)
-	want.Application, want.RocketMQ.Group, want.Log.Level = "refunds", "refunds", "debug"
+	want.Application = "refunds"
+	want.RocketMQ.Group = "refunds"
+	want.Log.Level = "debug"
 	want.RocketMQ.DelayLevels = []time.Duration{time.Second, 2 * time.Second, time.Minute, time.Hour}
-	want.Store.Redis.Password, want.Store.Redis.Cluster, want.Store.Redis.PoolSize = "hunter2", true, 50
+	want.Store.Redis.Password = "hunter2"
+	want.Store.Redis.Cluster = true
+	want.Store.Redis.PoolSize = 50
 	want.Store.Redis.Addrs = []string{"10.0.0.7:6379", "10.0.0.8:6379"}
 	want.Defaults.Lease = 45 * time.Second
 	if !reflect.DeepEqual(c, want) || c.Store.Redis.Password.Reveal() != "hunter2" {
@@ -262,7 +266,9 @@ func FuzzLoad(f *testing.F) {
 			t.Fatalf("loaded, but not valid: %v", err)
 		}
 		_ = c.Warnings()
-		c.RocketMQ.SecretKey, c.Store.Redis.Password, c.Store.Redis.Sentinel.Password = "", "", ""
+		c.RocketMQ.SecretKey = ""
+		c.Store.Redis.Password = ""
+		c.Store.Redis.Sentinel.Password = ""
 		c.Store.MySQL.Password = ""
 		needsSecret := c.RocketMQ.AccessKey != "" || c.Store.MySQL.DSN != ""
 		if again := filepath.Join(folder, "again.yaml"); !needsSecret {

@@ -115,7 +115,8 @@ func (p *parser) toml(data []byte) (map[string]any, error) {
 // line, including those in strings and comments.
 func tooDeep(data []byte) bool {
 	const most = 100 * maxDepth
-	open, dots := 0, 0
+	open := 0
+	dots := 0
 	for _, c := range data {
 		switch c {
 		case '[', '{':

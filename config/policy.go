@@ -57,7 +57,8 @@ func (c Config) checkConflicts(path string, t Topic, r *report) {
 		BatchSize:         c.RocketMQ.ConsumeMessageBatchMaxSize,
 	}
 	for _, conflict := range consumer.Conflicts(c.PolicyOf(t)) {
-		key, text := t.origin(path, conflict.Field), inKeys.Replace(conflict.Text)
+		key := t.origin(path, conflict.Field)
+		text := inKeys.Replace(conflict.Text)
 		if conflict.Fatal {
 			r.wrong(key, short(conflict.Value), "%s", text)
 		} else {

@@ -107,7 +107,8 @@ func shown(v any) string {
 		return ""
 	}
 	text := fmt.Sprint(v)
-	at, equals := strings.LastIndex(text, "@"), strings.Index(text, "=")
+	at := strings.LastIndex(text, "@")
+	equals := strings.Index(text, "=")
 	if equals >= 0 {
 		text = text[:equals+1] + "…"
 	}

@@ -142,13 +142,15 @@ func (n *node) advice(name string) string {
 
 // nearest returns the candidate that is most similar to a misspelt name, or "" if none is close.
 func nearest(name string, candidates []string) string {
-	best, distance := "", max(2, len(name)/3)+1
+	best := ""
+	distance := max(2, len(name)/3) + 1
 	for _, c := range candidates {
 		if strings.HasSuffix(name, "_"+c) {
 			return c // for example, consumer_group means group
 		}
 		if d := editDistance(name, c); d < distance {
-			best, distance = c, d
+			best = c
+			distance = d
 		}
 	}
 	return best

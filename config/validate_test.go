@@ -174,7 +174,8 @@ func TestTableOfKeysIsComplete(t *testing.T) {
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, Retention: p.Retention, AttemptRetention: p.AttemptRetention, OnStoreDown: p.OnStoreDown.String(),
 		StoreWait: p.StoreWait,
 	}
-	listed, existing := table(file.Doc), map[string]reflect.Value{}
+	listed := table(file.Doc)
+	existing := map[string]reflect.Value{}
 	keys(reflect.ValueOf(c), "", existing)
 	for key, value := range existing {
 		cell, ok := listed[key]
@@ -215,7 +216,8 @@ func table(doc *ast.CommentGroup) map[string]string {
 func keys(section reflect.Value, path string, into map[string]reflect.Value) {
 	for i := range section.NumField() {
 		name, option, _ := strings.Cut(section.Type().Field(i).Tag.Get("yaml"), ",")
-		field, at := section.Field(i), path+name
+		field := section.Field(i)
+		at := path + name
 		switch {
 		case option == "inline":
 			keys(field, path, into)

@@ -63,9 +63,11 @@ func (c Config) checkCombinations(r *report) {
 // checkPoolSize warns if the MySQL pool is too small for all handlers to run a transaction at once.
 func (c Config) checkPoolSize(r *report) {
 	const path = "store.mysql.max_open"
-	field, handlers := "rocketmq.consume_goroutines", c.RocketMQ.ConsumeGoroutines
+	field := "rocketmq.consume_goroutines"
+	handlers := c.RocketMQ.ConsumeGoroutines
 	if c.UsesKafka() {
-		field, handlers = "kafka.parallel", c.Kafka.Parallel
+		field = "kafka.parallel"
+		handlers = c.Kafka.Parallel
 	}
 	needed := handlers + settings.MySQLReservedConns
 	if c.Store.Uses("mysql") && r.valid(path, field) && c.Store.MySQL.MaxOpen < needed {

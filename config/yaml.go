@@ -61,9 +61,11 @@ func (p *parser) yamlValue(n *yaml.Node, path string, depth int) (any, error) {
 var leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
 
 func (p *parser) yamlSection(n *yaml.Node, path string, depth int) (any, error) {
-	section, merged := map[string]any{}, map[string]any{}
+	section := map[string]any{}
+	merged := map[string]any{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		value := n.Content[i+1]
 		if key.Kind != yaml.ScalarNode {
 			return nil, fmt.Errorf("yaml: line %d: the key is not a name", key.Line)
 		}

@@ -67,8 +67,13 @@ func (r *run) step(in protocol.Input) (action protocol.Action, wakeAt time.Durat
 
 // describe copies the fields that identify the message from a delivery into the attempt.
 func (a *attempt) describe(d *Delivery) {
-	a.key, a.redelivered, a.fallback, a.properties = d.Key, d.Redelivered, d.Fallback, d.Properties
-	a.message, a.ordered, a.waitTime = d.Message, d.Ordered, d.wait.total
+	a.key = d.Key
+	a.redelivered = d.Redelivered
+	a.fallback = d.Fallback
+	a.properties = d.Properties
+	a.message = d.Message
+	a.ordered = d.Ordered
+	a.waitTime = d.wait.total
 }
 
 // prepare starts the state machine of a new attempt, or ends the attempt as "retry later" if the delivery is invalid
@@ -76,12 +81,14 @@ func (a *attempt) describe(d *Delivery) {
 func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *attempt) {
 	a.describe(d)
 	p := d.Policy.WithDefaults()
-	a.machine, a.verifier = protocol.New(p.config(&g.options, d.Tx != nil)), p.Verifier
+	a.machine = protocol.New(p.config(&g.options, d.Tx != nil))
+	a.verifier = p.Verifier
 	a.maxDelay = min(cmp.Or(d.MaxRetryAfter, settings.MaxRetryAfter), p.AttemptRetention-p.Lease)
 	config := &a.machine.Config
 	config.Fingerprint = d.Fingerprint
 	if d.Tx == nil && p.Mode != Shadow {
-		config.Grace, a.machine.GraceEnds = g.grace, d.wait.graceEnds
+		config.Grace = g.grace
+		a.machine.GraceEnds = d.wait.graceEnds
 	}
 	if d.MaxWait > 0 {
 		config.StoreWait = min(config.StoreWait, max(limits.MinDuration, d.MaxWait-d.wait.elapsed(g.now())))
@@ -139,7 +146,8 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 		return err
 	})
 	now := g.now()
-	r.runTime, r.started = now-r.started, now
+	r.runTime = now - r.started
+	r.started = now
 	r.action, _ = r.step(protocol.Input{
 		Kind: protocol.Verified, Now: now, Finding: finding, Err: err, Aborted: ctx.Err(),
 	})

@@ -18,7 +18,8 @@ func TestMessagesWithOneKeyTakeTurns(t *testing.T) {
 		ds := ofKeys("fails", "other", "fails", "fails", "other", "busy", "busy")
 		for i := range ds { // another event of the order: its key is not the same
 			if i == 1 || i == 4 {
-				ds[i].Key.ID, ds[i].Key.Tag = "fails", "another"
+				ds[i].Key.ID = "fails"
+				ds[i].Key.Tag = "another"
 			}
 		}
 		if _, err := b.one.Claim(t.Context(), claimOf(ds[5])); err != nil {
@@ -41,7 +42,8 @@ func TestMessagesWithOneKeyTakeTurns(t *testing.T) {
 
 func TestAMessageRunsAlthoughTheOneBeforeItWillNotBegin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), ofKeys("1", "1")
+		b := newFixture(t, nil)
+		ds := ofKeys("1", "1")
 		results := deliverEach(t.Context(), b, ds, 1, func(_ context.Context, i int) error {
 			if i == 0 {
 				return dedup.NotStarted(errBoom)
@@ -54,10 +56,13 @@ func TestAMessageRunsAlthoughTheOneBeforeItWillNotBegin(t *testing.T) {
 
 func TestEveryKindOfDeliveryInABatchGetsOneResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), ofKeys("1", "1", "2", "3", "1", "4")
-		ds[0].Err, ds[3].Redelivered = errBoom, true
+		b := newFixture(t, nil)
+		ds := ofKeys("1", "1", "2", "3", "1", "4")
+		ds[0].Err = errBoom
+		ds[3].Redelivered = true
 		ds[5].Tx = func(context.Context, *sql.Tx) error { return nil }
-		calls, told := make(chan []int, len(ds)), make([]dedup.Result, len(ds))
+		calls := make(chan []int, len(ds))
+		told := make([]dedup.Result, len(ds))
 		results := b.DeliverBatch(t.Context(), ds, dedup.BatchOptions{
 			BatchHandler: func(_ context.Context, indices []int) error { calls <- indices; return nil },
 			OnResult:     func(i int, r dedup.Result) { told[i] = r },

@@ -13,8 +13,10 @@ const maxParallelCalls = 32
 // claim claims a batch's keys in one store call, starts renewing their leases, retries failed claims one by one, and
 // calls the Verifier where needed. Waiting out a store outage is left to the caller.
 func (b *batch) claim(ctx context.Context, indices []int) []*run {
-	g, outer := b.guard, enclosing(ctx)
-	all, runs := make([]run, len(indices)), make([]*run, len(indices))
+	g := b.guard
+	outer := enclosing(ctx)
+	all := make([]run, len(indices))
+	runs := make([]*run, len(indices))
 	for n, i := range indices {
 		runs[n] = &all[n]
 		runs[n].index = i
@@ -47,7 +49,8 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 		r.ctx.cancel(nil)
 	}
 	ends := []protocol.ActionKind{protocol.Complete, protocol.Release, protocol.DeadLetter}
-	began, settling := g.now(), withAction(runs, ends...)
+	began := g.now()
+	settling := withAction(runs, ends...)
 	g.settle(context.WithoutCancel(ctx), settling)
 	took := g.now() - began
 	for _, r := range settling {

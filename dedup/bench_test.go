@@ -26,7 +26,9 @@ func TestADuplicateOfADoneKeyAllocatesNothing(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates by itself")
 	}
-	g, k, ctx := benchGuard(t), key("1"), context.Background()
+	g := benchGuard(t)
+	k := key("1")
+	ctx := context.Background()
 	deliver := func() {
 		if _, err := g.Do(ctx, k, dedup.Policy{}, succeed); err != nil {
 			t.Fatal(err)
@@ -39,14 +41,19 @@ func TestADuplicateOfADoneKeyAllocatesNothing(t *testing.T) {
 }
 
 func TestARunStaysInItsSizeClass(t *testing.T) {
-	const sizeClass, mallocHeader = 768, 8
+	const (
+		sizeClass    = 768
+		mallocHeader = 8
+	)
 	if dedup.RunSize+mallocHeader > sizeClass {
 		t.Errorf("a run has %d bytes, so each message allocates 128 more: put its small fields together", dedup.RunSize)
 	}
 }
 
 func BenchmarkDuplicate(b *testing.B) {
-	g, k, ctx := benchGuard(b), key("1"), context.Background()
+	g := benchGuard(b)
+	k := key("1")
+	ctx := context.Background()
 	g.Do(ctx, k, dedup.Policy{}, succeed)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -57,7 +64,8 @@ func BenchmarkDuplicate(b *testing.B) {
 }
 
 func BenchmarkRun(b *testing.B) {
-	g, ctx := benchGuard(b), context.Background()
+	g := benchGuard(b)
+	ctx := context.Background()
 	p := dedup.Policy{Retention: 1e6} // a millisecond: the store stays small
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {

@@ -48,12 +48,14 @@ func (g *Guard) claimRuns(ctx context.Context, runs []*run) {
 // answerLocally decides a claim without calling the store, and reports whether it did: when ctx has ended, when the
 // write-back queue holds the key or is full, or in shadow mode while the store is down.
 func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
-	in, config := protocol.Input{Kind: protocol.Claimed}, &a.machine.Config
+	in := protocol.Input{Kind: protocol.Claimed}
+	config := &a.machine.Config
 	success, full := g.writeBack.Status(&a.key)
 	queued := success != nil && !config.Shadow
 	switch {
 	case ctx.Err() != nil:
-		in.Kind, in.Err = protocol.Aborted, ctx.Err()
+		in.Kind = protocol.Aborted
+		in.Err = ctx.Err()
 	case config.Shadow && g.reachability.IsDown():
 		in.Err = errDown
 	case queued && config.RunUnprotected: // with an error, RunUnprotected would run this duplicate
@@ -65,7 +67,8 @@ func (g *Guard) answerLocally(ctx context.Context, a *attempt) bool {
 	default:
 		return false
 	}
-	in.Now, in.Jitter = g.now(), rand.Float64()
+	in.Now = g.now()
+	in.Jitter = rand.Float64()
 	a.action = a.machine.Step(in)
 	return true
 }
@@ -92,7 +95,8 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	sent := g.now()
 	g.store.Claim(call, *claims)
 	for i, a := range attempts {
-		c, config := &(*claims)[i], &a.machine.Config
+		c := &(*claims)[i]
+		config := &a.machine.Config
 		if c.Err == nil && c.Result.OtherMessage {
 			g.readOtherRecord(call, a, c)
 		}
@@ -103,7 +107,8 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 			g.addStepsFingerprint(call, c)
 		}
 	}
-	now, takeOvers := g.now(), 0
+	now := g.now()
+	takeOvers := 0
 	for i, a := range attempts {
 		c := &(*claims)[i]
 		in := protocol.Input{
@@ -111,12 +116,14 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 			LossSuspected: a.verifier != nil && g.mayHaveLost(&a.machine.Config),
 		}
 		if c.Err != nil {
-			in.Jitter, in.StoreDown = rand.Float64(), g.breaker.IsOpen()
+			in.Jitter = rand.Float64()
+			in.StoreDown = g.breaker.IsOpen()
 		}
 		if g.grace > 0 {
 			g.reachability.ObserveClaim(&in, c.Lease)
 		}
-		a.claimTime, a.action = now-a.machine.Began, a.machine.Step(in)
+		a.claimTime = now - a.machine.Began
+		a.action = a.machine.Step(in)
 		replacesOther := c.SameMessageOnly && !a.machine.SameMessageOnly()
 		if replacesOther || (c.NoTakeOver && !a.machine.NoTakeOver()) {
 			attempts[takeOvers] = attempts[i]
@@ -172,14 +179,17 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 		}
 		(*settlements)[i] = s
 		if r.machine.Counted && s.End != store.Complete {
-			s.Key, s.Owner, s.Ran = r.key.OfMessage(r.message), r.counter, r.machine.CountsAsAttempt()
+			s.Key = r.key.OfMessage(r.message)
+			s.Owner = r.counter
+			s.Ran = r.machine.CountsAsAttempt()
 			*settlements = append(*settlements, s)
 		}
 	}
 	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	g.store.Settle(call, *settlements)
-	now, counts := g.now(), (*settlements)[len(runs):]
+	now := g.now()
+	counts := (*settlements)[len(runs):]
 	for i, r := range runs {
 		s := &(*settlements)[i]
 		if s.Err != nil {
@@ -193,7 +203,8 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 		}
 		in := protocol.Input{Kind: protocol.Settled, Now: now, CompleteResult: s.Result, Err: s.Err}
 		if s.Err != nil {
-			in.Jitter, in.StoreDown = rand.Float64(), g.writeBack.Failing()
+			in.Jitter = rand.Float64()
+			in.StoreDown = g.writeBack.Failing()
 		}
 		r.action, _ = r.step(in)
 		if s.Err == nil && r.replaced != nil && r.machine.Result.Conflict {

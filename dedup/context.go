@@ -35,7 +35,8 @@ func (c *runContext) cancel(cause error) {
 	if c.cancelled {
 		return
 	}
-	c.cancelled, c.cause = true, cause
+	c.cancelled = true
+	c.cause = cause
 	if c.cancelInner != nil {
 		c.cancelInner(cause)
 	}

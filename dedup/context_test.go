@@ -67,7 +67,9 @@ func TestAChildOfARunContextEndsWithIt(t *testing.T) {
 }
 
 func TestABatchContextEndsWithTheFirstOfItsMembers(t *testing.T) {
-	before, after, wide := newRunContext(t.Context()), newRunContext(t.Context()), newRunContext(t.Context())
+	before := newRunContext(t.Context())
+	after := newRunContext(t.Context())
+	wide := newRunContext(t.Context())
 	after.propagateTo(wide)
 	after.cancel(ErrMaxConsumeTime)
 	if got := context.Cause(wide); got != ErrMaxConsumeTime {

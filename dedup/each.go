@@ -136,7 +136,8 @@ func (w *workers) next(previous *run) (r *run) {
 		w.markEnded(previous)
 	}
 	if len(w.queued) > 0 {
-		r, w.queued = w.queued[0], w.queued[1:]
+		r = w.queued[0]
+		w.queued = w.queued[1:]
 	}
 	return r
 }
@@ -160,9 +161,12 @@ func (w *workers) markEnded(r *run) {
 // says that no runs remain. If a lone worker needs more than quickBatchTime, gather starts more workers.
 func (w *workers) gather() (ended []*run, last bool) {
 	var gathered, tooSlow <-chan time.Time
-	firstEnded, wait := w.firstEnded, gatherTime
+	firstEnded := w.firstEnded
+	wait := gatherTime
 	if w.singleWorker { // the batch will probably end in a moment, so do not wake up for its first result
-		firstEnded, tooSlow, wait = nil, time.After(quickBatchTime), gatherTime-quickBatchTime
+		firstEnded = nil
+		tooSlow = time.After(quickBatchTime)
+		wait = gatherTime - quickBatchTime
 	}
 	for {
 		select {
@@ -173,7 +177,8 @@ func (w *workers) gather() (ended []*run, last bool) {
 		case <-gathered:
 			return w.takeEnded(), false
 		case <-tooSlow:
-			w.singleWorker, firstEnded = false, w.firstEnded
+			w.singleWorker = false
+			firstEnded = w.firstEnded
 			w.submit(nil, w.batch.Parallel)
 		}
 	}
@@ -184,7 +189,8 @@ func (w *workers) gather() (ended []*run, last bool) {
 func (w *workers) takeEnded() []*run {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	quickBatch, quick := &w.batch.guard.quickBatch, w.handlerTime < quickBatchTime
+	quickBatch := &w.batch.guard.quickBatch
+	quick := w.handlerTime < quickBatchTime
 	if w.unfinished == 0 && quickBatch.Load() != quick {
 		quickBatch.Store(quick)
 	}

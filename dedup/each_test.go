@@ -67,7 +67,8 @@ func TestEachRunsUpToParallelAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, nil)
 		var mu sync.Mutex
-		running, most := 0, 0
+		running := 0
+		most := 0
 		began := time.Now()
 		deliverEach(t.Context(), b, ofKeys("1", "2", "3", "4", "5", "6"), 2, func(context.Context, int) error {
 			mu.Lock()

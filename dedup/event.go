@@ -105,7 +105,8 @@ func (l observers) ObserveStep(ctx context.Context, name string) (context.Contex
 	for _, o := range l {
 		if o, ok := o.(StepObserver); ok {
 			derived, end := o.ObserveStep(ctx, name)
-			ctx, ends = derived, append(ends, end)
+			ctx = derived
+			ends = append(ends, end)
 		}
 	}
 	return ctx, func(ran bool, err error) {

@@ -68,7 +68,9 @@ func ExampleStep_compensation() {
 			return result, nil
 		}
 	}
-	lockStock, charge, unlockStock := say("lock", true), say("the card is declined", false), say("unlock", true)
+	lockStock := say("lock", true)
+	charge := say("the card is declined", false)
+	unlockStock := say("unlock", true)
 	deliverUntilDone(must(memstore.New(memstore.Options{})), func(ctx context.Context) error {
 		if _, err := dedup.Step(ctx, "lock-stock", lockStock); err != nil {
 			return err

@@ -72,7 +72,8 @@ func inBatch(together, doneBefore bool, before func(first, second dedup.Delivery
 func whileUnrecorded(action dedup.StoreDownAction) pathToDone {
 	return func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
 		b, l := newLossy(t, losses["refused"])
-		first.Policy.StoreWait, second.Policy.OnStoreDown = time.Second, action
+		first.Policy.StoreWait = time.Second
+		second.Policy.OnStoreDown = action
 		if r := b.Deliver(t.Context(), first, losing(l, time.Minute)); !r.Unrecorded {
 			t.Fatalf("got %+v, want an unrecorded success", r)
 		}
@@ -189,7 +190,8 @@ func pathsToDone() map[string]pathToDone {
 			return b, b.Deliver(t.Context(), second, mustNotRun(t))
 		},
 		"a late complete just before a takeover": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
-			late, owner := &beforeTakeOver{}, store.NewOwner()
+			late := &beforeTakeOver{}
+			owner := store.NewOwner()
 			b := newFixture(t, func(s store.Store) store.Store { late.Store = s; return late })
 			late.call = func() { b.one.CompleteWith(t.Context(), first.Key, owner, time.Hour, first.Fingerprint) }
 			b.one.Claim(t.Context(), store.Claim{Key: first.Key, Owner: owner, Lease: time.Second, AttemptRetention: time.Hour})
@@ -218,7 +220,8 @@ func TestAChangedAmountIsNoticedOnEveryPathToDone(t *testing.T) {
 			t.Run(name+"/"+c.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					p := dedup.Policy{OnConflict: c.action}
-					first, second := payment(c.first, p), payment(c.second, p)
+					first := payment(c.first, p)
+					second := payment(c.second, p)
 					if c.first == "" {
 						first.Fingerprint = 0
 					}
@@ -256,7 +259,9 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 		"with MaxAttempts":           func(d *dedup.Delivery) { d.Policy.MaxAttempts = 2 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, first, second := newFixture(t, nil), payment("10", short()), payment("99", short())
+			b := newFixture(t, nil)
+			first := payment("10", short())
+			second := payment("99", short())
 			change(&second)
 			b.Deliver(t.Context(), first, saveAStepAndFail)
 			r := b.Deliver(t.Context(), second, mustNotRun(t))
@@ -279,8 +284,10 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testing.T) {
 	for message, outcome := range map[uint64]dedup.Outcome{7: dedup.Ran, 0: dedup.Deferred} { // 0 names no message
 		b := newFixture(t, nil)
-		before, after := payment("10", short()), payment("10/CNY", short())
-		before.Message, after.Message = message, message
+		before := payment("10", short())
+		after := payment("10/CNY", short())
+		before.Message = message
+		after.Message = message
 		b.Deliver(t.Context(), before, saveAStepAndFail)
 		b.Deliver(t.Context(), payment("10", short()), fail) // The record now names a duplicate, and the steps do not.
 		want(t, b.Deliver(t.Context(), payment("99/CNY", short()), mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
@@ -323,7 +330,8 @@ func TestAKeyWhoseOnlyStepDidNotStartAcceptsACorrection(t *testing.T) {
 }
 
 func TestAVerifierCanReportAConflict(t *testing.T) {
-	b, p := newFixture(t, nil), short()
+	b := newFixture(t, nil)
+	p := short()
 	p.Verifier = func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
 		if running, _ := dedup.FromContext(ctx); running.Fingerprint != dedup.FingerprintOf("10") {
 			return dedup.Unknown, dedup.ErrConflict
@@ -392,10 +400,14 @@ func TestAConflictWithStepsChangesNothingInTheRecord(t *testing.T) {
 		for _, way := range []string{"alone", "ordered", "in a batch", "without message numbers"} {
 			t.Run(state+"/"+way, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					b, first, second := newFixture(t, nil), payment("10", keptForAWeek), payment("99", keptForAWeek)
-					first.Ordered, second.Ordered = way == "ordered", way == "ordered"
+					b := newFixture(t, nil)
+					first := payment("10", keptForAWeek)
+					second := payment("99", keptForAWeek)
+					first.Ordered = way == "ordered"
+					second.Ordered = way == "ordered"
 					if way == "without message numbers" {
-						first.Message, second.Message = 0, 0
+						first.Message = 0
+						second.Message = 0
 					}
 					leave(t, b, first)
 					time.Sleep(5 * time.Second)
@@ -421,7 +433,9 @@ func TestAConflictThatAVerifierFindsLeavesTheKeyToTheFirstMessage(t *testing.T) 
 	for state, leave := range unfinishedStates(fail) {
 		t.Run(state, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, first, second := newFixture(t, nil), payment("10", keptForAWeek), payment("99", keptForAWeek)
+				b := newFixture(t, nil)
+				first := payment("10", keptForAWeek)
+				second := payment("99", keptForAWeek)
 				second.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 					return dedup.Unknown, dedup.ErrConflict
 				}

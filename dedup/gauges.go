@@ -25,8 +25,10 @@ type Stats struct {
 // Stats returns the current numbers of the guard.
 func (g *Guard) Stats() Stats {
 	s := g.scheduler.stats()
-	s.WaitingForStore, s.PendingWrites = g.breaker.Waiting(), g.writeBack.Len()
-	s.Waiting, s.Duplicates = g.waiters.Len(), g.duplicates.Load()
+	s.WaitingForStore = g.breaker.Waiting()
+	s.PendingWrites = g.writeBack.Len()
+	s.Waiting = g.waiters.Len()
+	s.Duplicates = g.duplicates.Load()
 	return s
 }
 
@@ -39,7 +41,8 @@ type Gauger interface {
 // Gauges returns the numbers of [Guard.Stats] for metrics and tools, with those of the store and of
 // [Options].Gaugers. If two have the same name, the first is kept.
 func (g *Guard) Gauges() []store.Gauge {
-	s, longest := g.Stats(), time.Duration(0)
+	s := g.Stats()
+	longest := time.Duration(0)
 	for _, d := range g.scheduler.longest(1) {
 		longest = d
 	}

@@ -81,7 +81,9 @@ func New(s store.Store, o Options) (*Guard, error) {
 	// seconds let its client reconnect.
 	g.grace = 2*o.CallTimeout + protocol.MaxRenewPause + 2*time.Second
 	if _, inMemory := s.(interface{ Instant() }); inMemory { // such a store never blocks and is never down
-		g.deadlines, g.grace, g.options.Linger = deadline.New(0), 0, 0
+		g.deadlines = deadline.New(0)
+		g.grace = 0
+		g.options.Linger = 0
 	}
 	if java, ok := store.As[interface{ SharesWithJava() bool }](s); ok {
 		g.withJava = java.SharesWithJava()
@@ -89,7 +91,8 @@ func New(s store.Store, o Options) (*Guard, error) {
 	g.runObserver, _ = o.Observer.(RunObserver)
 	g.transactor, _ = s.(store.Transactor)
 	g.inspector, _ = store.As[store.Inspector](s)
-	g.scheduler, g.writeBack = &scheduler{guard: g, firesAt: protocol.Never}, newWriteBack(g)
+	g.scheduler = &scheduler{guard: g, firesAt: protocol.Never}
+	g.writeBack = newWriteBack(g)
 	return g, nil
 }
 

@@ -39,7 +39,8 @@ func (w *keyWait) elapsed(now time.Duration) time.Duration {
 // waitForKey pauses a delivery that could not run, usually because its key is busy, and reports whether to try
 // again. If the wait times out or is interrupted, it adds the reason to the error in m.Result.
 func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine) (retry bool) {
-	wait, r := &d.wait, &m.Result
+	wait := &d.wait
+	r := &m.Result
 	limit := d.waitLimit(r.Err)
 	if limit == 0 || ctx.Err() != nil {
 		return false
@@ -59,7 +60,8 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	}
 	wait.graceEnds = 0
 	if r.Err == protocol.ErrGrace {
-		wait.graceEnds, left = m.GraceEnds, min(left, breaker.MaxPause)
+		wait.graceEnds = m.GraceEnds
+		left = min(left, breaker.MaxPause)
 	}
 	err := g.waiters.Wait(ctx, &d.Key, poll, left)
 	var minPause time.Duration
@@ -122,7 +124,8 @@ func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices
 			continue
 		}
 		waiting.Go(func() {
-			d, m := b.deliveries[i], protocol.Machine{Result: protocol.Result(b.results[i]), Began: began}
+			d := b.deliveries[i]
+			m := protocol.Machine{Result: protocol.Result(b.results[i]), Began: began}
 			m.Result.Outcome = Deferred
 			if !b.guard.waitForKey(ctx, &d, &m) {
 				b.setResult(i, b.guard.reportUnclaimed(ctx, &d, Result(m.Result)))

@@ -28,7 +28,8 @@ type lossy struct {
 func newLossy(t *testing.T, f *storetest.Faults) (*fixture, *lossy) {
 	l := &lossy{claims: map[store.Owner]int{}, releasedOwners: map[store.Owner]bool{}}
 	b := newFixture(t, func(s store.Store) store.Store {
-		l.Store, l.away = s.(*memstore.Store), (&storetest.Faults{
+		l.Store = s.(*memstore.Store)
+		l.away = (&storetest.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
 		}).Wrap(s)
 		return struct{ store.Store }{l} // not Instant
@@ -39,7 +40,9 @@ func newLossy(t *testing.T, f *storetest.Faults) (*fixture, *lossy) {
 func (l *lossy) set(lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lost, l.asked, l.busiest = lost, 0, 0
+	l.lost = lost
+	l.asked = 0
+	l.busiest = 0
 }
 
 // goAway loses the store for d.

@@ -28,11 +28,13 @@ func (s *isolation) enter(ctx context.Context, r *run, draining <-chan struct{})
 	for {
 		s.mu.Lock()
 		if s.running == nil {
-			s.running, s.free = r, make(chan struct{})
+			s.running = r
+			s.free = make(chan struct{})
 			s.mu.Unlock()
 			return nil
 		}
-		other, free := s.running, s.free
+		other := s.running
+		free := s.free
 		s.mu.Unlock()
 		if enclosing(ctx).contains(func(outer *run) bool { return outer == other }) {
 			return nil // the isolated handler itself made this delivery, so waiting for it would deadlock

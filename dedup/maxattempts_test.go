@@ -84,7 +84,8 @@ func TestNeighboursOfWhatKillsTheProcessAreNotDeadLetteredUnrun(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newFixture(t, nil), limited(8, 2)
+				b := newFixture(t, nil)
+				ds := limited(8, 2)
 				for n := range 5 {
 					abandon(t, b.store, ds, n == 3)
 				}
@@ -114,7 +115,8 @@ func TestRetriesAfterAFailureOrAFirstCrashRunSideBySide(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newFixture(t, nil), limited(8, 5)
+				b := newFixture(t, nil)
+				ds := limited(8, 5)
 				deliver(t.Context(), b.Guard, ds[:4], func(string) error { return errBoom })
 				abandon(t, b.store, ds[4:], false)
 				began := time.Now()
@@ -156,7 +158,8 @@ func TestWhatKillsTheProcessIsDeadLetteredAfterItHasRunThatOften(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var dead atomic.Bool
 			b := newFixture(t, func(s store.Store) store.Store { return dying{s, &dead} })
-			d, runs := limited(1, most)[0], 0
+			d := limited(1, most)[0]
+			runs := 0
 			for d.Message = 1; ; time.Sleep(time.Minute) {
 				dead.Store(false)
 				r := b.Deliver(t.Context(), d, func(context.Context) error {
@@ -200,7 +203,8 @@ func TestWhatCouldNotStartCountsAsNoAttempt(t *testing.T) {
 	for name, deliver := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ds := newFixture(t, nil), limited(3, 1)
+				b := newFixture(t, nil)
+				ds := limited(3, 1)
 				abandon(t, b.store, ds[:1], false) // a suspect, whose start is on record before it is known that there is none
 				for range 5 {
 					for _, r := range deliver(t.Context(), b.Guard, ds, func(string) error { return dedup.NotStarted(errBoom) }) {
@@ -217,7 +221,8 @@ func TestWhatCouldNotStartCountsAsNoAttempt(t *testing.T) {
 
 func TestASuspectMayDeliverAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), limited(2, 3)
+		b := newFixture(t, nil)
+		ds := limited(2, 3)
 		abandon(t, b.store, ds, true)
 		want(t, b.Deliver(t.Context(), ds[0], func(ctx context.Context) error {
 			return b.Deliver(ctx, ds[1], succeed).Err
@@ -227,7 +232,8 @@ func TestASuspectMayDeliverAnother(t *testing.T) {
 
 func TestASuspectThatGoesOnForEverHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), limited(2, 3)
+		b := newFixture(t, nil)
+		ds := limited(2, 3)
 		abandon(t, b.store, ds, true)
 		over := make(chan struct{})
 		var first sync.WaitGroup
@@ -269,7 +275,9 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(name, most), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					b, wrong, corrected := newFixture(t, nil), sent(1, most), sent(2, most)
+					b := newFixture(t, nil)
+					wrong := sent(1, most)
+					corrected := sent(2, most)
 					before(b, corrected)
 					for r := (dedup.Result{}); r.Outcome != dedup.Deferred; {
 						r = b.Deliver(t.Context(), wrong, fail)
@@ -289,7 +297,8 @@ func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dead atomic.Bool
 		b := newFixture(t, func(s store.Store) store.Store { return dying{s, &dead} })
-		runs, deadLetters := map[uint64]int{}, map[uint64]bool{}
+		runs := map[uint64]int{}
+		deadLetters := map[uint64]bool{}
 		for n := uint64(0); n < 100 && len(deadLetters) < 2; n++ {
 			d := sent(1+n%2, 3)
 			r := b.Deliver(t.Context(), d, func(context.Context) error {
@@ -311,7 +320,8 @@ func TestMessagesThatKillTheirProcessDoNotFreeEachOther(t *testing.T) {
 
 func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, d := newFixture(t, nil), sent(1, 2)
+		b := newFixture(t, nil)
+		d := sent(1, 2)
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		for range 5 {
 			ctx, stop := context.WithCancel(t.Context())
@@ -354,7 +364,8 @@ func TestACountThatIsNotGivenBackCountsOnce(t *testing.T) {
 
 func TestWhoWaitsForItsTurnIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), limited(4, 2)
+		b := newFixture(t, nil)
+		ds := limited(4, 2)
 		abandon(t, b.store, ds, true)
 		deliverTogether(t.Context(), b, ds, func(_ context.Context, acquired []int) error {
 			for i, d := range ds {
@@ -388,7 +399,8 @@ func (b *fixture) counts(t *testing.T, d dedup.Delivery) int {
 
 func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), limited(3, 1)
+		b := newFixture(t, nil)
+		ds := limited(3, 1)
 		run := func(ctx context.Context, _ int) error { return holdFor(8 * time.Second)(ctx) } // of 20 for all
 		results := deliverEach(t.Context(), b, ds, 1, run)
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Failed)
@@ -398,7 +410,8 @@ func TestWhoHadNoTimeLeftIsNotBlamed(t *testing.T) {
 
 func TestAFailureOfAWholeBatchCountsForNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ds := newFixture(t, nil), limited(3, 1)
+		b := newFixture(t, nil)
+		ds := limited(3, 1)
 		wantOutcomes(t, deliverTogether(t.Context(), b, ds, func(context.Context, []int) error { return errBoom }),
 			dedup.Failed, dedup.Failed, dedup.Failed)
 		for _, d := range ds {
@@ -416,7 +429,8 @@ type halfSettled struct {
 func (h *halfSettled) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		if s := &settlements[i]; s.Key.CountsRuns() && !s.Ran && !h.lost {
-			h.lost, s.Err = true, &store.Error{Class: store.NotApplied, Err: errBoom}
+			h.lost = true
+			s.Err = &store.Error{Class: store.NotApplied, Err: errBoom}
 			continue
 		}
 		h.Store.Settle(ctx, settlements[i:i+1])
@@ -426,7 +440,8 @@ func (h *halfSettled) Settle(ctx context.Context, settlements []store.Settlement
 func TestACountIsGivenBackAlthoughItsNodeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &halfSettled{}
-		b, d := newFixture(t, func(s store.Store) store.Store { h.Store = s.(*memstore.Store); return h }), sent(1, 1)
+		b := newFixture(t, func(s store.Store) store.Store { h.Store = s.(*memstore.Store); return h })
+		d := sent(1, 1)
 		want(t, b.Deliver(t.Context(), sent(2, 1), fail), dedup.Failed, errBoom)
 		want(t, b.Deliver(t.Context(), d, func(context.Context) error { return dedup.NotStarted(errBoom) }), dedup.Deferred, errBoom)
 		b.wantCounts(t, d, 0)

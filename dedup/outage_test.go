@@ -67,7 +67,8 @@ func TestRetryLaterDefersWithinTheClaimTimeout(t *testing.T) {
 				if r.Outcome != dedup.Deferred || !errors.As(r.Err, &cause) {
 					t.Fatalf("got %v, %v; want deferred by the store's error", r.Outcome, r.Err)
 				}
-				claims, releases := f.Calls(storetest.Claim), f.Calls(storetest.Release)
+				claims := f.Calls(storetest.Claim)
+				releases := f.Calls(storetest.Release)
 				if claims < c.atLeast || claims > c.atMost || releases != c.releases {
 					t.Errorf("got %d claims, %d releases; want %d to %d, %d", claims, releases, c.atLeast, c.atMost, c.releases)
 				}

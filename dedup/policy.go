@@ -204,14 +204,23 @@ func (p *Policy) config(o *Options, inTx bool) protocol.Config {
 	case WaitForStore:
 		c.StoreWait = p.StoreWait
 	case RunUnprotected:
-		c.RunUnprotected, c.RecordWait = true, o.SettleTimeout
+		c.RunUnprotected = true
+		c.RecordWait = o.SettleTimeout
 	}
 	if inTx { // a transaction holds a row lock instead of a lease, and limitTxAttempts counts its failures
-		c.Lease, c.RunUnprotected, c.MaxAttempts = p.MaxConsumeTime, false, 0
+		c.Lease = p.MaxConsumeTime
+		c.RunUnprotected = false
+		c.MaxAttempts = 0
 	}
 	if p.Mode == Shadow {
-		c.Shadow, c.RunUnprotected, c.HasVerifier, c.MaxAttempts = true, true, false, 0
-		c.StoreWait, c.ClaimTimeout, c.SettleTimeout, c.RecordWait = 0, 0, 0, 0
+		c.Shadow = true
+		c.RunUnprotected = true
+		c.HasVerifier = false
+		c.MaxAttempts = 0
+		c.StoreWait = 0
+		c.ClaimTimeout = 0
+		c.SettleTimeout = 0
+		c.RecordWait = 0
 	}
 	return c
 }

@@ -63,7 +63,8 @@ func (g *Guard) observeRun(r *run) context.Context {
 	g.callObserver(ctx, func() {
 		e := Event{Key: r.key, Redelivered: r.redelivered, Fallback: r.fallback, properties: r.properties}
 		if derived := g.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
-			ctx, r.observerCtx = derived, derived
+			ctx = derived
+			r.observerCtx = derived
 		}
 	})
 	return ctx
@@ -71,7 +72,8 @@ func (g *Guard) observeRun(r *run) context.Context {
 
 // observeStep tells a StepObserver that a step begins. It returns the step's context and a function to call at its end.
 func (g *Guard) observeStep(ctx context.Context, name string) (context.Context, func(ran bool, err error)) {
-	stepCtx, end := ctx, func(bool, error) {}
+	stepCtx := ctx
+	end := func(bool, error) {}
 	if o, ok := g.options.Observer.(StepObserver); ok {
 		g.callObserver(ctx, func() { stepCtx, end = o.ObserveStep(ctx, name) })
 	}

@@ -15,8 +15,13 @@ import (
 )
 
 func TestAMarkDoesNotHideAJoinedFailure(t *testing.T) {
-	refused, done, bad := dedup.NotStarted(errBoom), dedup.AlreadyDone(errBoom), dedup.Permanent(errBoom)
-	const deliveries, maxAttempts = 20, 3
+	refused := dedup.NotStarted(errBoom)
+	done := dedup.AlreadyDone(errBoom)
+	bad := dedup.Permanent(errBoom)
+	const (
+		deliveries  = 20
+		maxAttempts = 3
+	)
 	for name, c := range map[string]struct {
 		err      error
 		runs     int

@@ -14,7 +14,10 @@ import (
 )
 
 func TestRetryAfterReachesTheResult(t *testing.T) {
-	const m, huge = time.Minute, time.Duration(math.MaxInt64)
+	const (
+		m    = time.Minute
+		huge = time.Duration(math.MaxInt64)
+	)
 	after := func(d time.Duration) error { return dedup.RetryAfter(errBoom, d) }
 	for name, c := range map[string]struct {
 		err      error
@@ -44,7 +47,8 @@ func TestRetryAfterReachesTheResult(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, d := newFixture(t, nil), c.delivery
+			b := newFixture(t, nil)
+			d := c.delivery
 			d.Key = key("1")
 			r := b.Deliver(t.Context(), d, func(context.Context) error { return c.err })
 			if e := <-b.events; r.Outcome != c.outcome || r.RetryAfter != c.want || e.RetryAfter != c.want {
@@ -55,7 +59,8 @@ func TestRetryAfterReachesTheResult(t *testing.T) {
 }
 
 func TestRetryAfterOfAStepCountsAsAnAttempt(t *testing.T) {
-	b, calls := newFixture(t, nil), 0
+	b := newFixture(t, nil)
+	calls := 0
 	d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{MaxAttempts: 2}}
 	handler := func(ctx context.Context) error {
 		_, err := dedup.StepOnce(ctx, "pay", func(context.Context) (int, error) {
@@ -75,7 +80,8 @@ func TestRetryAfterOfAStepCountsAsAnAttempt(t *testing.T) {
 }
 
 func TestADuplicateInTheBatchWaitsForRetryAfter(t *testing.T) {
-	b, runs := newFixture(t, nil), 0
+	b := newFixture(t, nil)
+	runs := 0
 	results := b.DeliverBatch(t.Context(), []dedup.Delivery{{Key: key("1")}, {Key: key("1")}}, dedup.BatchOptions{
 		Handler: func(context.Context, int) error { runs++; return dedup.RetryAfter(errBoom, time.Minute) },
 	})

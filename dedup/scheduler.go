@@ -54,9 +54,13 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 			continue
 		}
 		r.self[0] = r
-		r.guard, r.ctx.parent, r.ctx.runs = s.guard, ctx, r.self[:]
+		r.guard = s.guard
+		r.ctx.parent = ctx
+		r.ctx.runs = r.self[:]
 		r.canFence = r.tx == nil && !r.machine.Result.Unprotected
-		r.started, r.since, r.wakeAt = r.machine.Granted, r.machine.Granted, r.machine.Wake()
+		r.started = r.machine.Granted
+		r.since = r.machine.Granted
+		r.wakeAt = r.machine.Wake()
 		heap.Push(&s.runs, r)
 	}
 	s.setTimer()
@@ -226,7 +230,8 @@ func (q runHeap) Less(i, j int) bool { return q[i].wakeAt < q[j].wakeAt }
 
 func (q runHeap) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].heapIndex, q[j].heapIndex = i, j
+	q[i].heapIndex = i
+	q[j].heapIndex = j
 }
 
 func (q *runHeap) Push(x any) {

@@ -141,7 +141,8 @@ func TestEveryDeliveryIsReportedOnce(t *testing.T) {
 		b.Deliver(t.Context(), d, func(context.Context) error { time.Sleep(time.Second); return nil })
 		b.Deliver(t.Context(), d, succeed)
 		close(b.events)
-		first, second := <-b.events, <-b.events
+		first := <-b.events
+		second := <-b.events
 		if _, more := <-b.events; more {
 			t.Error("more than two events")
 		}

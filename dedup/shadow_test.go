@@ -95,13 +95,16 @@ func (b broken) Settle(ctx context.Context, settlements []store.Settlement) {
 func TestShadowModeHurtsNothing(t *testing.T) {
 	shadow := func() dedup.Delivery {
 		p := short()
-		p.Mode, p.MaxAttempts, p.BusyWait = dedup.Shadow, 1, time.Minute
+		p.Mode = dedup.Shadow
+		p.MaxAttempts = 1
+		p.BusyWait = time.Minute
 		p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, errBoom }
 		return dedup.Delivery{Key: key("1"), Policy: p}
 	}
 	t.Run("a dead key, and one that failed too often", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b, d := newFixture(t, nil), shadow()
+			b := newFixture(t, nil)
+			d := shadow()
 			for range 3 {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 			}
@@ -120,7 +123,8 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 	})
 	t.Run("a store that is away", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b, began := newFixture(t, func(s store.Store) store.Store { return broken{s} }), time.Now()
+			b := newFixture(t, func(s store.Store) store.Store { return broken{s} })
+			began := time.Now()
 			r := b.Deliver(t.Context(), shadow(), succeed)
 			if r.Outcome != dedup.Ran || !r.Unrecorded || time.Since(began) > time.Second {
 				t.Errorf("got %+v after %v, want that it ran at once", r, time.Since(began))

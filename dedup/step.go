@@ -114,7 +114,8 @@ func runStep[T any](
 	if err := c.check(ctx, r); err != nil {
 		return zero, &stepError{name, err}
 	}
-	ran, err := true, errStepPanicked
+	ran := true
+	err := errStepPanicked
 	ctx, end := r.guard.observeStep(ctx, name)
 	defer func() { end(ran, err) }()
 	result, ran, err := r.stepState().do(context.WithValue(ctx, insideStep{r}, name), c)

@@ -601,7 +601,8 @@ func TestAStepThatEndsInAnOutageIsSavedEvenAfterItsLease(t *testing.T) {
 		o.policy.MaxAttempts = 1
 		handler := func(ctx context.Context) error {
 			_, err := dedup.Step(ctx, "lock", func(context.Context) (any, error) {
-				o.calls, o.db.downUntil = append(o.calls, "lock"), time.Now().Add(time.Minute)
+				o.calls = append(o.calls, "lock")
+				o.db.downUntil = time.Now().Add(time.Minute)
 				return nil, nil
 			})
 			return errors.Join(err, o.ok(context.WithoutCancel(ctx), dedup.Step[any], "insert"))
@@ -648,7 +649,8 @@ func TestAShutdownSavesTheRunningStepAndStartsNoOther(t *testing.T) {
 			o.Deliver(ctx, dedup.Delivery{Key: key("1")}, func(ctx context.Context) error {
 				_, _ = dedup.Step(ctx, "a", func(context.Context) (any, error) {
 					stop()
-					o.calls, o.db.downUntil = append(o.calls, "a"), began.Add(outage)
+					o.calls = append(o.calls, "a")
+					o.db.downUntil = began.Add(outage)
 					return nil, nil
 				})
 				return o.ok(ctx, dedup.Step[any], "b")
@@ -815,7 +817,8 @@ func (o *order) captureLog() *bytes.Buffer {
 
 func TestDamagedStepsRunNothing(t *testing.T) {
 	withOrder(t, func(o *order) {
-		ctx, owner := o.t.Context(), store.NewOwner()
+		ctx := o.t.Context()
+		owner := store.NewOwner()
 		_, err := o.one.Claim(ctx, store.Claim{Key: key("1"), Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 		err = errors.Join(err, o.store.SaveSteps(ctx, key("1"), owner, store.NewSteps(1, "d\ta\t\"cut")),
 			o.one.Release(ctx, key("1"), owner, true))

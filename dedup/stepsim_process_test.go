@@ -61,8 +61,10 @@ func (s *stepSim) anyProcess() *stepProcess {
 // injectFaults crashes, drains and pauses processes and takes the store down, until the storm is over.
 func (s *stepSim) injectFaults() {
 	for time.Sleep(s.upTo(2 * simLease)); time.Since(s.began) < simStorm; time.Sleep(s.upTo(2 * simLease)) {
-		p, until := s.anyProcess(), time.Now().Add(s.upTo(4*simLease))
-		fault, successor := []string{"crash", "crash", "drain", "pause", "pause", "outage"}[s.intN(6)], s.newProcess()
+		p := s.anyProcess()
+		until := time.Now().Add(s.upTo(4 * simLease))
+		fault := []string{"crash", "crash", "drain", "pause", "pause", "outage"}[s.intN(6)]
+		successor := s.newProcess()
 		s.note(fault, p)
 		s.mu.Lock()
 		switch fault {
@@ -221,7 +223,8 @@ type simTxKey struct{}
 
 func (p *stepProcess) TransactStep(ctx context.Context, k store.Key, o store.Owner,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
-	s, tx := p.sim, new(simTx)
+	s := p.sim
+	tx := new(simTx)
 	next, err := do(context.WithValue(ctx, simTxKey{}, tx), nil)
 	if err != nil {
 		return err

@@ -163,7 +163,8 @@ func simulateSteps(t *testing.T, seed uint64, bug stepBug, tally map[string]int)
 		for id := range 3 {
 			k := s.newKey(id)
 			for range 1 + s.intN(3) {
-				message, delay := uint64(1+s.intN(2)), s.upTo(10*time.Second)
+				message := uint64(1 + s.intN(2))
+				delay := s.upTo(10 * time.Second)
 				messages.Go(func() { s.deliver(k, message, delay) })
 			}
 		}
@@ -313,7 +314,8 @@ func (p *stepProcess) begin(step *simStep) (value int) {
 
 // callService is the function of a step. It ignores its context, and can fail before or after its effect.
 func (p *stepProcess) callService(ctx context.Context, step *simStep) (int, error) {
-	s, value := p.sim, p.begin(step)
+	s := p.sim
+	value := p.begin(step)
 	p.work()
 	if s.fault(10) {
 		return 0, dedup.NotStarted(errSimulated)

@@ -264,7 +264,8 @@ func (s *stepState) confirm(step steps.Step) {
 // step that is missing from s.saved.
 func (s *stepState) save(ctx context.Context, step steps.Step) error {
 	if s.claimed && s.failure == nil {
-		r, next := s.run, s.nextVersion(step)
+		r := s.run
+		next := s.nextVersion(step)
 		s.retry(ctx, func(ctx context.Context) error { return r.guard.store.SaveSteps(ctx, r.key, r.owner, next) })
 	}
 	if s.failure == nil {
@@ -291,8 +292,10 @@ func (s *stepState) load(ctx context.Context) {
 // consumer has taken the key over. Once the context of the delivery has ended, it tries for at most ClaimTimeout. If
 // the call does not succeed, retry sets s.failure.
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
-	g, config := s.run.guard, &s.run.machine.Config
-	ctx, began := context.WithoutCancel(ctx), g.now()
+	g := s.run.guard
+	config := &s.run.machine.Config
+	ctx = context.WithoutCancel(ctx)
+	began := g.now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
 		limited, done := g.deadlines.Limit(ctx)
 		err := call(limited)

@@ -13,7 +13,8 @@ import (
 func settleBut(ctx context.Context, s store.Store, settlements []store.Settlement, end store.End, err error) {
 	for i := range settlements {
 		if settlements[i].End == end {
-			settlements[i].Result, settlements[i].Err = 0, err
+			settlements[i].Result = 0
+			settlements[i].Err = err
 			continue
 		}
 		s.Settle(ctx, settlements[i:i+1])
@@ -61,7 +62,8 @@ func (s *silentClaims) Claim(ctx context.Context, claims []store.Claim) {
 // answer gives all claims the same answer.
 func answer(claims []store.Claim, v store.ClaimResult, err error) {
 	for i := range claims {
-		claims[i].Result, claims[i].Err = v, err
+		claims[i].Result = v
+		claims[i].Err = err
 	}
 }
 

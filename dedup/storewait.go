@@ -30,7 +30,8 @@ func (g *Guard) waitForStore(
 			}
 		}
 		claim(ctx, claiming)
-		waiting, ended := withAction(runs, protocol.WaitForStore), make([]*run, 0, len(runs))
+		waiting := withAction(runs, protocol.WaitForStore)
+		ended := make([]*run, 0, len(runs))
 		for _, r := range runs {
 			if r.action.Kind != protocol.WaitForStore {
 				r.storeWaitTime = r.claimTime - (began - r.machine.Began)
@@ -62,7 +63,8 @@ func (g *Guard) awaitTurn(ctx context.Context, runs []*run) bool {
 		in.Aborted = err
 	}
 	for _, r := range runs {
-		r.action, r.claimTime = r.machine.Step(in), in.Now-r.machine.Began
+		r.action = r.machine.Step(in)
+		r.claimTime = in.Now - r.machine.Began
 	}
 	return in.Turn
 }

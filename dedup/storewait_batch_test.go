@@ -106,7 +106,10 @@ func TestWaitingMessagesOfABatchKeepNoOtherWaiting(t *testing.T) {
 }
 
 func TestWhatIsGrantedInAWaitingBatchIsNotLostAgain(t *testing.T) {
-	const back, later = 20 * time.Second, 80 * time.Second
+	const (
+		back  = 20 * time.Second
+		later = 80 * time.Second
+	)
 	for name, c := range map[string]struct {
 		first   time.Duration // when the message that is back first runs
 		deliver func(b *fixture, ds []dedup.Delivery, ran func(i int)) []dedup.Result

@@ -66,7 +66,8 @@ func (c *crowd) handler(ctx context.Context, r *rand.Rand, keys []store.Key) (er
 	defer func() { c.leave(ctx, keys, err) }()
 	err = errBoom // stays when the handler panics or ends its goroutine
 	c.mu.Lock()   // The handlers of one batch may run concurrently, and share r.
-	behavior, share := r.IntN(10), r.Float64()
+	behavior := r.IntN(10)
+	share := r.Float64()
 	c.mu.Unlock()
 	switch behavior {
 	case 0:

@@ -52,7 +52,8 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 
 // callBatchHandler calls the batch handler for the runs, with a context that ends when any of their claims does.
 func (b *batch) callBatchHandler(ctx context.Context, runs []*run) {
-	batchCtx, indices := runContext{parent: ctx, runs: runs}, make([]int, len(runs))
+	batchCtx := runContext{parent: ctx, runs: runs}
+	indices := make([]int, len(runs))
 	defer batchCtx.cancel(nil)
 	for n, r := range runs {
 		indices[n] = r.index

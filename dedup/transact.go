@@ -87,7 +87,8 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	defer cancel()
 	claimTimer := time.AfterFunc(g.options.ClaimTimeout, cancel)
 	defer claimTimer.Stop()
-	granted, failure := false, error(nil)
+	granted := false
+	failure := error(nil)
 	request := store.TxRequest{
 		Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention, Fingerprint: r.machine.Config.Fingerprint,
 	}
@@ -106,7 +107,8 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		var dead bool
 		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
 		if !dead && err == nil {
-			r.ordered, r.owner = false, g.newOwner(r.message)
+			r.ordered = false
+			r.owner = g.newOwner(r.message)
 			g.transact(ctx, r)
 			return
 		}

@@ -196,7 +196,8 @@ func TestAnEffectThatIsThereAlreadyIsCompletedAndSkipped(t *testing.T) {
 func TestATransactionWaitsForTheStoreToComeBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, began := newLedger(t), time.Now()
+		l := newLedger(t)
+		began := time.Now()
 		l.db.begin = func() error {
 			if time.Since(began) > 20*time.Second {
 				return nil
@@ -229,7 +230,8 @@ func TestATransactionAsksTheVerifierBeforeATakeOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Second)
-			p, ran := short(), false
+			p := short()
+			ran := false
 			p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return finding, nil }
 			got := l.deliver(t, p, func(context.Context) error { ran = true; return nil })
 			if got.Outcome != outcome || ran != (finding == dedup.NotHappened) {

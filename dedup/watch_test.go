@@ -24,9 +24,13 @@ import (
 
 func (p *post) Observe(context.Context, dedup.Event)        {}
 func (p *post) ObserveLoss(_ context.Context, l dedup.Loss) { p.losses = append(p.losses, l) }
-func (p *post) take() (losses []dedup.Loss)                 { losses, p.losses = p.losses, nil; return losses }
-func (p *post) after(d time.Duration) []dedup.Loss          { time.Sleep(d); synctest.Wait(); return p.take() }
-func (p *post) second() []dedup.Loss                        { return p.after(time.Second) }
+func (p *post) take() (losses []dedup.Loss) {
+	losses = p.losses
+	p.losses = nil
+	return losses
+}
+func (p *post) after(d time.Duration) []dedup.Loss { time.Sleep(d); synctest.Wait(); return p.take() }
+func (p *post) second() []dedup.Loss               { return p.after(time.Second) }
 func (p *post) deliver(t *testing.T, d dedup.Delivery) dedup.Result {
 	return p.Deliver(t.Context(), d, succeed)
 }
@@ -80,7 +84,10 @@ func TestEveryLossIsSeenWithinASecondAndToldOnce(t *testing.T) {
 		"an eviction":                   {one(), "", func(s *server) { s.evicted = 3 }, dedup.Loss{Evicted: 3}, false},
 		"a clock that is set forward":   {one(), "", func(s *server) { s.clock = time.Hour }, dedup.Loss{Jump: time.Hour}, false},
 		"a clock that is set back":      {two(), "0", func(s *server) { s.clock = -time.Hour }, dedup.Loss{Jump: -time.Hour}, false},
-		"an heir whose clock is ahead": {one(), "", func(s *server) { s.run, s.clock = "r", time.Minute },
+		"an heir whose clock is ahead": {one(), "", func(s *server) {
+			s.run = "r"
+			s.clock = time.Minute
+		},
 			dedup.Loss{Replaced: true, Jump: time.Minute}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,7 +95,8 @@ func TestEveryLossIsSeenWithinASecondAndToldOnce(t *testing.T) {
 				p := watching(t, c.parts)
 				p.on(c.part, c.strike)
 				got := p.second()
-				c.want.Part, c.want.Server = c.part, "host-"+c.parts[c.part].run
+				c.want.Part = c.part
+				c.want.Server = "host-" + c.parts[c.part].run
 				if !reflect.DeepEqual(got, []dedup.Loss{c.want}) || c.want.Certain() != c.certain {
 					t.Errorf("got %+v, certain: %t; want %+v, %t", got, c.want.Certain(), c.want, c.certain)
 				}
@@ -234,14 +242,17 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				p.second()
 				var asked atomic.Int32
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
-				d.Policy.Retention, d.Policy.AttemptRetention = 4*time.Minute, time.Minute
+				d.Policy.Retention = 4 * time.Minute
+				d.Policy.AttemptRetention = time.Minute
 				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
 					asked.Add(1)
 					return dedup.Happened, nil
 				}
-				outcome, questions := dedup.Ran, int32(0)
+				outcome := dedup.Ran
+				questions := int32(0)
 				if c.asked {
-					outcome, questions = dedup.Skipped, 3
+					outcome = dedup.Skipped
+					questions = 3
 				}
 				p.after(4*time.Minute - 2*time.Second)
 				want(t, p.deliver(t, d), outcome, nil)
@@ -278,7 +289,8 @@ func TestOneThatStartsAfterALossAsksTheVerifierToo(t *testing.T) {
 			t.Errorf("got the log %q, want one line that tells since when", log)
 		}
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
-		d.Policy.Retention, d.Policy.AttemptRetention = 2*time.Hour, time.Hour
+		d.Policy.Retention = 2 * time.Hour
+		d.Policy.AttemptRetention = time.Hour
 		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
 		want(t, next.deliver(t, d), dedup.Skipped, nil)
 		next.after(time.Hour)

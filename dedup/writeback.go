@@ -43,7 +43,8 @@ func newWriteBack(g *Guard) *writeback.Queue {
 // awaitWriteBack puts successes that the store has not accepted into the write-back queue, and waits for them to be
 // saved as long as their policies allow. The queue keeps retrying after that.
 func (g *Guard) awaitWriteBack(runs ...*run) {
-	entries, began := make([]*writeback.Entry, len(runs)), g.now()
+	entries := make([]*writeback.Entry, len(runs))
+	began := g.now()
 	for i, r := range runs {
 		m := &r.machine
 		if _, full := g.writeBack.Status(&r.key); !full || !m.Result.Unprotected {
@@ -60,7 +61,8 @@ func (g *Guard) awaitWriteBack(runs ...*run) {
 			in.Err = fmt.Errorf("%w: %w", ErrDraining, in.Err)
 		case e == nil: // an unprotected success that the queue does not take is only reported
 		case r.machine.Result.Shadow && e.Owner != r.owner: // the queue has an earlier success of the same key
-			in.CompleteResult, in.Err = store.CompletedByOther, nil
+			in.CompleteResult = store.CompletedByOther
+			in.Err = nil
 		default:
 			in.CompleteResult, in.Err = g.writeBack.Wait(e, began+r.action.After-g.now())
 		}

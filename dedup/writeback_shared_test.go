@@ -60,7 +60,8 @@ func TestTwoSuccessesOfOneKeyAreOneInTheWriteBackQueue(t *testing.T) {
 func TestADuplicateIsAcknowledgedOnlyAfterTheRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
-		d, began := dedup.Delivery{Key: key("1")}, time.Now()
+		d := dedup.Delivery{Key: key("1")}
+		began := time.Now()
 		var duplicates sync.WaitGroup
 		for _, after := range []time.Duration{time.Second, 10 * time.Second} {
 			duplicates.Go(func() {

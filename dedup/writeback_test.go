@@ -45,7 +45,10 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 }
 
 func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
-	const limit, settle = 20 * time.Second, settings.SettleTimeout
+	const (
+		limit  = 20 * time.Second
+		settle = settings.SettleTimeout
+	)
 	for name, c := range map[string]struct {
 		outage     dedup.StoreDownAction
 		maxConsume time.Duration
@@ -239,7 +242,8 @@ func TestAFullWriteBackQueueStopsClaiming(t *testing.T) {
 						return deliverEach(t.Context(), g, ds, 2, func(context.Context, int) error { return nil })[0]
 					},
 				} {
-					began, claims := time.Now(), s.claims.Load()
+					began := time.Now()
+					claims := s.claims.Load()
 					r := deliver(dedup.Delivery{Key: key(fmt.Sprint("more", n)), Policy: dedup.Policy{OnStoreDown: c.outage}})
 					want(t, r, c.want, c.err)
 					if took := time.Since(began); c.outage == dedup.WaitForStore && n == 0 && took < 15*time.Second {

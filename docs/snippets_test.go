@@ -280,7 +280,8 @@ func batches(records store.Store) {
 	check(err)
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	check(err)
-	_, _ = l, c // the rest is as with single messages
+	_ = l
+	_ = c // the rest is as with single messages
 }
 
 func beside() {

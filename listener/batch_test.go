@@ -60,7 +60,8 @@ func TestAMessageRunsAlthoughTheOneBeforeItWithItsKeyFails(t *testing.T) {
 			})
 			batch := orders("1", "1", "1")
 			for i, body := range []string{"wrong", "mended", "a copy"} {
-				batch[i].Body, batch[i].BornTimestamp = []byte(body), int64(i+1)
+				batch[i].Body = []byte(body)
+				batch[i].BornTimestamp = int64(i + 1)
 			}
 			consume(t, cb, batch...)
 			if got := fmt.Sprint(ran); got != "[wrong mended]" {
@@ -75,7 +76,8 @@ func TestAMessageRunsAlthoughTheOneBeforeItWithItsKeyFails(t *testing.T) {
 func TestEveryMessageThatWaitsForOneKeyIsPublishedAgain(t *testing.T) {
 	p := &producer{}
 	r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
-	running, release := make(chan struct{}), make(chan struct{})
+	running := make(chan struct{})
+	release := make(chan struct{})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -154,7 +156,8 @@ func TestAMarkedErrorIsAPlainFailureForABatch(t *testing.T) {
 func TestKeysOfABatchThatShareAnIDAreKeptApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{BatchSize: 8})
-		paid, sent := delivered("orders", "1", 0), delivered("orders", "1", 0)
+		paid := delivered("orders", "1", 0)
+		sent := delivered("orders", "1", 0)
 		sent.WithTag("sent")
 		var ran atomic.Int32
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error { ran.Add(1); return nil })
@@ -192,7 +195,8 @@ func TestNothingOfABatchOutlivesAPanicOfTheStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		began, slow := time.Now(), delivered("orders", "slow", 0)
+		began := time.Now()
+		slow := delivered("orders", "slow", 0)
 		defer func() {
 			if v, took := recover(), time.Since(began); v == nil || took < time.Second {
 				t.Errorf("got %v after %v, want the panic after the first call has ended", v, took)

@@ -30,7 +30,8 @@ func benchListener(b testing.TB) listener.Callback {
 }
 
 func BenchmarkOneMessage(b *testing.B) {
-	cb, m := benchListener(b), delivered("orders", "1", 0)
+	cb := benchListener(b)
+	m := delivered("orders", "1", 0)
 	ctx := primitive.WithConcurrentlyCtx(context.Background(), primitive.NewConsumeConcurrentlyContext())
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
@@ -83,8 +84,13 @@ func TestASingleMessageAllocatesAFewTimes(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates by itself")
 	}
-	const runs, most = 1000, 13 // Four are for the handler's copy of the message.
-	cb, msgs := benchListener(t), make([]*primitive.MessageExt, runs+1)
+	const (
+		// Four are for the handler's copy of the message.
+		runs = 1000
+		most = 13
+	)
+	cb := benchListener(t)
+	msgs := make([]*primitive.MessageExt, runs+1)
 	for i := range msgs {
 		msgs[i] = delivered("orders", strconv.Itoa(i), 0)
 	}

@@ -136,7 +136,8 @@ func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
 func (s *testEnv) inNamespace(namespace string) *testEnv {
 	s.t.Helper()
 	other := &testEnv{t: s.t, brokerKind: s.brokerKind, deployment: s.deployment, broker: s.broker, records: s.records, producer: s.producer}
-	other.Namespace, other.members = namespace, 100 // members have names of their own
+	other.Namespace = namespace
+	other.members = 100 // members have names of their own
 	other.createTopic(s.Topic, 1)
 	other.createGroup(s.Group)
 	return other

@@ -21,7 +21,8 @@ func TestBrokerEachInstanceWithItsOwnGroupRunsEveryKeyOnce(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 2)
 		var mu sync.Mutex // guards completed and failed
-		completed, failed := map[string]int{}, map[string]bool{}
+		completed := map[string]int{}
+		failed := map[string]bool{}
 		join := func(group, failing string) *member {
 			s.Group = group
 			return s.join(listener.Options{}, func(_ context.Context, m *primitive.MessageExt) error {

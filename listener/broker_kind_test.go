@@ -91,12 +91,14 @@ func (on brokerKind) longLease() time.Duration {
 func (s *testEnv) findServers() {
 	s.t.Helper()
 	if s.brokerKind == realBroker {
-		s.NameServer, s.Levels = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV"), testLevels()
+		s.NameServer = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV")
+		s.Levels = testLevels()
 		s.keepRecordsIn(testserver.Shared(s.t, "DEDUP_TEST_REDIS"))
 		return
 	}
 	s.rmq = rmqtest.Start(s.t)
-	s.NameServer, s.Levels = s.rmq.NameServer(), s.rmq.DelayLevels()
+	s.NameServer = s.rmq.NameServer()
+	s.Levels = s.rmq.DelayLevels()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		s.t.Fatal(err)

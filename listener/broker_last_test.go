@@ -24,7 +24,9 @@ func (s *testEnv) occupy(key store.Key) (release func(error)) {
 		s.t.Error(err)
 		return func(error) {}
 	}
-	taken, result, over := make(chan struct{}), make(chan error, 1), make(chan struct{})
+	taken := make(chan struct{})
+	result := make(chan error, 1)
+	over := make(chan struct{})
 	go func() {
 		defer close(over)
 		policy := dedup.Policy{Lease: lease, MaxConsumeTime: time.Hour}
@@ -168,7 +170,8 @@ func TestBrokerAPermanentFailureInABatchIsDeadLetteredAlone(t *testing.T) {
 			return s.dead() > 0 && s.count(acknowledged) == 3
 		})
 		readers := &testEnv{t: t, brokerKind: on, deployment: s.deployment, broker: s.broker, records: s.records}
-		readers.Topic, readers.Group = "%DLQ%"+s.Group, s.Group+"-readers"
+		readers.Topic = "%DLQ%" + s.Group
+		readers.Group = s.Group + "-readers"
 		readers.createTopic(readers.Topic, 1) // it is there: this waits until it is routed
 		readers.createGroup(readers.Group)
 		readers.join(listener.Options{}, succeed)

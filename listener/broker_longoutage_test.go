@@ -28,8 +28,9 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	o := listener.Options{
 		BatchSize: 8, Policy: dedup.Policy{OnStoreDown: dedup.WaitForStore, StoreWait: min(settings.StoreWait, d/3)},
 	}
-	a, b, leaver := s.join(o, taking(5*time.Millisecond)), s.join(o, taking(5*time.Millisecond)),
-		s.join(o, taking(5*time.Millisecond))
+	a := s.join(o, taking(5*time.Millisecond))
+	b := s.join(o, taking(5*time.Millisecond))
+	leaver := s.join(o, taking(5*time.Millisecond))
 	f := s.startFlow("order", 10*time.Millisecond)
 	s.work(a, b, leaver)
 
@@ -49,7 +50,8 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	keys := f.stop()
 	s.catchUp(keys, 4)
 	lost, extra := s.tally(keys)
-	retries, dead := s.retries(keys), s.dead()
+	retries := s.retries(keys)
+	dead := s.dead()
 	t.Logf("figure: outage store=%s seconds=%.0f messages=%d held=%d resume_ms=%d drain_ms=%d deferred=%d "+
 		"max_retries=%d lost=%d dead=%d reruns=%d", kind, d.Seconds(), len(keys), len(held), resume.Milliseconds(),
 		drained.Milliseconds(), s.count(outcome(dedup.Deferred)), retries, lost, dead, extra)

@@ -55,7 +55,8 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					lose, mend := outage(s)
 					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
 					o.Guard.ClaimTimeout = s.scaled(settings.ClaimTimeout)
-					a, b := s.join(o, taking(50*time.Millisecond)), s.join(o, taking(50*time.Millisecond))
+					a := s.join(o, taking(50*time.Millisecond))
+					b := s.join(o, taking(50*time.Millisecond))
 					f := s.startFlow("order", 20*time.Millisecond)
 					f.more(50)
 					lose()

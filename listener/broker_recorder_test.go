@@ -44,7 +44,8 @@ type seenDelivery struct {
 // counted is h with its runs noted.
 func (l *recorder) counted(by string, h listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) (err error) {
-		r, returned := l.begin(by, string(m.Body)), false
+		r := l.begin(by, string(m.Body))
+		returned := false
 		defer func() { l.end(r, returned && err == nil) }()
 		err = h(ctx, m)
 		returned = true
@@ -69,7 +70,8 @@ func (l *recorder) begin(by, body string) *run {
 func (l *recorder) end(r *run, finished bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.ended, r.finished = time.Now(), finished
+	r.ended = time.Now()
+	r.finished = finished
 }
 
 // Observe notes an event of the engine.

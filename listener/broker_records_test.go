@@ -66,7 +66,8 @@ func (p deployment) openMySQL() (*mysqlstore.Store, *sql.DB, error) {
 // and returns a client of it.
 func (s *testEnv) keepRecordsIn(addr string) *redis.Client {
 	s.t.Helper()
-	s.Redis, s.MySQL = addr, ""
+	s.Redis = addr
+	s.MySQL = ""
 	records, client, err := s.openRedis()
 	if err != nil {
 		s.t.Fatal(err)

@@ -59,7 +59,10 @@ var clientID = regexp.MustCompile(`"consumerIdList":\["([^"]+)"`)
 // dashboards do to send a dead letter again.
 func (s *testEnv) consumeDirectly(offsetID string) {
 	s.t.Helper()
-	const listOfGroup, consumeDirectly = 38, 309
+	const (
+		listOfGroup     = 38
+		consumeDirectly = 309
+	)
 	s.retry("consume directly", func() error {
 		body, err := remoting.Caller{}.Call(s.t.Context(), s.broker, listOfGroup, map[string]string{"consumerGroup": s.Group})
 		if err != nil {

@@ -70,7 +70,8 @@ func TestBrokerRoutedDuplicatesAreAnsweredFromMemory(t *testing.T) {
 			s.allRun(last)
 		}
 
-		a, b := join(), join()
+		a := join()
+		b := join()
 		f := s.startFlow("joining", 10*time.Millisecond)
 		s.work(a, b)
 		s.catchUp(f.stop(), 6)

@@ -113,7 +113,9 @@ func newEnvIn(t *testing.T, on brokerKind, namespace string, queues int) *testEn
 	t.Helper()
 	s := &testEnv{t: t, brokerKind: on, deployment: deployment{Namespace: namespace}}
 	name := "listener-test-" + store.NewOwner().String()[:12]
-	s.Topic, s.Group, s.Prefix = name, name, name+":"
+	s.Topic = name
+	s.Group = name
+	s.Prefix = name + ":"
 	s.findServers()
 	s.findBroker()
 	s.createTopic(s.Topic, queues)

@@ -10,7 +10,11 @@ import (
 // B are booked in it, by process 1.
 func TestTheChainCheckerFindsMessagesWithoutABooking(t *testing.T) {
 	t.Parallel()
-	const a, b, other = "A@1.1", "B@1.2", "A@1.3"
+	const (
+		a     = "A@1.1"
+		b     = "B@1.2"
+		other = "A@1.3"
+	)
 	for name, c := range map[string]struct {
 		story   string
 		shipped []string

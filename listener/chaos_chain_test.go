@@ -25,10 +25,12 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	d := soakTime(t, "DEDUP_TEST_CHAOS_CHAIN")
 	s := newEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, "MySQL")
-	s.Transact, s.Next = true, s.Topic+"-next"
+	s.Transact = true
+	s.Next = s.Topic + "-next"
 	s.createTopic(s.Next, chaosQueues)
 	s.createGroup(s.Group + "-next")
-	first, second := openChaosShop(t, c.server.Addr(), bookShop()), openChaosShop(t, c.server.Addr(), shipShop())
+	first := openChaosShop(t, c.server.Addr(), bookShop())
+	second := openChaosShop(t, c.server.Addr(), shipShop())
 	rescued := rescueChain(t, s)
 	seed := c.run(s, d, chainsPerSecond)
 	j := newChainChecker()

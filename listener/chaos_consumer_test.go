@@ -109,7 +109,8 @@ func (s *chaosWorker) handle(ctx context.Context, m *primitive.MessageExt) error
 
 // run notes a run, and fails some of them at their end.
 func (s *chaosWorker) run(m *primitive.MessageExt, work func() error) error {
-	run, key := int(s.runs.Add(1)), string(m.Body)
+	run := int(s.runs.Add(1))
+	key := string(m.Body)
 	s.note(runBegan, run, key)
 	err := work()
 	if err == nil && rand.IntN(500) == 0 {

@@ -145,7 +145,8 @@ func TestNoPlanHangsAServerThatIsDead(t *testing.T) {
 
 func TestChaosKillsNoPausedConsumerBeforeItsLeaseHasEnded(t *testing.T) {
 	t.Parallel()
-	awake, dozing := &process{number: 1}, &process{number: 2, asleep: time.Now()}
+	awake := &process{number: 1}
+	dozing := &process{number: 2, asleep: time.Now()}
 	slept := &process{number: 3, asleep: time.Now().Add(-lease - time.Millisecond)}
 	f := fleet{members: []*process{awake, dozing, slept}}
 	if got, want := f.mortal(), []*process{awake, slept}; !slices.Equal(got, want) {

@@ -83,13 +83,15 @@ func TestTheCheckerFindsViolationsAndExcusesPausedConsumers(t *testing.T) {
 			for _, word := range strings.Fields(c.story) {
 				n := logEntry{kind: word[0], process: int(word[1] - '0'), at: time.Unix(int64(word[3]-'0'), 0)}
 				if key := word[2:3]; key != "-" {
-					n.key, n.run = key, int(key[0])
+					n.key = key
+					n.run = int(key[0])
 				}
 				switch n.kind {
 				case 'n': // a run alone
 					n.kind = runBegan
 				case runBegan: // with its claim, unless that was told
-					claim, own := n, func(claim logEntry) bool { return claim.process == n.process }
+					claim := n
+					own := func(claim logEntry) bool { return claim.process == n.process }
 					if claim.kind = granted; !slices.ContainsFunc(j.history(n.key).claims, own) {
 						j.read(claim)
 					}

@@ -225,7 +225,8 @@ func (c *chaos) do(d chaosAction) (undo func()) {
 // putInFront has a Redis of its own know the latest keys of s.
 func (c *chaos) putInFront(s *testEnv) {
 	c.front = testserver.Redis(s.t)
-	s.Layered, s.Redis = true, c.front.Addr()
+	s.Layered = true
+	s.Redis = c.front.Addr()
 }
 
 // cuts are the ways to disturb the connections to the store.

@@ -32,7 +32,8 @@ func (s *testEnv) startTraffic(d eventLog, seed uint64, perSecond int) *traffic 
 
 func (tr *traffic) run(ctx context.Context, perSecond int) {
 	defer close(tr.over)
-	began, sent := time.Now(), 0
+	began := time.Now()
+	sent := 0
 	for pace := time.Tick(20 * time.Millisecond); ; {
 		select {
 		case <-pace:
@@ -51,7 +52,8 @@ func (tr *traffic) run(ctx context.Context, perSecond int) {
 
 // send sends n messages as one batch, until the broker has them.
 func (tr *traffic) send(n int) bool {
-	ids, batch := make([]string, n), make([]*primitive.Message, n)
+	ids := make([]string, n)
+	batch := make([]*primitive.Message, n)
 	for i := range n {
 		ids[i] = fmt.Sprintf("order-%d", tr.draw())
 	}

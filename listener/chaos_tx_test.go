@@ -81,7 +81,8 @@ func openChaosShop(t *testing.T, addr string, s *shop) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
-	s.t, s.db = t, db
+	s.t = t
+	s.db = db
 	s.create()
 	return s
 }

@@ -65,7 +65,8 @@ func TestACrashMakesNoDeadLetterUnderAnAcceptedLease(t *testing.T) {
 		for crashed := range last + 1 {
 			id := fmt.Sprint("order-", crashed)
 			claimFor(t, r.store, id, o.Policy.Lease) // by a consumer that then crashes
-			result, retries := retry, crashed
+			result := retry
+			retries := crashed
 			for ; result != success && retries <= o.MaxReconsumeTimes; retries++ {
 				var level int
 				result, level = consume(t, cb, delivered("orders", id, retries))

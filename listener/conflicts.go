@@ -30,7 +30,8 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
 		return nil
 	}
-	o, p = o.withDefaults(), p.WithDefaults()
+	o = o.withDefaults()
+	p = p.WithDefaults()
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
 		return nil // validation reports these errors
 	}
@@ -41,7 +42,8 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 			found = append(found, Conflict{field, value, fmt.Sprintf(format, args...), fatal})
 		}
 	}
-	crashWait, budget := table.crashWait(o.MaxReconsumeTimes, o.LastWait), table.totalDelay(o.MaxReconsumeTimes)
+	crashWait := table.crashWait(o.MaxReconsumeTimes, o.LastWait)
+	budget := table.totalDelay(o.MaxReconsumeTimes)
 	conflict(p.Lease >= crashWait, true, "Lease", p.Lease,
 		"after a crash of its consumer a message is retried for %v at most, then it goes to the dead-letter queue "+
 			"without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)

@@ -53,7 +53,8 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 func (l *DedupConcurrentListener) consumeUnlessDraining(
 	ctx context.Context, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
-	result, interrupted := consumer.ConsumeRetryLater, true
+	result := consumer.ConsumeRetryLater
+	interrupted := true
 	if l.gate.enter() {
 		result, interrupted = l.consume(ctx, r, msgs)
 	}
@@ -115,7 +116,8 @@ func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Fields = key.Message{
 		Topic: seen.Topic, Tag: seen.GetTags(), Keys: seen.GetKeys(), ID: seen.MsgId, Body: seen.Body, Source: seen,
 	}
-	to.Number, to.Properties = messageNumber(m), seen
+	to.Number = messageNumber(m)
+	to.Properties = seen
 	to.Redelivered = m.ReconsumeTimes > 0
 	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
 }

@@ -49,7 +49,8 @@ func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 		"NewDedupOrderlyListener, or remove":   consumer.WithConsumerOrder(true),
 		"resetOffsetByTime":                    consumer.WithConsumeFromWhere(consumer.ConsumeFromTimestamp),
 	} {
-		passed, appended := r.ConsumerOptions(nil, unstarted(option)...), append(r.ConsumerOptions(nil, unstarted()...), option)
+		passed := r.ConsumerOptions(nil, unstarted(option)...)
+		appended := append(r.ConsumerOptions(nil, unstarted()...), option)
 		for _, options := range [][]consumer.Option{passed, appended} {
 			wantError(t, r.Run(t.Context(), newPushConsumer(t, options...)), want)
 		}
@@ -88,7 +89,8 @@ func TestSubscribeRefusesABroadcastingConsumer(t *testing.T) {
 func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, listener.Options{Namespace: "shop"})
-	created, paid := consumer.MessageSelector{Expression: "created"}, consumer.MessageSelector{Expression: "paid"}
+	created := consumer.MessageSelector{Expression: "created"}
+	paid := consumer.MessageSelector{Expression: "paid"}
 	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
 	if err := c.Subscribe("orders", created, r.Each(succeed)); err != nil {
 		t.Fatal(err)
@@ -159,7 +161,8 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			skipRacyClient(t, "Shutdown")
-			broker, group := rmqtest.Start(t), store.NewOwner().String()
+			broker := rmqtest.Start(t)
+			group := store.NewOwner().String()
 			order := primitive.NewMessage("orders", []byte("A1")).WithKeys([]string{"A1"}).WithTag("已支付")
 			records, err := memstore.New(memstore.Options{})
 			err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", order, order))
@@ -192,7 +195,9 @@ func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	broker, group, log := rmqtest.Start(t), store.NewOwner().String(), make(logLines, 100)
+	broker := rmqtest.Start(t)
+	group := store.NewOwner().String()
+	log := make(logLines, 100)
 	records, err := memstore.New(memstore.Options{})
 	err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", primitive.NewMessage("orders", []byte("A1"))))
 	l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{

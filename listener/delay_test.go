@@ -104,7 +104,8 @@ func TestADelayBeyondAllRecordsIsRefused(t *testing.T) {
 		t.Errorf("got %v, want it to name the level", err)
 	}
 	o.DelayLevels[1]--
-	o.Guard, o.Policy.Retention = quiet(), store.MaxDuration
+	o.Guard = quiet()
+	o.Policy.Retention = store.MaxDuration
 	if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
 		t.Errorf("got %v, want the longest of all delays accepted", err)
 	}
@@ -125,6 +126,7 @@ type busy struct {
 
 func (b busy) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Busy, LeaseLeft: b.left}, nil
+		claims[i].Result = store.ClaimResult{State: store.Busy, LeaseLeft: b.left}
+		claims[i].Err = nil
 	}
 }

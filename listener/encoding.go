@@ -48,7 +48,8 @@ func (l *base) restore(m *primitive.MessageExt) error {
 		m.WithProperty(codecProperty, codec)
 		return fmt.Errorf("%w with %s: message %s: %w", errCompressed, codec, m.MsgId, err)
 	}
-	m.Body, m.SysFlag = body, m.SysFlag&^(codecMask|primitive.FlagCompressed)
+	m.Body = body
+	m.SysFlag = m.SysFlag &^ (codecMask | primitive.FlagCompressed)
 	m.RemoveProperty(codecProperty)
 	return nil
 }

@@ -167,7 +167,8 @@ func Example_groupForEachInstance() {
 
 func example(body string) *primitive.MessageExt {
 	m := &primitive.MessageExt{}
-	m.Topic, m.Body = "orders", []byte(body)
+	m.Topic = "orders"
+	m.Body = []byte(body)
 	return m
 }
 

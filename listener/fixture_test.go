@@ -41,7 +41,8 @@ func newFixtureOn(t *testing.T, o listener.Options, wrap func(*memstore.Store) s
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, s := &fixture{store: mem}, store.Store(mem)
+	r := &fixture{store: mem}
+	s := store.Store(mem)
 	if wrap != nil {
 		s = wrap(mem)
 	}

@@ -19,7 +19,8 @@ func pauseHeartbeats(c any) (resume func()) {
 	if mu == nil {
 		return func() {}
 	}
-	paused, resumed := make(chan struct{}), make(chan struct{})
+	paused := make(chan struct{})
+	resumed := make(chan struct{})
 	go func() {
 		mu.Lock()
 		defer mu.Unlock()

@@ -119,7 +119,8 @@ func (s *failingDatabase) Transact(
 }
 
 func TestATransactionThatFailsInAnOutageOnItsLastTryIsNoDeadLetter(t *testing.T) {
-	p, db := &producer{}, &failingDatabase{}
+	p := &producer{}
+	db := &failingDatabase{}
 	r := newFixtureOn(t, listener.Options{MaxReconsumeTimes: 3}, func(s *memstore.Store) store.Store {
 		db.Store = s
 		return db

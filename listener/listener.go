@@ -113,9 +113,13 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
 		return err
 	}
-	l.group, l.options, l.store = group, o, s
+	l.group = group
+	l.options = o
+	l.store = s
 	l.callback = func(h *handler) Callback { return l.onOriginals(callback(h)) }
-	l.gate, l.ready, l.done = newGate(), make(chan struct{}), make(chan struct{})
+	l.gate = newGate()
+	l.ready = make(chan struct{})
+	l.done = make(chan struct{})
 	var err error
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,

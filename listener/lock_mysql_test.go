@@ -26,7 +26,8 @@ func TestMySQLALockedRecordIsBusyAndNoOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := listener.Options{BatchSize: 32}
-	o.Guard.CallTimeout, o.Guard.ClaimTimeout = 5*time.Second, 5*time.Second
+	o.Guard.CallTimeout = 5 * time.Second
+	o.Guard.ClaimTimeout = 5 * time.Second
 	r := newFixtureOn(t, o, func(*memstore.Store) store.Store { return records })
 	cb := r.Each(r.handler())
 	want(t, cb, success, 0, orders("locked")...)

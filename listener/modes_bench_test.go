@@ -84,7 +84,10 @@ func BenchmarkMode(b *testing.B) {
 func benchOrderDB(b *testing.B, w *wire) *orderDB {
 	b.Helper()
 	config := mysql.NewConfig()
-	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", testserver.Shared(b, "DEDUP_TEST_MARIADB"), "dedup"
+	config.User = "root"
+	config.Net = "tcp"
+	config.Addr = testserver.Shared(b, "DEDUP_TEST_MARIADB")
+	config.DBName = "dedup"
 	config.InterpolateParams = true
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	config.DialFunc = w.dial

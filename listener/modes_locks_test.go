@@ -67,7 +67,8 @@ func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.execute("ALTER TABLE " + m.orders + " DROP PRIMARY KEY, ADD KEY (no)")
-		first, second := m.begun(), m.begun()
+		first := m.begun()
+		second := m.begun()
 		for _, tx := range []*sql.Tx{first, second} {
 			m.missing(tx, "a")
 		}
@@ -85,7 +86,8 @@ func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "REPEATABLE-READ")
-		first, second := m.begun(), m.begun()
+		first := m.begun()
+		second := m.begun()
 		m.missing(first, "a")
 		m.missing(second, "b") // the same gap
 		ends := make(chan error, 2)
@@ -95,7 +97,8 @@ func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 		}
 		go insert(first, "a")
 		go insert(second, "b")
-		one, other := <-ends, <-ends
+		one := <-ends
+		other := <-ends
 		if one == nil {
 			one, other = other, one
 		}
@@ -203,7 +206,8 @@ func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
 		m.expect("a")
-		first, second := m.begun(), m.begun()
+		first := m.begun()
+		second := m.begun()
 		for _, tx := range []*sql.Tx{first, second} {
 			_, version, err := m.look(t.Context(), tx, "a")
 			m.ok(err)

@@ -35,7 +35,8 @@ func failsLate(effect delivery) delivery {
 func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
+		m := openOrderDB(t, address, "")
+		all := numbers(sized(20, 50))
 		m.expect(all...)
 		m.copies(m.besideThe(failsLate(m.byHand(m.book))), all, 4)
 		m.wantBooked(len(all), 2)
@@ -45,7 +46,8 @@ func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m, all := openOrderDB(t, address, ""), numbers(sized(20, 50))
+		m := openOrderDB(t, address, "")
+		all := numbers(sized(20, 50))
 		m.expect(all...)
 		callee := m.byHand(func(ctx context.Context, tx *sql.Tx, key string) error {
 			fresh, err := affected(tx.ExecContext(ctx, "INSERT IGNORE INTO "+m.entries+" VALUES (?)", key))
@@ -62,7 +64,8 @@ func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m, all := openOrderDB(t, address, ""), numbers(60)
+		m := openOrderDB(t, address, "")
+		all := numbers(60)
 		m.expect(all...)
 		for i, no := range all {
 			if i%3 == 2 {
@@ -81,11 +84,13 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 			Application: "market", Overdue: time.Millisecond, Logger: noLog.Logger,
 		})
 		m.ok(err)
-		completed, retried := int64(0), int64(0)
+		completed := int64(0)
+		retried := int64(0)
 		for until := time.Now().Add(time.Minute); completed+retried < 40 && time.Now().Before(until); {
 			s, err := r.Pass(t.Context())
 			m.ok(err)
-			completed, retried = completed+s.Completed, retried+s.Retried
+			completed = completed + s.Completed
+			retried = retried + s.Retried
 		}
 		if completed != 20 || retried != 20 {
 			t.Errorf("got %d keys completed and %d retried, want 20 each", completed, retried)

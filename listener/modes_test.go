@@ -179,7 +179,8 @@ func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m, all := openOrderDB(t, address, ""), numbers(sized(50, 200))
+				m := openOrderDB(t, address, "")
+				all := numbers(sized(50, 200))
 				m.expect(all...)
 				m.copies(mode(m), all, 8)
 				m.wantBooked(len(all), 1)
@@ -192,7 +193,8 @@ func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m, all := openOrderDB(t, address, ""), numbers(sized(50, 200))
+		m := openOrderDB(t, address, "")
+		all := numbers(sized(50, 200))
 		m.expect(all...)
 		m.copies(m.byHand(m.book), all, 8)
 		m.wantBooked(len(all), 8)
@@ -205,7 +207,8 @@ func TestOneLocalTransactionIsExactUnderEveryIsolationLevel(t *testing.T) {
 		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {
 			t.Run(level, func(t *testing.T) {
 				t.Parallel()
-				m, all := openOrderDB(t, address, level), numbers(50)
+				m := openOrderDB(t, address, level)
+				all := numbers(50)
 				m.expect(all...)
 				m.copies(m.together(), all, 8)
 				m.wantBooked(len(all), 1)

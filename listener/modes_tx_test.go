@@ -20,7 +20,9 @@ import (
 func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m, all, stumble := openOrderDB(t, address, ""), numbers(50), failOnce()
+		m := openOrderDB(t, address, "")
+		all := numbers(50)
+		stumble := failOnce()
 		m.expect(all...)
 		m.copies(m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
 			return errors.Join(m.book(ctx, tx, no), stumble(no))
@@ -62,7 +64,8 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 		t.Run("not without one", func(t *testing.T) {
 			m := newOrderDB(t, sql.OpenDB(connectorTo(t, address, orderDBParams)))
 			m.meetLock(true, nil)
-			booked, left := m.number("SELECT SUM(booked) FROM "+m.orders), m.number("SELECT MIN(left_over) FROM "+m.stock)
+			booked := m.number("SELECT SUM(booked) FROM " + m.orders)
+			left := m.number("SELECT MIN(left_over) FROM " + m.stock)
 			if booked != 1 || left != stockEach {
 				t.Errorf("got %d orders and %d items left of each, want 1 and %d", booked, left, stockEach)
 			}

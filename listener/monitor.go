@@ -47,7 +47,8 @@ type topicState struct {
 }
 
 func newMonitor(brokers rmq.GroupClient) *monitor {
-	brokers.Pool, brokers.Timeout = new(remoting.Pool), monitorTimeout
+	brokers.Pool = new(remoting.Pool)
+	brokers.Timeout = monitorTimeout
 	return &monitor{brokers: brokers, queues: newAssignment()}
 }
 
@@ -185,7 +186,8 @@ func (m *monitor) pollQueue(
 		m.queues.move(q, move{set: s, to: reset.To, storeTime: storeTime})
 	default: // Messages were deleted unread, and the client continues at the oldest one by itself.
 		reset.From = max(reset.From, state.reported[p.Queue])
-		out, state.reported[p.Queue] = reset.From < reset.To, reset.To
+		out = reset.From < reset.To
+		state.reported[p.Queue] = reset.To
 	}
 	if out {
 		m.brokers.Health.Reset(ctx, reset)

@@ -168,7 +168,8 @@ func (o Options) validate(group string) error {
 func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	p = p.WithDefaults()
 	if o.orderly {
-		p.StoreWait, p.BusyWait = min(p.StoreWait, maxQueueWait), min(p.BusyWait, maxQueueWait)
+		p.StoreWait = min(p.StoreWait, maxQueueWait)
+		p.BusyWait = min(p.BusyWait, maxQueueWait)
 		return p
 	}
 	spare := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait

@@ -87,7 +87,8 @@ func TestDefaultsHaveNoConflicts(t *testing.T) {
 		"a single retry":   {MaxReconsumeTimes: 1},
 		"records for good": {Policy: dedup.Policy{Retention: store.MaxDuration, AttemptRetention: store.MaxDuration}},
 	} {
-		o.Key, o.Guard = listener.DefaultKey(), quiet()
+		o.Key = listener.DefaultKey()
+		o.Guard = quiet()
 		if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -115,10 +116,12 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 	}{
 		"nothing is over": {func(*listener.Options) {}, "", false},
 		"a lease below all retries": {func(o *listener.Options) {
-			o.MaxReconsumeTimes, o.LastWait = 1, 50*time.Second+1
+			o.MaxReconsumeTimes = 1
+			o.LastWait = 50*time.Second + 1
 		}, "shorten MaxConsumeTime or raise MaxReconsumeTimes", false},
 		"a lease as long as all retries": {func(o *listener.Options) {
-			o.MaxReconsumeTimes, o.LastWait = 1, 50*time.Second
+			o.MaxReconsumeTimes = 1
+			o.LastWait = 50 * time.Second
 		}, "Options.Policy.Lease is 50s: after a crash of its consumer a message is retried for 50s at most", true},
 		"keep": {func(o *listener.Options) { o.Policy.Retention-- }, "raise Retention", true},
 		"keep of a topic": {func(o *listener.Options) {
@@ -130,20 +133,27 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"last wait":                  {func(o *listener.Options) { o.LastWait++ }, "Options.LastWait is 1m0s, want less", true},
 		"max consume":                {func(o *listener.Options) { o.Policy.MaxConsumeTime++ }, "shorten MaxConsumeTime", false},
 		"a callback and its busy wait": {func(o *listener.Options) {
-			o.Policy.MaxConsumeTime, o.Policy.BusyWait = 50*time.Second, 10*time.Second
+			o.Policy.MaxConsumeTime = 50 * time.Second
+			o.Policy.BusyWait = 10 * time.Second
 		}, "shorten BusyWait", false},
 		"time to wait": {func(o *listener.Options) {
-			o.Policy.MaxConsumeTime, o.Policy.BusyWait = 50*time.Second, 10*time.Second-1
+			o.Policy.MaxConsumeTime = 50 * time.Second
+			o.Policy.BusyWait = 10*time.Second - 1
 		}, "", false},
 		"no time to hold": {func(o *listener.Options) {
-			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime, o.ConsumeTimeout = dedup.WaitForStore, 50*time.Second, 100*time.Second
+			o.Policy.OnStoreDown = dedup.WaitForStore
+			o.Policy.MaxConsumeTime = 50 * time.Second
+			o.ConsumeTimeout = 100 * time.Second
 		}, "messages do not wait while the store is down", false},
 		"no time to hold, because of the wait": {func(o *listener.Options) {
-			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime, o.Policy.BusyWait = dedup.WaitForStore, 50*time.Second, 1
+			o.Policy.OnStoreDown = dedup.WaitForStore
+			o.Policy.MaxConsumeTime = 50 * time.Second
+			o.Policy.BusyWait = 1
 			o.ConsumeTimeout = 100*time.Second + time.Millisecond
 		}, "messages do not wait while the store is down", false},
 		"time to hold": {func(o *listener.Options) {
-			o.Policy.OnStoreDown, o.Policy.MaxConsumeTime = dedup.WaitForStore, 50*time.Second
+			o.Policy.OnStoreDown = dedup.WaitForStore
+			o.Policy.MaxConsumeTime = 50 * time.Second
 			o.ConsumeTimeout = 100*time.Second + time.Millisecond
 		}, "", false},
 	} {

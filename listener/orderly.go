@@ -20,7 +20,8 @@ import (
 
 const (
 	// The pause after a failure starts at firstPause and doubles up to maxPause.
-	firstPause, maxPause = time.Second, 30 * time.Second
+	firstPause = time.Second
+	maxPause   = 30 * time.Second
 	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still holds the queue's
 	// lock. After this consumer has lost a queue, at least 40 seconds pass before another one can lock it.
 	maxQueueWait = 10 * time.Second
@@ -66,7 +67,8 @@ type DedupOrderlyListener struct {
 // not contacted.
 func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
 	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
-	o.orderly, o.Parallel = true, cmp.Or(o.Parallel, 1)
+	o.orderly = true
+	o.Parallel = cmp.Or(o.Parallel, 1)
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), &l.queues)
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
@@ -205,7 +207,9 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	}
 	var failed int
 	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
-	h.action, h.due, h.failures = action, time.Now().Add(pause), h.failures+failed
+	h.action = action
+	h.due = time.Now().Add(pause)
+	h.failures = h.failures + failed
 }
 
 // deadLetter publishes a message to the dead-letter queue, and then records that, so that a rewind does not publish it

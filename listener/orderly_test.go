@@ -155,7 +155,8 @@ func (q *orderedQueue) member() (*listener.DedupOrderlyListener, listener.Callba
 func pulled(ids string) (msgs []*primitive.MessageExt) {
 	for i, id := range strings.Fields(ids) {
 		m := delivered("orders", strings.Trim(id, "-"), 0)
-		m.QueueOffset, m.OffsetMsgId = int64(i), fmt.Sprint("offset-", i)
+		m.QueueOffset = int64(i)
+		m.OffsetMsgId = fmt.Sprint("offset-", i)
 		if id == "lz4" {
 			m.SysFlag = primitive.FlagCompressed | 1<<8
 		}
@@ -246,8 +247,11 @@ func TestAnOrderedQueueGoesOnOnlyAfterASuccessOrADeadLetter(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, transaction %t", name, tx), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					q := newOrderedQueue(t)
-					c.options.Key, c.options.Guard = q.options.Key, q.options.Guard
-					q.options, q.tx, q.handle = c.options, tx, c.handle
+					c.options.Key = q.options.Key
+					c.options.Guard = q.options.Guard
+					q.options = c.options
+					q.tx = tx
+					q.handle = c.handle
 					_, first := q.member()
 					began := time.Now()
 					q.consume(first, c.ids)
@@ -275,7 +279,8 @@ func TestAnOrderedQueueWaitsWithoutUsingAnAttempt(t *testing.T) {
 		"for the record of success": {outageIn("b", nil), "a b", "a b c"},
 		"to look for a dead letter": {outageIn("b", dedup.Permanent(errBoom)), "a b", "a b dead:b c"},
 		"to learn whether a retry is a dead letter": {func(q *orderedQueue) {
-			q.options.Policy.MaxAttempts, q.store.lookupsOnly = 2, true
+			q.options.Policy.MaxAttempts = 2
+			q.store.lookupsOnly = true
 			q.store.down.Store(true)
 			q.handle = func(id string, run int) error { return map[string]error{"b1": errBoom}[fmt.Sprint(id, run)] }
 		}, "a b", "a b b c"},
@@ -473,7 +478,8 @@ func TestAnOrderlyListenerRefusesWhatCannotKeepOrder(t *testing.T) {
 func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 	t.Parallel()
 	skipRacyClient(t, "its orderly loop")
-	b, q := rmqtest.Start(t, rmqtest.Options{Queues: 1}), newOrderedQueue(t)
+	b := rmqtest.Start(t, rmqtest.Options{Queues: 1})
+	q := newOrderedQueue(t)
 	for _, id := range []string{"a", "b", "a", "c"} {
 		if err := b.Produce("orders", primitive.NewMessage("orders", []byte(id)).WithKeys([]string{id})); err != nil {
 			t.Fatal(err)

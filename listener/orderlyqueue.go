@@ -46,7 +46,9 @@ func (s *orderedQueues) enter(name primitive.MessageQueue, first *primitive.Mess
 		s.byName[name] = q
 	}
 	if q.first != first {
-		q.first, q.finished, q.head = first, 0, head{}
+		q.first = first
+		q.finished = 0
+		q.head = head{}
 	}
 	if q.head.batch == nil {
 		q.blockedSince = time.Now()

@@ -22,14 +22,17 @@ func TestDefaultKeyIsWhereTheMessageWasFirstStoredAndItsID(t *testing.T) {
 	t.Parallel()
 	at := func(offset string, retries int32, properties ...string) *primitive.MessageExt {
 		m := message("x", properties...)
-		m.OffsetMsgId, m.ReconsumeTimes, m.BornTimestamp = offset, retries, 7
+		m.OffsetMsgId = offset
+		m.ReconsumeTimes = retries
+		m.BornTimestamp = 7
 		return m
 	}
 	republished := at("O4", 0, "UNIQ_KEY", "U9", "ORIGIN_MESSAGE_ID", "O1", "DEDUP_ORIGIN", "O1:7")
 	republished.Queue = &primitive.MessageQueue{Topic: "%RETRY%billing"}
 	sentAnew := at("O7", 1, "UNIQ_KEY", "U1", "ORIGIN_MESSAGE_ID", "O1")
 	sentAnew.BornTimestamp = 8
-	r, numbers := newFixture(t, listener.Options{Key: listener.DefaultKey()}), map[uint64]string{}
+	r := newFixture(t, listener.Options{Key: listener.DefaultKey()})
+	numbers := map[uint64]string{}
 	for name, c := range map[string]struct {
 		msg  *primitive.MessageExt
 		want string // "": an error

@@ -176,7 +176,8 @@ func TestADeadLetterKeepsItsStepsForTheRetention(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := listener.Options{Policy: c.policy, DelayLevels: listener.DefaultDelayLevels()}
-				locks, failure := 0, errBoom
+				locks := 0
+				failure := errBoom
 				cb := newFixture(t, o).Each(func(ctx context.Context, _ *primitive.MessageExt) error {
 					if _, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { locks++; return 1, nil }); err != nil {
 						return err
@@ -190,7 +191,8 @@ func TestADeadLetterKeepsItsStepsForTheRetention(t *testing.T) {
 				time.Sleep(c.later)
 				failure = nil
 				resent := delivered("orders", "a", 0)
-				resent.OffsetMsgId, resent.MsgId = "resent", "resent"
+				resent.OffsetMsgId = "resent"
+				resent.MsgId = "resent"
 				want(t, cb, success, 0, resent)
 				if locks != 1 {
 					t.Errorf("the step ran %d times, want 1", locks)

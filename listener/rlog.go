@@ -149,10 +149,12 @@ func basic(v any) slog.Value {
 // messages summarises a list of messages for the log: their count, their topic and the first eight IDs.
 func messages(count int, list ...*primitive.MessageExt) slog.Value {
 	const most = 8
-	ids, topic := make([]string, 0, min(count, most)), ""
+	ids := make([]string, 0, min(count, most))
+	topic := ""
 	for _, m := range list[:min(count, most)] {
 		if m != nil {
-			ids, topic = append(ids, m.MsgId), m.Topic
+			ids = append(ids, m.MsgId)
+			topic = m.Topic
 		}
 	}
 	return slog.GroupValue(slog.Int("count", count), slog.String(rlog.LogKeyTopic, topic),

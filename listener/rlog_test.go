@@ -27,7 +27,9 @@ const secret = "s3cr3t"
 
 func secretMessage(id string) *primitive.MessageExt {
 	m := message("body "+secret, "KEYS", secret, "TOKEN", secret)
-	m.MsgId, m.TransactionId, m.Queue = id, secret, &primitive.MessageQueue{Topic: "orders"}
+	m.MsgId = id
+	m.TransactionId = secret
+	m.Queue = &primitive.MessageQueue{Topic: "orders"}
 	return m
 }
 

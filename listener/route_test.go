@@ -43,7 +43,8 @@ func TestMessagesReachTheHandlerOfTheirOwnTopic(t *testing.T) {
 func TestACallbackSubscribedByHandIsKnownByItsFirstMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{BatchSize: 32})
-		first, second := r.Each(r.handler()), r.Each(r.handler())
+		first := r.Each(r.handler())
+		second := r.Each(r.handler())
 		want(t, first, retry, 4, delivered("orders", "1", 1), delivered("refunds", "2", 1))
 		r.wantRan(t, "1")
 		want(t, second, success, 0, delivered("refunds", "3", 0))
@@ -55,7 +56,8 @@ func TestACallbackSubscribedByHandIsKnownByItsFirstMessage(t *testing.T) {
 func TestABatchMayMixWrappedCallbacksAndHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{BatchSize: 32})
-		wrapped, each := r.Wrap(r.callback()), r.Each(r.handler())
+		wrapped := r.Wrap(r.callback())
+		each := r.Each(r.handler())
 		want(t, each, success, 0, delivered("refunds", "0", 0))
 		want(t, wrapped, success, 0, delivered("orders", "0", 0))
 		want(t, wrapped, success, 0, delivered("orders", "1", 0), delivered("refunds", "2", 0), delivered("orders", "3", 0))
@@ -87,7 +89,8 @@ func TestAHandlerGetsNoRetryOfAnotherTopic(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, p := newFixture(t, listener.Options{BatchSize: 8}), new(producer)
+			r := newFixture(t, listener.Options{BatchSize: 8})
+			p := new(producer)
 			cb := subscribe(t, r)
 			r.sendingTo(p)
 			want(t, cb, success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))

@@ -63,7 +63,9 @@ func (p *pausing) Shutdown() error {
 // something while its Shutdown closes the queues.
 func TestShutdownEndsPullingBeforeItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c, began := newFixture(t, listener.Options{}), &pausing{}, time.Now()
+		r := newFixture(t, listener.Options{})
+		c := &pausing{}
+		began := time.Now()
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error {
 			time.Sleep(10 * time.Second)
 			return nil

@@ -114,7 +114,10 @@ func TestAnOutageOfFiveMinutesCostsThreeRetriesAtMost(t *testing.T) {
 }
 
 func TestWaitingForTheStoreLeavesTheHandlerItsTime(t *testing.T) {
-	const lease, maxConsume = 30 * time.Second, 5 * time.Minute
+	const (
+		lease      = 30 * time.Second
+		maxConsume = 5 * time.Minute
+	)
 	for name, c := range map[string]struct {
 		timeout, limit, want time.Duration
 	}{

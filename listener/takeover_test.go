@@ -23,9 +23,13 @@ var outageCount = flag.Int("outages", 0, "how many outages of each store last lo
 // The short form has two outages and a short lease. Its long call timeout gives a slow machine a long grace period.
 func TestAfterAnOutageOfARealStoreNoFinishedKeyRunsAgain(t *testing.T) {
 	t.Parallel()
-	n, lease, callTimeout := 2, 6*time.Second, 4*time.Second
+	n := 2
+	lease := 6 * time.Second
+	callTimeout := 4 * time.Second
 	if *outageCount > 0 {
-		n, lease, callTimeout = *outageCount, settings.Lease, 0
+		n = *outageCount
+		lease = settings.Lease
+		callTimeout = 0
 	}
 	for name, start := range map[string]func(*testing.T) deployment{
 		"Redis": func(t *testing.T) deployment { return deployment{Redis: testserver.Redis(t).Addr()} },

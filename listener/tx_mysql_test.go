@@ -146,7 +146,10 @@ func TestAnOrderIsBookedOnceWhateverFailsInItsTransaction(t *testing.T) {
 		}
 		return nil
 	})
-	const keys, workers = 60, 8
+	const (
+		keys    = 60
+		workers = 8
+	)
 	var all sync.WaitGroup
 	for w := range workers {
 		all.Go(func() {

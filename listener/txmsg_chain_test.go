@@ -209,7 +209,9 @@ func (c *chain) shipped(ids ...string) {
 		return c.number("SELECT COUNT(DISTINCT id) FROM "+c.orders+" WHERE id LIKE 'ship %'") == len(ids)
 	})
 	for _, id := range ids {
-		booked, shipped, by := c.rows("book "+id), c.rows("ship "+id), c.transactions(id)
+		booked := c.rows("book " + id)
+		shipped := c.rows("ship " + id)
+		by := c.transactions(id)
 		if booked != 1 || shipped != 1 || len(by) != 1 {
 			c.t.Errorf("%s: got %d bookings and %d shipments by the transactions %v, want one of each",
 				id, booked, shipped, by)

@@ -112,7 +112,8 @@ func (c *heartbeatCounter) Heartbeat(ctx context.Context, p store.Heartbeat) ([]
 
 func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *testing.T) {
 	t.Parallel()
-	old, lagging := testserver.SQL(t), testserver.SQL(t)
+	old := testserver.SQL(t)
+	lagging := testserver.SQL(t)
 	p := newPrimary(t, lagging)
 	records := p.records(t)
 	p.move(old)

@@ -73,7 +73,8 @@ func TestEachSampleHandlesEveryOrderOnce(t *testing.T) {
 					return !slices.ContainsFunc(orders, func(no string) bool { return !slices.Contains(got, no) })
 				}
 			}
-			first, second := orderNumbers("A"), orderNumbers("B")
+			first := orderNumbers("A")
+			second := orderNumbers("B")
 			send(slices.Concat(first, first)...)
 			f.await("the first orders", all(first))
 			stop()
@@ -182,7 +183,8 @@ func (f *fixture) createDatabase() {
 // start runs a program. stop sends it SIGTERM and wants the exit code 0.
 func (f *fixture) start(program string) (stop func()) {
 	cmd := exec.CommandContext(f.t.Context(), program)
-	cmd.Stdout, cmd.Stderr = f.log, f.log
+	cmd.Stdout = f.log
+	cmd.Stderr = f.log
 	f.check(cmd.Start())
 	return func() {
 		f.check(cmd.Process.Signal(syscall.SIGTERM))

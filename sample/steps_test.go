@@ -105,8 +105,11 @@ type order struct {
 type call struct{ argument, result string }
 
 func (r *killRun) run(t *testing.T, kills int) {
-	r.fixture, r.orders, r.interrupted = newFixture(t), map[string]*order{}, map[string]int{}
-	r.publish, r.program = r.rocketMQ(), r.build("steps", "orders", stepsChanges...)
+	r.fixture = newFixture(t)
+	r.orders = map[string]*order{}
+	r.interrupted = map[string]int{}
+	r.publish = r.rocketMQ()
+	r.program = r.build("steps", "orders", stepsChanges...)
 	r.openRecords()
 	r.runUntil(func() bool { // a new group skips what was sent before it started
 		r.publish([]byte(`{"order":{"no":"probe"}}`))
@@ -226,7 +229,9 @@ func (r *killRun) note(line string) (first bool) {
 	if match == nil {
 		return false
 	}
-	no, what, c := match[1], match[2], call{match[3], match[4]}
+	no := match[1]
+	what := match[2]
+	c := call{match[3], match[4]}
 	if r.orders[no] == nil {
 		r.orders[no] = &order{calls: map[string][]call{}, returned: map[string]bool{}}
 	}
@@ -254,8 +259,10 @@ func (r *killRun) judge() {
 	var done, dead, reruns, doubleLocks, doubleRows int
 	for i := range r.sent {
 		no := strconv.Itoa(i)
-		o, record := cmp.Or(r.orders[no], &order{}), r.record(no)
-		locks, shipments := o.calls["lock-stock"], o.calls["ship"]
+		o := cmp.Or(r.orders[no], &order{})
+		record := r.record(no)
+		locks := o.calls["lock-stock"]
+		shipments := o.calls["ship"]
 		want := func(ok bool, what string) {
 			if !ok {
 				r.t.Errorf("order %s: want %s; got the calls %v, the rows %v and the record %+v", no, what, o.calls, rows[no], record)

@@ -36,7 +36,8 @@ func ExampleVerifier() {
 		return store.NotHappened, nil
 	}
 
-	ctx, quiet := context.Background(), slog.New(slog.DiscardHandler)
+	ctx := context.Background()
+	quiet := slog.New(slog.DiscardHandler)
 	records, _ := memstore.New(memstore.Options{})
 	guard, err := dedup.New(records, dedup.Options{Logger: quiet})
 	if err != nil {
@@ -106,7 +107,8 @@ func ExampleAs() {
 		fmt.Println(err)
 		return
 	}
-	ctx, order := context.Background(), store.Key{Application: "billing", Topic: "orders", ID: "A1001"}
+	ctx := context.Background()
+	order := store.Key{Application: "billing", Topic: "orders", ID: "A1001"}
 	for range 2 {
 		outcome, err := guard.Do(ctx, order, dedup.Policy{}, func(context.Context) error { return nil })
 		fmt.Println(outcome, err)

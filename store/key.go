@@ -123,7 +123,8 @@ func (k Key) AppendName(dst []byte) []byte {
 func appendPart(dst []byte, part string, digest bool) []byte {
 	const digits = "0123456789ABCDEF"
 	part = boundPart(part, digest)
-	i, copied := 0, 0
+	i := 0
+	copied := 0
 	for i < len(part) && unescaped[part[i]] { // fast path: most parts need no escaping
 		i++
 	}

@@ -40,7 +40,8 @@ func TestDistinctKeysHaveDistinctNames(t *testing.T) {
 		if other, taken := bounded[k.Bounded()]; taken {
 			t.Errorf("%q and %q share the bounded key %q", k, other, k.Bounded())
 		}
-		names[k.String()], bounded[k.Bounded()] = k, k
+		names[k.String()] = k
+		bounded[k.Bounded()] = k
 	}
 }
 
@@ -169,7 +170,8 @@ func wantInvalid(t *testing.T, err error, prefix string, fields ...string) {
 }
 
 func TestUnboundedRestoresWhatIsNotHashed(t *testing.T) {
-	long, most := strings.Repeat("x", limits.MaxPart+1), "~"+strings.Repeat("x", limits.MaxPart-1)
+	long := strings.Repeat("x", limits.MaxPart+1)
+	most := "~" + strings.Repeat("x", limits.MaxPart-1)
 	for _, k := range []store.Key{
 		{Application: "a", Topic: "t", ID: "1"}, {Application: "~", Topic: "~~", Tag: "~a", ID: "a~"},
 		{Application: most, Topic: most, Tag: most, ID: most}, {Application: "~~~", Topic: long[1:], ID: "\x00"},

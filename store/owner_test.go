@@ -19,8 +19,11 @@ func TestNewOwnersAreNeverZeroOrEqual(t *testing.T) {
 }
 
 func TestAKeyIsDeadForOneMessageOrForAll(t *testing.T) {
-	a, again, b := store.NewOwner().For(1), store.NewOwner().For(1), store.NewOwner().For(2)
-	plain, other := store.NewOwner(), store.NewOwner().For(0)
+	a := store.NewOwner().For(1)
+	again := store.NewOwner().For(1)
+	b := store.NewOwner().For(2)
+	plain := store.NewOwner()
+	other := store.NewOwner().For(0)
 	for _, c := range []struct {
 		parked, claims store.Owner
 		want           bool
@@ -67,7 +70,8 @@ func FuzzParseToken(f *testing.F) {
 
 func TestOwnersOfOneNodeDifferAndNameIt(t *testing.T) {
 	t.Parallel()
-	first, seen := store.Owner{1, 2, 3, 0xff, 0xff, 0xff, 0xff, 0xfe}.For(7), map[store.Owner]bool{}
+	first := store.Owner{1, 2, 3, 0xff, 0xff, 0xff, 0xff, 0xfe}.For(7)
+	seen := map[store.Owner]bool{}
 	for _, n := range []uint64{0, 1, 2, 3, 1 << 32, 1<<40 - 1} {
 		next := first.Plus(n)
 		if seen[next] || next.Node() != "010203" || next.Message() != 7 || next.IsDead() || store.NewOwner().IsDead() {

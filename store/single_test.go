@@ -16,7 +16,9 @@ func TestSingleMakesEachCallForOneKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, ctx, c := single.Of(s), t.Context(), claim(func(*store.Claim) {})
+	one := single.Of(s)
+	ctx := t.Context()
+	c := claim(func(*store.Claim) {})
 	wantState := func(token store.Owner, want store.State) {
 		t.Helper()
 		c.Owner = token
@@ -24,7 +26,8 @@ func TestSingleMakesEachCallForOneKey(t *testing.T) {
 			t.Errorf("claim: got %v, %v, want %v", v.State, err, want)
 		}
 	}
-	a, b := store.NewOwner(), store.NewOwner()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	wantState(a, store.Claimed)
 	if n, err := one.FencingToken(ctx, key, a); n == 0 || err != nil {
 		t.Errorf("fence: got %d, %v, want a number", n, err)

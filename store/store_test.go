@@ -28,7 +28,10 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 		"lease under a ms":    {func(c *c) { c.Lease = limits.MinDuration - 1 }, []string{"Lease"}},
 		"lease over the most": {func(c *c) { c.Lease = store.MaxDuration + 1 }, []string{"Lease"}},
 		"no horizon":          {func(c *c) { c.AttemptRetention = 0 }, []string{"AttemptRetention"}},
-		"neither":             {func(c *c) { c.Lease, c.AttemptRetention = 0, -1 }, []string{"Lease", "AttemptRetention"}},
+		"neither": {func(c *c) {
+			c.Lease = 0
+			c.AttemptRetention = -1
+		}, []string{"Lease", "AttemptRetention"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantInvalid(t, claim(c.change).Validate(), "", c.fields...)
@@ -39,7 +42,10 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 
 func TestAClaimAcceptsTheBounds(t *testing.T) {
 	for _, d := range []time.Duration{limits.MinDuration, store.MaxDuration} {
-		if err := claim(func(c *store.Claim) { c.Lease, c.AttemptRetention = d, d }).Validate(); err != nil {
+		if err := claim(func(c *store.Claim) {
+			c.Lease = d
+			c.AttemptRetention = d
+		}).Validate(); err != nil {
 			t.Errorf("durations of %v: got %v, want them valid", d, err)
 		}
 	}
@@ -56,18 +62,24 @@ func TestASettlementNamesWhatIsOutOfBounds(t *testing.T) {
 		change func(*s)
 		field  string // "": it is valid
 	}{
-		"complete":               {func(*s) {}, ""},
-		"park":                   {func(s *s) { s.End = store.DeadLetter }, ""},
-		"release without a keep": {func(s *s) { s.End, s.Retention = store.Release, 0 }, ""},
-		"no end":                 {func(s *s) { s.End = 0 }, "End"},
-		"an unknown end":         {func(s *s) { s.End = store.DeadLetter + 1 }, "End"},
-		"zero token":             {func(s *s) { s.Owner = store.Owner{} }, "Owner"},
-		"no topic":               {func(s *s) { s.Key.Topic = "" }, "Topic"},
-		"complete without keep":  {func(s *s) { s.Retention = 0 }, "Retention"},
-		"park without keep":      {func(s *s) { s.End, s.Retention = store.DeadLetter, 0 }, "Retention"},
-		"negative keep":          {func(s *s) { s.Retention = -1 }, "Retention"},
-		"keep under a ms":        {func(s *s) { s.Retention = limits.MinDuration - 1 }, "Retention"},
-		"keep over the most":     {func(s *s) { s.Retention = store.MaxDuration + 1 }, "Retention"},
+		"complete": {func(*s) {}, ""},
+		"park":     {func(s *s) { s.End = store.DeadLetter }, ""},
+		"release without a keep": {func(s *s) {
+			s.End = store.Release
+			s.Retention = 0
+		}, ""},
+		"no end":                {func(s *s) { s.End = 0 }, "End"},
+		"an unknown end":        {func(s *s) { s.End = store.DeadLetter + 1 }, "End"},
+		"zero token":            {func(s *s) { s.Owner = store.Owner{} }, "Owner"},
+		"no topic":              {func(s *s) { s.Key.Topic = "" }, "Topic"},
+		"complete without keep": {func(s *s) { s.Retention = 0 }, "Retention"},
+		"park without keep": {func(s *s) {
+			s.End = store.DeadLetter
+			s.Retention = 0
+		}, "Retention"},
+		"negative keep":      {func(s *s) { s.Retention = -1 }, "Retention"},
+		"keep under a ms":    {func(s *s) { s.Retention = limits.MinDuration - 1 }, "Retention"},
+		"keep over the most": {func(s *s) { s.Retention = store.MaxDuration + 1 }, "Retention"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := good

@@ -191,9 +191,12 @@ func (c *console) page(name string, fill func(*view) error) http.Handler {
 
 // respond calls fill and writes the named template. If that fails, it writes an error page and sets the view's Err.
 func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, fill func(*view) error) *view {
-	v, status := c.view(r), http.StatusOK
+	v := c.view(r)
+	status := http.StatusOK
 	if err := fill(v); err != nil {
-		v.Err, name, status = err, "error", statusOf(err)
+		v.Err = err
+		name = "error"
+		status = statusOf(err)
 	}
 	v.Page = name
 	text, err := c.render(name, v)

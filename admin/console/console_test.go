@@ -53,7 +53,9 @@ type site struct {
 }
 
 func newSite(t testing.TB, who string) *site {
-	s, ctx, owner := &site{}, context.Background(), store.NewOwner()
+	s := &site{}
+	ctx := context.Background()
+	owner := store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
 	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", owner)
@@ -85,7 +87,9 @@ func order(id string) store.Key { return store.Key{Application: "billing", Topic
 // add stores keys with a status.
 func (s *site) add(t *testing.T, status store.Status, keys ...store.Key) {
 	t.Helper()
-	one, ctx, owner := single.Of(s), t.Context(), store.NewOwner()
+	one := single.Of(s)
+	ctx := t.Context()
+	owner := store.NewOwner()
 	for _, k := range keys {
 		_, errClaim := one.Claim(ctx, store.Claim{Key: k, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 		var err error
@@ -116,7 +120,8 @@ func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
 }
 
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
-	r, w := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form)), httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form))
+	w := httptest.NewRecorder()
 	if r.Header.Set("Content-Type", "application/x-www-form-urlencoded"); method == "GET" {
 		r.URL.RawQuery = form
 	}
@@ -194,7 +199,8 @@ func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		looked := make(chan struct{})
 		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: silentBroker{looked: looked}})
-		page, w := console.New(a, console.Options{ShowBodies: true}), httptest.NewRecorder()
+		page := console.New(a, console.Options{ShowBodies: true})
+		w := httptest.NewRecorder()
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -216,7 +222,8 @@ func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 
 func TestASilentBrokerBlocksNoOtherPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, looked := newSite(t, ""), make(chan struct{})
+		s := newSite(t, "")
+		looked := make(chan struct{})
 		close(looked)
 		s.scan = func(context.Context, store.Query) (store.Page, error) { return store.Page{}, errors.ErrUnsupported }
 		a, _ := admin.New(s, admin.Options{Broker: silentBroker{looked: looked}})
@@ -323,7 +330,8 @@ func TestTheListIsSortedAndCounted(t *testing.T) {
 			s.ask(ctx, "GET", "/events", "page=keys&topic=orders&"+query) // counts the other statuses
 			cancel()
 			_, page := s.ask(t.Context(), "GET", "/keys", "topic=orders&"+query)
-			rows, counts := matches(page, `::</span>(\d)`), matches(page, `<b>(\d+)</b>`)
+			rows := matches(page, `::</span>(\d)`)
+			counts := matches(page, `<b>(\d+)</b>`)
 			if rows != want || counts != "520111" || strings.Contains(page, "checkbox") {
 				t.Errorf("%q: got rows %s and counts %s, want %s, 520111 and no checkbox for a reader", query, rows, counts, want)
 			}
@@ -374,7 +382,9 @@ func TestTheListSaysWhenItIsIncomplete(t *testing.T) {
 }
 
 func TestASelectionOfTheLongestKeysIsAccepted(t *testing.T) {
-	s, form, part := newSite(t, "ann"), url.Values{"action": {"mark-done"}}, strings.Repeat("%", 252)
+	s := newSite(t, "ann")
+	form := url.Values{"action": {"mark-done"}}
+	part := strings.Repeat("%", 252)
 	for i := range 200 {
 		form.Add("key", store.Key{Application: "billing", Topic: part, Tag: part, ID: fmt.Sprint(part, i/2)}.String())
 	}

@@ -62,7 +62,8 @@ type list struct {
 
 // readList counts the keys that match q and keeps the first of them in its order.
 func readList(ctx context.Context, a *admin.Admin, q listQuery) (list, error) {
-	l, seen := list{Began: time.Now(), Counts: map[admin.Status]int{}}, map[string]bool{}
+	l := list{Began: time.Now(), Counts: map[admin.Status]int{}}
+	seen := map[string]bool{}
 	l.OmitsDone = a.OmitsDone(ctx, q.Selection)
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
@@ -156,14 +157,18 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	if q.Status != "" {
 		all = c.allStatuses(v).latest.Load()
 	}
-	v.Entries, v.Tabs = v.List.Entries, nil
+	v.Entries = v.List.Entries
+	v.Tabs = nil
 	for _, s := range append([]admin.Status{""}, byUrgency...) {
-		t, from := tab{Status: s, Current: s == q.Status}, all
+		t := tab{Status: s, Current: s == q.Status}
+		from := all
 		if t.Current {
 			from = &v.List
 		}
 		if from != nil {
-			t.Counted, t.Count, t.Partial = true, from.Counts[s], from.Partial
+			t.Counted = true
+			t.Count = from.Counts[s]
+			t.Partial = from.Partial
 		}
 		if from != nil && s == "" {
 			t.Count = from.Total

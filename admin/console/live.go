@@ -146,13 +146,15 @@ func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 	case <-ctx.Done():
 		return none, ctx.Err()
 	}
-	began, stale := time.Now(), c.stale.Swap(false)
+	began := time.Now()
+	stale := c.stale.Swap(false)
 	if stale || c.err != nil || began.After(c.until) {
 		value, err := c.load(ctx)
 		if err == nil {
 			c.latest.Store(&value)
 		}
-		c.value, c.err = value, err
+		c.value = value
+		c.err = err
 		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(began)))
 	}
 	return c.value, c.err

@@ -12,7 +12,8 @@ import (
 // addRevision builds dedupbench at the git revision given with -against, and adds that build's "ours" consumer as
 // a candidate named after the revision. The binary is written to the folder temp.
 func (s *settings) addRevision(ctx context.Context, dir, temp string, log io.Writer) (err error) {
-	tree, program := filepath.Join(temp, "tree"), filepath.Join(temp, "against")
+	tree := filepath.Join(temp, "tree")
+	program := filepath.Join(temp, "against")
 	if err := command(ctx, dir, "git", "worktree", "add", "--detach", tree, s.Against); err != nil {
 		return err
 	}

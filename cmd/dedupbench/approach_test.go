@@ -86,7 +86,8 @@ func connect(t *testing.T, s workload, lease time.Duration) *connection {
 	must(t, err)
 	db := sql.OpenDB(mysqlstore.Connector(connector)) // as docs/transactions.md recommends
 	t.Cleanup(func() { db.Close() })
-	c.db, c.rows = db, orders{db, "INSERT INTO " + s.ordersTable() + " (id) VALUES (?)"}
+	c.db = db
+	c.rows = orders{db, "INSERT INTO " + s.ordersTable() + " (id) VALUES (?)"}
 	return c
 }
 

@@ -52,7 +52,8 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 			if s.Batch > 1 { // the retention must outlast 16 retries of a batch
 				o.Policy.MaxConsumeTime = s.Retention / 20
 			}
-			o.DelayLevels, o.Guard.Logger = []time.Duration{s.retryDelay()}, slog.New(slog.DiscardHandler)
+			o.DelayLevels = []time.Duration{s.retryDelay()}
+			o.Guard.Logger = slog.New(slog.DiscardHandler)
 		}
 		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
 		if err != nil {

@@ -50,7 +50,8 @@ func (c *candidate) start(ctx context.Context, env []string) (r report, cpu time
 	isolate(cmd)
 	cmd.WaitDelay = 10 * time.Second // a child that outlives the program may hold its output open
 	var out, log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &log
+	cmd.Stdout = &out
+	cmd.Stderr = &log
 	cmd.Env = append(os.Environ(), env...)
 	if err := errors.Join(cmd.Run(), context.Cause(ctx)); err != nil {
 		return r, 0, fmt.Errorf("%w\n%s", err, lastLines(log.String(), 10))
@@ -81,14 +82,17 @@ func (r report) validate(s workload) error {
 // measurements converts a report to table columns. If the report has no times, the duration and CPU time of the
 // whole process are used.
 func (r report) measurements(messages float64, took, cpu time.Duration) (f measurements) {
-	f[rate], f[cpuTime] = messages/took.Seconds(), cpu.Seconds()*1e6/messages
+	f[rate] = messages / took.Seconds()
+	f[cpuTime] = cpu.Seconds() * 1e6 / messages
 	if r.Seconds > 0 {
 		f[rate] = messages / r.Seconds
 	}
 	if r.CPU > 0 {
 		f[cpuTime] = r.CPU / messages
 	}
-	f[p50], f[p99], f[trips] = r.P50, r.P99, float64(r.Trips)/messages
+	f[p50] = r.P50
+	f[p99] = r.P99
+	f[trips] = float64(r.Trips) / messages
 	return f
 }
 

@@ -69,7 +69,8 @@ func TestAnotherRevisionTakesPart(t *testing.T) {
 		t.Skip("needs git and builds a program")
 	}
 	t.Parallel()
-	repository, temp := t.TempDir(), t.TempDir()
+	repository := t.TempDir()
+	temp := t.TempDir()
 	create := `git init -q && mkdir -p cmd/dedupbench && cd cmd/dedupbench && echo 'module example.org/x' >../../go.mod &&
 		echo 'package main; import "os"; func main() { println(os.Getenv("DEDUPBENCH_CONTENDER"), os.Args[1]); os.Exit(1) }' >workload.go &&
 		git add ../.. && git -c user.name=x -c user.email=x commit -qm first && rm workload.go`

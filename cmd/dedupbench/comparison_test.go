@@ -138,14 +138,16 @@ func (r *trial) forget() error {
 // run returns how often the handler was called, and how many rows the order has in the end.
 func (f failure) run(t *testing.T, a approach) bilingual {
 	s, v := a.prepare(t)
-	toRedis, toMySQL := testserver.NewProxy(t, s.Redis), testserver.NewProxy(t, s.MySQL)
+	toRedis := testserver.NewProxy(t, s.Redis)
+	toMySQL := testserver.NewProxy(t, s.MySQL)
 	r := &trial{t: t, a: a, s: s, servers: v, proxies: []*testserver.Proxy{toRedis, toMySQL}}
 	var calls atomic.Int64
 	r.second = a.protect(connect(t, s, shortLease), func(context.Context, *primitive.MessageExt) error {
 		calls.Add(1)
 		return nil
 	})
-	s.Redis, s.MySQL = toRedis.Addr(), toMySQL.Addr()
+	s.Redis = toRedis.Addr()
+	s.MySQL = toMySQL.Addr()
 	first := a.protect(connect(t, s, shortLease), func(context.Context, *primitive.MessageExt) error {
 		if calls.Add(1) > 1 || f.during == nil {
 			return nil
@@ -236,7 +238,8 @@ func TestComparisonOfStorage(t *testing.T) {
 	rows := [][]bilingual{{{"storage", "存储占用"}, {"bytes per order", "每个订单的字节数"}}}
 	for _, a := range allApproaches {
 		s, v := a.prepare(t)
-		s.Redis, s.Prefix = private.Options().Addr, "dedup:"
+		s.Redis = private.Options().Addr
+		s.Prefix = "dedup:"
 		c := connect(t, s, time.Minute)
 		if !a.transact {
 			c.rows = orders{} // The rows of the orders are not measured.

@@ -52,7 +52,8 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 		runRounds(b.Candidates, b.Reps, func(c *candidate) {
 			if reason := b.runOnce(ctx, c, full); reason != nil {
 				fmt.Fprintf(log, "dedupbench: %s is invalid: %v\n", c.Name, reason)
-				c.Invalid, err = true, errors.New("a consumer is invalid; the reason is above")
+				c.Invalid = true
+				err = errors.New("a consumer is invalid; the reason is above")
 			}
 		})
 		b.table(out)
@@ -75,8 +76,11 @@ func runRounds(candidates []*candidate, reps int, run func(*candidate)) {
 // runOnce has one benchmarked consumer read the topic with a new group, and saves the measurements.
 // It returns an error if the consumer fails, loses messages or runs an unexpected number of duplicates.
 func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error {
-	s, id := b.workload, store.NewOwner().String()
-	s.Candidate, s.Group, s.Table = c.Name, "dedupbench-"+id, "dedupbench_"+id
+	s := b.workload
+	id := store.NewOwner().String()
+	s.Candidate = c.Name
+	s.Group = "dedupbench-" + id
+	s.Table = "dedupbench_" + id
 	s.Prefix = s.Group + ":"
 	if b.Profiles != "" { // a branch name can contain slashes
 		s.Profile = filepath.Join(b.Profiles, strings.ReplaceAll(c.Name, "/", "-")+".pprof")
@@ -90,7 +94,9 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error
 	defer b.removeTopic("%RETRY%" + s.warmup().Group)
 	if c.isFull() {
 		f := full.stores[storeName(c)]
-		s.Candidate, s.Prefix, s.RedisDatabase = f.Candidate, f.Prefix, f.RedisDatabase
+		s.Candidate = f.Candidate
+		s.Prefix = f.Prefix
+		s.RedisDatabase = f.RedisDatabase
 	} else {
 		defer b.servers.removeRecords(s)
 	}

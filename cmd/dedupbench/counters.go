@@ -12,7 +12,9 @@ import (
 // counters reads the running totals of this process and of the servers. Those of a server include its other clients.
 func (v servers) counters(ctx context.Context) (f measurements) {
 	redis, mysql := v.cpu(ctx)
-	f[cpuTime], f[redisCPU], f[mysqlCPU] = micros(processCPU()), redis*1e6, mysql*1e6
+	f[cpuTime] = micros(processCPU())
+	f[redisCPU] = redis * 1e6
+	f[mysqlCPU] = mysql * 1e6
 	if v.mysql == nil {
 		return f
 	}

@@ -54,7 +54,8 @@ func parseLoads(command string, args []string, log io.Writer) (loads []settings,
 	}
 	for _, flags := range s.Loads {
 		load, problems := parse(command, slices.Concat(args, strings.Fields(flags)), log)
-		loads, err = append(loads, load), errors.Join(err, problems)
+		loads = append(loads, load)
+		err = errors.Join(err, problems)
 	}
 	return loads, err
 }

@@ -16,7 +16,10 @@ import (
 // named returns the workload for a consumer, with a new table and key prefix. The prefix is as long as the default.
 func (s workload) named(c *candidate) workload {
 	id := rand.Text()[:5]
-	s.Candidate, s.Group, s.Table, s.Prefix = c.kind(), orderGroup, "dedupbench_"+id, id+":"
+	s.Candidate = c.kind()
+	s.Group = orderGroup
+	s.Table = "dedupbench_" + id
+	s.Prefix = id + ":"
 	if c.isFull() {
 		s.RedisDatabase = 1 // keeps database 0 empty for the other consumers
 	}
@@ -44,7 +47,8 @@ func withFullStores(ctx context.Context, loads []settings, log io.Writer, use fu
 			if !c.isFull() || b.stores[storeName(c)] != nil {
 				continue
 			}
-			f, began := &fullStore{workload: s.named(c)}, time.Now()
+			f := &fullStore{workload: s.named(c)}
+			began := time.Now()
 			b.stores[storeName(c)] = f
 			v, err := openServers(ctx, f.workload, layered)
 			if err != nil {
@@ -75,7 +79,8 @@ func measureFull(ctx context.Context, loads []settings, out, log io.Writer) erro
 		for _, s := range loads {
 			runRounds(s.Candidates, s.Reps, func(c *candidate) {
 				if reason := b.runOnce(ctx, s, c); reason != nil {
-					c.Invalid, err = true, errors.Join(err, fmt.Errorf("%s is invalid: %w", c.Name, reason))
+					c.Invalid = true
+					err = errors.Join(err, fmt.Errorf("%s is invalid: %w", c.Name, reason))
 				}
 			})
 		}
@@ -97,7 +102,8 @@ func (b fullBench) runOnce(ctx context.Context, s settings, c *candidate) error 
 	full := new(fullStore)
 	if c.isFull() {
 		full = b.stores[storeName(c)]
-		s.Table, s.Prefix = full.Table, full.Prefix
+		s.Table = full.Table
+		s.Prefix = full.Prefix
 		if _, err := full.open(ctx, s.workload); err != nil {
 			return err
 		}
@@ -128,7 +134,9 @@ func (f *fullStore) measure(ctx context.Context, v servers, t *traffic) (m measu
 		return m, err
 	}
 	keysBefore, messagesBefore := t.counts()
-	before, began, stop := v.counters(ctx), time.Now(), make(chan struct{})
+	before := v.counters(ctx)
+	began := time.Now()
+	stop := make(chan struct{})
 	go func() {
 		defer close(stop)
 		t.run(ctx, t.Time)
@@ -139,7 +147,8 @@ func (f *fullStore) measure(ctx context.Context, v servers, t *traffic) (m measu
 	err = errors.Join(err, v.flush(ctx, t))
 	keys, messages := t.counts()
 	m = v.counters(ctx).since(before, keys-keysBefore, messages-messagesBefore, took)
-	m[recordBytes], m[removed] = f.bytes, float64(swept)/float64(max(1, keys-keysBefore))
+	m[recordBytes] = f.bytes
+	m[removed] = float64(swept) / float64(max(1, keys-keysBefore))
 	return m, err
 }
 
@@ -151,7 +160,8 @@ func (f measurements) since(before measurements, keys, messages int, took time.D
 	for _, n := range []int{cpuTime, redisCPU, mysqlCPU, binlogBytes} {
 		f[n] /= float64(max(1, messages))
 	}
-	f[rate], f[pages] = float64(messages)/took.Seconds(), f[pages]/float64(max(1, keys))
+	f[rate] = float64(messages) / took.Seconds()
+	f[pages] = f[pages] / float64(max(1, keys))
 	return f
 }
 

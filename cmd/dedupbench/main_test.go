@@ -141,7 +141,8 @@ func TestAFullTableLosesAsManyRecordsAsItGains(t *testing.T) {
 
 // tableRows returns the cells of a Markdown table by the row's cell in the given column, and by the title.
 func tableRows(text, column string) map[string]map[string]string {
-	rows, lines := map[string]map[string]string{}, strings.Split(text, "\n")
+	rows := map[string]map[string]string{}
+	lines := strings.Split(text, "\n")
 	head := strings.Split(lines[0], "|")
 	for _, line := range lines[1:] {
 		row := map[string]string{}
@@ -184,7 +185,8 @@ func TestTrafficCountsLostAndRepeatedKeys(t *testing.T) {
 		"again after a retention": {2, time.Nanosecond, ""},
 	} {
 		tr := &traffic{began: time.Now()}
-		tr.Batch, tr.Retention = 3, c.retention
+		tr.Batch = 3
+		tr.Retention = c.retention
 		batch, _ := tr.nextBatch()
 		for range c.calls {
 			_, _ = each(tr.handle)(t.Context(), batch...) // it cannot fail

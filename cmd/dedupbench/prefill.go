@@ -29,9 +29,11 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 	if err != nil {
 		return err
 	}
-	batch, writers := 32, f.Callbacks
+	batch := 32
+	writers := f.Callbacks
 	if f.Candidate == handName { // Concurrent batches would leave pages half empty, which Java's single INSERTs do not.
-		batch, writers = 1000, 1
+		batch = 1000
+		writers = 1
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -55,7 +57,8 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 	if f.Candidate == compactName {
 		v.awaitExpiry(ctx, f.workload)
 	}
-	f.next, f.bytes = records, (v.size(ctx, f.workload)-before)/float64(records)
+	f.next = records
+	f.bytes = (v.size(ctx, f.workload) - before) / float64(records)
 	return context.Cause(ctx)
 }
 
@@ -128,7 +131,8 @@ func (f *fullStore) sweep(ctx context.Context, t *traffic, skip int, stop <-chan
 			if err != nil {
 				return 0, fmt.Errorf("sweep: %w", err)
 			}
-			f.after, removed = result.Next, removed+result.Removed
+			f.after = result.Next
+			removed = removed + result.Removed
 			continue
 		}
 		if stopped {

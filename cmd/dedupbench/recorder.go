@@ -122,10 +122,12 @@ func (t *recorder) report() report {
 	}
 	for i := range t.runs {
 		n := int(t.runs[i].Load())
-		r.Lost, r.Extra = r.Lost+max(0, 1-n), r.Extra+max(0, n-1)
+		r.Lost = r.Lost + max(0, 1-n)
+		r.Extra = r.Extra + max(0, n-1)
 	}
 	slices.Sort(t.added)
-	r.P50, r.P99 = micros(t.added[len(t.added)/2]), micros(t.added[len(t.added)*99/100])
+	r.P50 = micros(t.added[len(t.added)/2])
+	r.P99 = micros(t.added[len(t.added)*99/100])
 	return r
 }
 

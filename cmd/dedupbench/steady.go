@@ -67,7 +67,11 @@ func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int6
 	fmt.Fprintln(out, "|--:|--:|--:|--:|--:|--:|--:|")
 	ticker := time.NewTicker(t.Retention)
 	defer ticker.Stop()
-	before, keysBefore, messagesBefore, sweptBefore, last := v.counters(ctx), 0, 0, int64(0), time.Now()
+	before := v.counters(ctx)
+	keysBefore := 0
+	messagesBefore := 0
+	sweptBefore := int64(0)
+	last := time.Now()
 	for end := t.Retention; end <= t.Time; end += t.Retention {
 		select {
 		case <-ticker.C:
@@ -75,11 +79,17 @@ func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int6
 			return
 		}
 		keys, messages := t.counts()
-		now, counters, sweptNow := time.Now(), v.counters(ctx), swept()
+		now := time.Now()
+		counters := v.counters(ctx)
+		sweptNow := swept()
 		m := counters.since(before, keys-keysBefore, messages-messagesBefore, now.Sub(last))
 		fmt.Fprintf(out, "| %v | %s | %s | %s | %s | %s | %.0f |\n", end, formatNumber(m[rate]),
 			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[redisCPU]+m[mysqlCPU]), formatNumber(m[pages]),
 			formatNumber(float64(sweptNow-sweptBefore)/float64(max(1, keys-keysBefore))), m[deadlocks])
-		before, keysBefore, messagesBefore, sweptBefore, last = counters, keys, messages, sweptNow, now
+		before = counters
+		keysBefore = keys
+		messagesBefore = messages
+		sweptBefore = sweptNow
+		last = now
 	}
 }

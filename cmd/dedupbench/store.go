@@ -56,7 +56,8 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 
 func openRedis(ctx context.Context, s workload, calls *roundTrips) (*redisstore.Store, error) {
 	o := redisOptions(s, calls)
-	o.ContextTimeoutEnabled, o.ReadTimeout = true, time.Second
+	o.ContextTimeoutEnabled = true
+	o.ReadTimeout = time.Second
 	options := redisstore.Options{Prefix: s.Prefix}
 	if s.Candidate == compactName {
 		options.Compact = cmp.Or(s.Compact, 5_000_000)
@@ -111,10 +112,12 @@ func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
 		maps.Copy(params, cfg.Params)
 		cfg.Params = params
 	}
-	network, counted := cfg.Net, fmt.Sprintf("counted-%p", calls) // the driver finds a dialer by the network's name
+	network := cfg.Net
+	counted := fmt.Sprintf("counted-%p", calls) // the driver finds a dialer by the network's name
 	mysql.RegisterDialContext(counted, func(ctx context.Context, address string) (net.Conn, error) {
 		return calls.dial(ctx, network, address)
 	})
-	cfg.InterpolateParams, cfg.Net = true, counted
+	cfg.InterpolateParams = true
+	cfg.Net = counted
 	return mysql.NewConnector(cfg)
 }

@@ -30,7 +30,11 @@ func TestTheTableShowsMediansAndRatiosWithinARound(t *testing.T) {
 		{Name: plainName, Runs: runs(40_000, 50_000, 60_000)}, {Name: oursName, Runs: runs(20_000, 20_000, 18_000)},
 		{Name: "java", Runs: runs(9500), Invalid: true},
 	}}
-	s.Batch, s.Callbacks, s.Messages, s.Work, s.Rate = 1, 64, 20_000, time.Millisecond, 70_000
+	s.Batch = 1
+	s.Callbacks = 64
+	s.Messages = 20_000
+	s.Work = time.Millisecond
+	s.Rate = 70_000
 	var out strings.Builder
 	s.table(&out)
 	const load = "| 1 | 64 | 20 % | 1ms at 70,000/s | "

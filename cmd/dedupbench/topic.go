@@ -105,7 +105,8 @@ func (s *settings) fill(ctx context.Context, topic string, messages, percent int
 				break
 			}
 		}
-		sent, distinct = sent+len(keys), distinct+fresh
+		sent = sent + len(keys)
+		distinct = distinct + fresh
 	}
 	return distinct, errors.Join(err, p.Shutdown())
 }

@@ -7,7 +7,8 @@ func TestDuplicatesComeEvenlyAndLongAfterTheirFirst(t *testing.T) {
 	for _, percent := range []int{0, 1, 20, 50, 90} {
 		for _, n := range []int{40, 41, 2500} {
 			keys, distinct := keySequence(n, percent)
-			first, behind := map[int]int{}, min(n/2, distinct/2)
+			first := map[int]int{}
+			behind := min(n/2, distinct/2)
 			for i, key := range keys {
 				before, seen := first[key]
 				switch {

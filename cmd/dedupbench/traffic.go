@@ -101,7 +101,8 @@ func (t *traffic) nextBatch() (batch []*primitive.MessageExt, earlier int) {
 	t.mu.Unlock()
 	for i, key := range keys {
 		m := &primitive.MessageExt{MsgId: strconv.Itoa(earlier + i)}
-		m.Topic, m.Body = orderTopic, body(headerSize, earlier+i, key)
+		m.Topic = orderTopic
+		m.Body = body(headerSize, earlier+i, key)
 		m.WithTag(orderTag).WithKeys([]string{t.orderID(t.first + key)})
 		batch = append(batch, m)
 	}

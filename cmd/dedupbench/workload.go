@@ -58,7 +58,9 @@ func (s *workload) variables() *flag.FlagSet {
 // warmup returns the workload of the warm-up: a fifth of the messages, with a separate topic, group and key
 // prefix.
 func (s workload) warmup() workload {
-	s.Topic, s.Group, s.Prefix = s.Warmup, s.Group+"-warmup", s.Prefix+"warmup:"
+	s.Topic = s.Warmup
+	s.Group = s.Group + "-warmup"
+	s.Prefix = s.Prefix + "warmup:"
 	s.Messages /= 5
 	s.Distinct = s.Messages
 	return s

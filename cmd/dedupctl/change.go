@@ -50,7 +50,8 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 }
 
 func (o *changeFlags) run(ctx context.Context, op *operator, args []string) error {
-	o.Who, o.Retention = operatorName(), cmp.Or(o.Retention, op.longestRetention())
+	o.Who = operatorName()
+	o.Retention = cmp.Or(o.Retention, op.longestRetention())
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
 	args, err := o.keys.takeID(args)
 	if err != nil {
@@ -76,7 +77,8 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	}
 	ctx, stop := untilHangup(ctx)
 	defer stop()
-	told, sum := 0, outcomes{total: len(entries)}
+	told := 0
+	sum := outcomes{total: len(entries)}
 	var warning string
 	err = a.Apply(ctx, o.Change, entries, func(r admin.Result) {
 		told++

@@ -36,7 +36,8 @@ func TestACommandWithoutRoomForItsFilesHasNotBegun(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	failed, ran := 0, 0
+	failed := 0
+	ran := 0
 	files := usual
 	for files.Cur = 1; ran < 5; files.Cur++ { // so that every step meets the limit once
 		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {

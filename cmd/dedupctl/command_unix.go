@@ -66,7 +66,8 @@ func (c *command) run(
 	cmd := exec.Command(shell, "-c", prelude+line)
 	cmd.Env = env
 	cmd.Stdin = stdin
-	cmd.Stdout, cmd.Stderr = c.stdout, c.stderr
+	cmd.Stdout = c.stdout
+	cmd.Stderr = c.stderr
 	cmd.ExtraFiles = []*os.File{w.input}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.WaitDelay = time.Second // a leftover child may keep the output pipe open

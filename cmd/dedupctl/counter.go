@@ -46,7 +46,8 @@ func (c *counter) Observe(_ context.Context, e dedup.Event) {
 func (c *counter) wait(ctx context.Context) {
 	for {
 		c.mu.Lock()
-		running, ended := c.running, c.ended
+		running := c.running
+		ended := c.ended
 		c.mu.Unlock()
 		if running <= 0 {
 			return

@@ -76,7 +76,9 @@ func demoRedis(ctx context.Context, o *redis.Options) (store.Store, func() error
 	o.ContextTimeoutEnabled = true
 	o.DialerRetries = 1
 	o.MaxRetries = 1
-	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = time.Second, demo.Lease/10, demo.Lease/10
+	o.DialTimeout = time.Second
+	o.ReadTimeout = demo.Lease / 10
+	o.WriteTimeout = demo.Lease / 10
 	client := redis.NewClient(o)
 	records, err := redisstore.New(client, redisstore.Options{Prefix: "dedup-demo:", MinLease: demo.Lease})
 	if err == nil {

@@ -172,7 +172,8 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 		return err
 	}
 	op.warnOfOmitted(ctx, a, selection)
-	w, watched := bufio.NewWriter(op.stdout), isTerminal(op.stdout)
+	w := bufio.NewWriter(op.stdout)
+	watched := isTerminal(op.stdout)
 	defer func() { err = cmp.Or(err, w.Flush()) }()
 	const row = "%-40v  %-10v  %-29v  %-24v  %v\n"
 	if op.format == "table" {

@@ -51,7 +51,8 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		open := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
 			"--password-file", s.write(t, "password", "a-long-password"))
-		v, find := visitor{t, "http://ann:a-long-password@" + server.address(t)}, "find?q="+url.QueryEscape("订单1")
+		v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
+		find := "find?q=" + url.QueryEscape("订单1")
 		page := v.text(http.Get(v.site + find))
 		matches(t, page, `(?s)will be skipped.*retries<dd>1.*in the dead-letter queue.*retries<dd>0`)
 		matches(t, v.click(page, "body="), `&lt;b&gt;4111\\u009b2J\\xff`)
@@ -193,7 +194,8 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 
 func TestAllTimesAreInOneLabelledZone(t *testing.T) {
 	t.Parallel()
-	s, nepal := fixture{file: withDeadKeys(t, 2)}, []string{"TZ=Asia/Kathmandu"}
+	s := fixture{file: withDeadKeys(t, 2)}
+	nepal := []string{"TZ=Asia/Kathmandu"}
 	call(t, []string{"TZ=America/Chicago"}, "mark-done", "g:t::0", "-y", "--reason=r", "-c", s.file).exits(t, 0)
 	inNepal := func(args ...string) string {
 		p := call(t, nepal, append(args, "-c", s.file)...)

@@ -21,7 +21,8 @@ func (s fixture) first(t *testing.T, line string) *process {
 		t.Skipf("SKIPPED: needs unshare and the right to make a PID namespace: %v", err)
 	}
 	p := prepare([]string{"consume", "-config", s.file, "-exec", "cd '" + s.dir + "'; " + line})
-	p.Cmd.Path, p.Args = unshare, append([]string{
+	p.Cmd.Path = unshare
+	p.Args = append([]string{
 		"unshare", "--kill-child", "--pid", "--mount-proc", binary}, p.Args[1:]...)
 	p.start(t)
 	p.says(t, consuming)

@@ -68,7 +68,8 @@ func (op *operator) openKafka(records store.Store) error {
 	if err != nil {
 		return err
 	}
-	op.broker, op.closers = l.Broker(client), append(op.closers, func() error { client.Close(); return nil })
+	op.broker = l.Broker(client)
+	op.closers = append(op.closers, func() error { client.Close(); return nil })
 	return nil
 }
 

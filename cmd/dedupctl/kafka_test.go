@@ -90,8 +90,14 @@ func TestAKafkaConsumerThatCanGetNothingSaysSo(t *testing.T) {
 		}
 		return all
 	}
-	const topic, group = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup
-	const read, write = kmsg.ACLOperationRead, kmsg.ACLOperationWrite
+	const (
+		topic = kmsg.ACLResourceTypeTopic
+		group = kmsg.ACLResourceTypeGroup
+	)
+	const (
+		read  = kmsg.ACLOperationRead
+		write = kmsg.ACLOperationWrite
+	)
 	all := append(allow(topic, read, write), allow(group, read)...)
 	writeOnly := append(allow(topic, write), allow(group, read)...)
 	for name, c := range map[string]struct {
@@ -134,7 +140,8 @@ topics: [{name: `+c.topic+`, key: json:order.no}]
 			consumer.says(t, c.want)
 			doctor := call(t, nil, "doctor", "-config", s.file)
 			doctor.exits(t, 1)
-			findings, log := doctor.stdout.String(), consumer.stderr.String()
+			findings := doctor.stdout.String()
+			log := consumer.stderr.String()
 			if !strings.Contains(findings, c.want) || strings.Contains(log, consuming) {
 				t.Errorf("got the findings\n%s\nand the log\n%s\nwant %q, and no %q", findings, log, c.want, consuming)
 			}

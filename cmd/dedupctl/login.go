@@ -82,7 +82,8 @@ func (l *login) attempt(right bool, from string) (paused bool) {
 	l.refused++
 	if now.Sub(l.loggedAt) >= loginLogEvery {
 		l.log.Warn("dedupctl: wrong password", "from", from, "refused", l.refused)
-		l.loggedAt, l.refused = now, 0
+		l.loggedAt = now
+		l.refused = 0
 	}
 	return false
 }
@@ -94,6 +95,7 @@ func askForPassword(w http.ResponseWriter) {
 
 // sameSecret compares two secrets in constant time, without revealing their lengths.
 func sameSecret(given, secret string) bool {
-	a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(secret))
+	a := sha256.Sum256([]byte(given))
+	b := sha256.Sum256([]byte(secret))
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
 }

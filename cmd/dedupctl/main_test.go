@@ -67,7 +67,8 @@ func call(t *testing.T, env []string, args ...string) *process {
 
 func prepare(args []string) *process {
 	p := &process{Cmd: exec.Command(binary, args...), ended: make(chan struct{})}
-	p.Stdout, p.Stderr = &p.stdout, &p.stderr
+	p.Stdout = &p.stdout
+	p.Stderr = &p.stderr
 	p.WaitDelay = time.Second // if commands outlive it, which is a failure, they hold its output
 	return p
 }

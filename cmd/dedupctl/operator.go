@@ -68,7 +68,8 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		}()
 		return run(ctx, s, args)
 	}, "config")
-	c.GroupID, c.PreRunE = "operate", refuseEmpty
+	c.GroupID = "operate"
+	c.PreRunE = refuseEmpty
 	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration `FILE`; only messages need more than its store")
 	c.Flags().StringVar(&s.application, "application", "",
 		"first part of the keys, or '*' for all (default: that of the configuration)")
@@ -137,14 +138,16 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 	if op.application != everyApplication {
 		o.Application = op.application
 	}
-	o.Topics, o.Retentions = topicNames(op.config), op.retentions()
+	o.Topics = topicNames(op.config)
+	o.Retentions = op.retentions()
 	o.Retentions[""] = op.config.PolicyOf(config.Topic{}).Retention
 	if op.auditFile != "" {
 		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 		if err != nil {
 			return nil, fmt.Errorf("--audit: %w", err)
 		}
-		o.Audit, op.closers = logger(f, "json", slog.LevelInfo), append(op.closers, f.Close)
+		o.Audit = logger(f, "json", slog.LevelInfo)
+		op.closers = append(op.closers, f.Close)
 	}
 	records, err := op.openStore(ctx)
 	if err != nil {

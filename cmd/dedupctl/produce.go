@@ -127,12 +127,15 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 	if _, err := fl.message(c, 1).key(c); err != nil && isBusinessKey(keyExpression(c, fl.topic)) {
 		t.log.Warn("dedupctl: " + err.Error() + "; see --body")
 	}
-	distinct, resent := 0, 0
+	distinct := 0
+	resent := 0
 	defer func() { fmt.Fprintf(t.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
 	for distinct < max(fl.count, 1) || resent < distinct*fl.resend/100 {
-		number, sent := distinct+1, &distinct
+		number := distinct + 1
+		sent := &distinct
 		if resent < distinct*fl.resend/100 { // a duplicate of the last message is due
-			number, sent = distinct, &resent
+			number = distinct
+			sent = &resent
 		}
 		m := fl.message(c, number)
 		if err := send(m); err != nil {

@@ -224,7 +224,9 @@ func (s fixture) consumeSteps(t *testing.T) {
 		}
 	}
 	p := prepare(nil)
-	p.Path, p.Args, p.Dir = "/bin/sh", []string{"sh", "-c", "exec " + filepath.Dir(binary) + "/" + examples[0]}, s.dir
+	p.Path = "/bin/sh"
+	p.Args = []string{"sh", "-c", "exec " + filepath.Dir(binary) + "/" + examples[0]}
+	p.Dir = s.dir
 	p.start(t)
 	p.says(t, consuming)
 }

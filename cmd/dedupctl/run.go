@@ -58,7 +58,8 @@ func (t *tool) root() *cobra.Command {
 	root.Long = root.Short +
 		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped while commands still ran."
 	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
-	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SilenceErrors = true
+	root.SilenceUsage = true
 	root.SetOut(t.stdout)
 	root.SetErr(t.stderr)
 	root.SetFlagErrorFunc(flagError)
@@ -95,7 +96,8 @@ func secretsOf(args []string) *strings.Replacer {
 	var pairs []string
 	for _, arg := range args {
 		for _, found := range secretArgument.FindAllString(arg, -1) {
-			hidden, quoted := secretArgument.ReplaceAllString(found, "$1$3$5$6$7…$2$4"), strconv.Quote(found)
+			hidden := secretArgument.ReplaceAllString(found, "$1$3$5$6$7…$2$4")
+			quoted := strconv.Quote(found)
 			pairs = append(pairs, found, hidden, quoted[1:len(quoted)-1], hidden)
 		}
 	}

@@ -46,7 +46,8 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	}
 	switch {
 	case op.incomplete == nil:
-		o.Configuration, err = op.config.String(), op.openBroker(ctx)
+		o.Configuration = op.config.String()
+		err = op.openBroker(ctx)
 	case p.writes && !op.noBroker:
 		err = op.incomplete
 	case p.writes && op.application == "":

@@ -21,7 +21,8 @@ func TestWrongPasswordsAreSlowedAndLogged(t *testing.T) {
 		page := restrictAccess("right-password", slog.New(slog.NewTextHandler(&log, nil)),
 			http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		visit := func(want int, password string, cookies ...*http.Cookie) []*http.Cookie {
-			r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+			r := httptest.NewRequest(http.MethodGet, "/", nil)
+			w := httptest.NewRecorder()
 			if password != "" {
 				r.SetBasicAuth(password, password)
 			}

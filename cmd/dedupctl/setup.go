@@ -54,7 +54,8 @@ func checkConsumer(c config.Config) error {
 	} else {
 		// Use a dummy address and instance name: the client resolves host names at once, and remembers the name
 		// servers of an instance name until the process ends.
-		c.RocketMQ.NameServers, c.RocketMQ.InstanceName = []string{"127.0.0.1:9876"}, ""
+		c.RocketMQ.NameServers = []string{"127.0.0.1:9876"}
+		c.RocketMQ.InstanceName = ""
 		err = checkPushConsumer(c, records, guard)
 	}
 	if err := errors.Join(err, open.CheckStore(c)); err != nil {

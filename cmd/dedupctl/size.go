@@ -35,7 +35,8 @@ const (
 const filterRate = 0.001
 
 func (t *tool) size() *cobra.Command {
-	op, fl := &operator{tool: t, config: config.Default()}, sizeFlags{}
+	op := &operator{tool: t, config: config.Default()}
+	fl := sizeFlags{}
 	var c *cobra.Command
 	c = newVerb("size", "Estimate the memory or disk space that each store needs, without connecting",
 		func(context.Context, []string) error { return op.printSizes(fl, c.Flags().Changed) })
@@ -106,7 +107,8 @@ func (op *operator) configuredRecord(fl sizeFlags) (r sizing.Record, err error) 
 		return r, usageError(fmt.Sprintf("size: --topic is %q: name a configuration that has it with -c", fl.topic))
 	}
 	r = sizing.Record{Key: sizing.ExampleKey(fl.keyLength), Retention: c.PolicyOf(topic).Retention}
-	r.Key.Application, r.Key.Topic = cmp.Or(c.KeyApplication(), r.Key.Application), cmp.Or(topic.Name, r.Key.Topic)
+	r.Key.Application = cmp.Or(c.KeyApplication(), r.Key.Application)
+	r.Key.Topic = cmp.Or(topic.Name, r.Key.Topic)
 	r.Fingerprint = topic.Fingerprint != ""
 	if topic.KeyWithoutTag || c.UsesKafka() {
 		r.Key.Tag = ""

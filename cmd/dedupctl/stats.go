@@ -60,9 +60,11 @@ func (op *operator) census(ctx context.Context, a *admin.Admin) error {
 		for _, status := range admin.Statuses() {
 			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
 		}
-		bytes, of := c.DiskBytes, "disk"
+		bytes := c.DiskBytes
+		of := "disk"
 		if op.config.Store.Type == "redis" {
-			bytes, of = c.MemoryBytes, "memory"
+			bytes = c.MemoryBytes
+			of = "memory"
 		}
 		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
 	})

@@ -63,7 +63,8 @@ func TestTheResultOfAStepComesBackExactly(t *testing.T) {
 	} {
 		s := newStepConsumer(t, "锁 库存=printf 1 >>$LOG; "+line, `damage=echo x >"$DEDUP_RESULTS/锁 库存"`,
 			`read=cat "$DEDUP_RESULTS/锁 库存" >>$LOG; test $DEDUP_ATTEMPT = 2`)
-		first, second := s.deliver(t.Context()), s.deliver(t.Context())
+		first := s.deliver(t.Context())
+		second := s.deliver(t.Context())
 		if dedup.ClassOf(first.Err) != "exit status 1 in step read" || second.Outcome != dedup.Ran || s.logged() != "1"+want+want {
 			t.Errorf("%s: got %v, %v and %.80q, want one run, and its result in both attempts", line, first, second, s.logged())
 		}
@@ -117,7 +118,8 @@ func TestAnExitCodeAfterSIGTERMIsAboutOneStep(t *testing.T) {
 			}
 			stop()
 		}()
-		first, second := s.deliver(ctx), s.deliver(t.Context())
+		first := s.deliver(ctx)
+		second := s.deliver(t.Context())
 		if first.Outcome != dedup.Failed || second.Outcome != dedup.Ran || s.logged() != want {
 			t.Errorf("exit code %s: got %v, %v and %q, want %q", code, first, second, s.logged(), want)
 		}

@@ -73,8 +73,10 @@ func (m testMessage) key(c config.Config) (store.Key, error) {
 }
 
 func (m testMessage) rocketMQKey(c config.Config) (_ store.Key, found bool, _ error) {
-	sent, arrived := m.forRocketMQ(c), &primitive.MessageExt{MsgId: "(not sent)", OffsetMsgId: "(not sent)"}
-	arrived.Topic, arrived.Body = sent.Topic, sent.Body
+	sent := m.forRocketMQ(c)
+	arrived := &primitive.MessageExt{MsgId: "(not sent)", OffsetMsgId: "(not sent)"}
+	arrived.Topic = sent.Topic
+	arrived.Body = sent.Body
 	arrived.WithProperties(sent.GetProperties())
 	d, err := open.Delivery(c, arrived)
 	return d.Key, !d.Fallback, err

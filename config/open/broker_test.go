@@ -47,7 +47,8 @@ func consumed(t *testing.T, c config.Config, ended int) map[string]int {
 	records, closeRecords, err := open.Store(ctx, c)
 	must(t, err)
 	var mu sync.Mutex // guards runs and ended
-	runs, done := map[string]int{}, make(chan struct{})
+	runs := map[string]int{}
+	done := make(chan struct{})
 	observer := dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -122,7 +123,8 @@ func TestAConsumerFromAConfiguration(t *testing.T) {
 			if namespace != "" { // Alibaba Cloud has both.
 				c.RocketMQ.NameServers[0] = "http://" + c.RocketMQ.NameServers[0]
 			}
-			orders, refunds := c.Topics[0].Name, c.Topics[1].Name
+			orders := c.Topics[0].Name
+			refunds := c.Topics[1].Name
 			produce(t, c, [][3]string{
 				{orders, "draft", "A1"}, // nobody subscribed to this tag
 				{orders, "paid", "A2"}, {orders, "paid", "A2"}, {orders, "paid", "fails"},

@@ -44,7 +44,8 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Fin
 		server.name = "a node of the Redis cluster"
 	}
 	if isCache {
-		c.AllowEviction, server.why = true, "consumers work without the cache, so all duplicates go to the database"
+		c.AllowEviction = true
+		server.why = "consumers work without the cache, so all duplicates go to the database"
 	}
 	client, s, err := newRedis(c, store.MaxDuration)
 	if err != nil {
@@ -100,7 +101,8 @@ func infoField(info, name string) string {
 }
 
 func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]admin.Finding, error) {
-	at, again := master.Options().Addr, ", and their keys run again"
+	at := master.Options().Addr
+	again := ", and their keys run again"
 	clock := func() admin.Finding {
 		return checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() })
 	}
@@ -116,7 +118,8 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]ad
 	field := func(name string) string { return infoField(text, name) }
 	all := []admin.Finding{clock()}
 	if field("kvrocks_version") == "" { // Kvrocks keeps all keys on disk
-		policy, logs := field("maxmemory_policy"), field("aof_enabled")
+		policy := field("maxmemory_policy")
+		logs := field("aof_enabled")
 		all = append(all,
 			diag.Found("eviction", "%s has the policy %s, and has evicted %s keys", at, policy, field("evicted_keys")).
 				If(policy != "noeviction", diag.Warning, "a full memory loses records"+again,

@@ -23,17 +23,22 @@ import (
 func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 	t.Parallel()
 	rows := everyStore(t)
-	compact, cluster := rows["Redis"], rows["Redis"]
-	compact.Store.Redis.Prefix, compact.Store.Redis.Compact = "open-"+store.NewOwner().String()+":", 1000
+	compact := rows["Redis"]
+	cluster := rows["Redis"]
+	compact.Store.Redis.Prefix = "open-" + store.NewOwner().String() + ":"
+	compact.Store.Redis.Compact = 1000
 	cluster.Store.Redis.Addrs = strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")
 	cluster.Store.Redis.Cluster = true
 	mysql := atMySQL(t, testserver.SharedSQL(t))
 	tables(t, mysql)
-	rows["compact Redis"], rows["Redis Cluster"], rows["MySQL"] = compact, cluster, storeCase{mysql, nil}
+	rows["compact Redis"] = compact
+	rows["Redis Cluster"] = cluster
+	rows["MySQL"] = storeCase{mysql, nil}
 	for name, row := range rows {
 		t.Run(name, func(t *testing.T) {
 			row.Topics = []config.Topic{{Name: "orders", Key: "json:no", Fingerprint: "json:amount"}}
-			first, other := guardOf(t, row.Config), guardOf(t, row.Config)
+			first := guardOf(t, row.Config)
+			other := guardOf(t, row.Config)
 			if row.Store.Type == "memory" {
 				other = first
 			}
@@ -47,7 +52,8 @@ func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 					wantResult(t, g.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
 					wantResult(t, g.Deliver(t.Context(), order("10"), succeed), dedup.Skipped, nil)
 				}
-				a, b := paymentsOf(t, row.Config, tx), paymentsOf(t, row.Config, tx)
+				a := paymentsOf(t, row.Config, tx)
+				b := paymentsOf(t, row.Config, tx)
 				results := first.DeliverBatch(t.Context(), []dedup.Delivery{a("10"), b("20"), a("20"), b("20"), order("99")},
 					dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }})
 				wantResult(t, results[2], dedup.Deferred, dedup.ErrConflict)
@@ -91,7 +97,8 @@ func paymentsOf(t *testing.T, c config.Config, tx bool) func(amount string) dedu
 	no := store.NewOwner().String()
 	return func(amount string) dedup.Delivery {
 		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
-		m.Topic, m.Body = "orders", []byte(`{"no":"`+no+`","amount":`+amount+`}`)
+		m.Topic = "orders"
+		m.Body = []byte(`{"no":"` + no + `","amount":` + amount + `}`)
 		d, err := open.Delivery(c, m)
 		must(t, err)
 		if tx {

@@ -24,7 +24,8 @@ func TestRecordsOfAJavaCompatibleConfigurationAreTheOriginals(t *testing.T) {
 	c := at(addr)
 	c.Application = "open-java-" + store.NewOwner().String()
 	c.RocketMQ.Namespace = "shop"
-	c.Store.Redis.Prefix, c.Store.Redis.JavaCompatible = "", true
+	c.Store.Redis.Prefix = ""
+	c.Store.Redis.JavaCompatible = true
 	c.Topics = []config.Topic{{Name: "orders", Key: "message_id"}, {Name: "refunds", Key: "keys"}}
 
 	records, closeStore, err := open.Store(t.Context(), c)

@@ -30,13 +30,15 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
-	o, stopFilter := layeredstore.Options{Retention: layers.Retention}, func() {}
+	o := layeredstore.Options{Retention: layers.Retention}
+	stopFilter := func() {}
 	if layers.FilterKeys > 0 {
 		manager, err := filter.NewManager(index.(store.Inspector), uint64(layers.FilterKeys), filter.ManagerOptions{})
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeCache(), closeIndex())
 		}
-		o.Filter, stopFilter = manager, inBackground(manager.Run)
+		o.Filter = manager
+		stopFilter = inBackground(manager.Run)
 	}
 	s, err := layeredstore.New(index.(layeredstore.Index), cache, o)
 	if err != nil {

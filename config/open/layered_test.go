@@ -22,8 +22,10 @@ import (
 func inLayers(t *testing.T, redis string) config.Config {
 	t.Helper()
 	c := atFile(t)
-	c.Store.Type, c.Store.Layered.Index = "layered", "sqlite"
-	c.Store.Redis.Addrs, c.Store.Layered.FilterKeys = []string{redis}, 1000
+	c.Store.Type = "layered"
+	c.Store.Layered.Index = "sqlite"
+	c.Store.Redis.Addrs = []string{redis}
+	c.Store.Layered.FilterKeys = 1000
 	return c
 }
 
@@ -49,7 +51,8 @@ func TestTheLayerInFrontKnowsWhatWasDoneBeforeTheStoreWasClosed(t *testing.T) {
 	file := inLayers(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
 	database := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 	tables(t, database)
-	database.Store.Type, database.Store.Redis = "layered", file.Store.Redis
+	database.Store.Type = "layered"
+	database.Store.Redis = file.Store.Redis
 	for name, c := range map[string]config.Config{"SQLite": file, "MariaDB": database} {
 		t.Run(name, func(t *testing.T) {
 			works(t, c)
@@ -79,7 +82,8 @@ func TestTheLayerInFrontKnowsWhatWasDoneBeforeTheStoreWasClosed(t *testing.T) {
 func TestAnIndexThatCannotBeReachedIsRefused(t *testing.T) {
 	t.Parallel()
 	c := atMySQL(t, "127.0.0.1:1")
-	c.Store.Type, c.Store.Layered.Recent = "layered", "memory"
+	c.Store.Type = "layered"
+	c.Store.Layered.Recent = "memory"
 	fails(t, c, "store.mysql.address")
 }
 
@@ -94,7 +98,8 @@ func TestConsumersStartWithoutTheLayerInFrontAndSaySo(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before, began := len(logged.String()), time.Now()
+			before := len(logged.String())
+			began := time.Now()
 			works(t, inLayers(t, row.address))
 			if took := time.Since(began); took > 8*time.Second {
 				t.Errorf("it took %v", took)

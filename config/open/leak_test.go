@@ -111,7 +111,8 @@ func someOrders() (msgs []*primitive.MessageExt) {
 	own := store.NewOwner().String()
 	for i, id := range []string{own, "", "fails", own} {
 		m := &primitive.MessageExt{OffsetMsgId: own + strconv.Itoa(i)}
-		m.Topic, m.Body = "orders", []byte(own)
+		m.Topic = "orders"
+		m.Body = []byte(own)
 		m.WithKeys([]string{id})
 		msgs = append(msgs, m)
 	}

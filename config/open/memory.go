@@ -81,13 +81,15 @@ func forecastRedis(ctx context.Context, c config.Config, s store.Store, applicat
 func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.Record {
 	r := sizing.Record{Key: sizing.ExampleKey(sizing.IDLength), Retention: c.PolicyOf(config.Topic{}).Retention}
 	if i := slices.IndexFunc(sample, func(r store.Record) bool { return r.Key.Topic == topic }); i >= 0 {
-		r.Key, r.Fingerprint = sample[i].Key, sample[i].Fingerprint != 0
+		r.Key = sample[i].Key
+		r.Fingerprint = sample[i].Fingerprint != 0
 		if c.Store.Redis.Compact == 0 { // with compact records, a listed record shows only a retention of 30 seconds
 			r.Retention = cmp.Or(sample[i].Retention, r.Retention)
 		}
 	}
 	if i := slices.IndexFunc(c.Topics, func(t config.Topic) bool { return t.Name == topic }); i >= 0 {
-		r.Retention, r.Fingerprint = c.PolicyOf(c.Topics[i]).Retention, r.Fingerprint || c.Topics[i].Fingerprint != ""
+		r.Retention = c.PolicyOf(c.Topics[i]).Retention
+		r.Fingerprint = r.Fingerprint || c.Topics[i].Fingerprint != ""
 	}
 	return r
 }
@@ -108,7 +110,8 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 	m := redisMemory{address: master.Options().Addr, limit: bytes("maxmemory"), limitName: "maxmemory"}
 	m.used = bytes("used_memory") - bytes("mem_not_counted_for_evict") // the buffers for replicas and the AOF
 	if m.limit == 0 {
-		m.limit, m.limitName = bytes("total_system_memory"), "the machine's memory (maxmemory is 0)"
+		m.limit = bytes("total_system_memory")
+		m.limitName = "the machine's memory (maxmemory is 0)"
 	}
 	return m, err
 }
@@ -125,7 +128,8 @@ func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Sto
 	remedy := "shorten the retention"
 	switch {
 	case c.Type == "layered":
-		why, remedy = "then more duplicates go to the database", "shorten store.layered.retention"
+		why = "then more duplicates go to the database"
+		remedy = "shorten store.layered.retention"
 	case c.Redis.Compact == 0 && !c.Redis.JavaCompatible:
 		remedy += ", or set store.redis.compact to the records that dedupctl size shows"
 	}

@@ -89,10 +89,12 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 		{"long keys", []string{"--maxmemory", "25000000"}, nil, 200, day, `^warning`},
 		{"the records tell the retention", small, nil, 20, day / 2, `^ok`},
 		{"the file tells the retention", small, func(c *config.Config) {
-			c.Topics[0].Name, c.Topics[0].Retention = "t", day/2
+			c.Topics[0].Name = "t"
+			c.Topics[0].Retention = day / 2
 		}, 20, day, `^ok`},
 		{"shared with Java", small, func(c *config.Config) {
-			c.Store.Redis.JavaCompatible, c.Store.Redis.Prefix = true, ""
+			c.Store.Redis.JavaCompatible = true
+			c.Store.Redis.Prefix = ""
 		}, 20, day, `^warning`},
 		{"compact", small, compact, 20, day, `^ok`},
 		{"compact and too small", []string{"--maxmemory", "3300000"}, compact, 20, day, `^warning.*the retention\n`},
@@ -118,8 +120,10 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 }
 
 func asCache(t *testing.T, c *config.Config, retention time.Duration) {
-	c.Store.Type, c.Store.SQLite = "layered", atFile(t).Store.SQLite
-	c.Store.Layered.Index, c.Store.Layered.Retention = "sqlite", retention
+	c.Store.Type = "layered"
+	c.Store.SQLite = atFile(t).Store.SQLite
+	c.Store.Layered.Index = "sqlite"
+	c.Store.Layered.Retention = retention
 }
 
 func TestEachMasterOfAClusterHasItsOwnLimit(t *testing.T) {
@@ -136,7 +140,10 @@ func TestEachMasterOfAClusterHasItsOwnLimit(t *testing.T) {
 
 func TestRecordsThatExpireMakeRoomForNewOnes(t *testing.T) {
 	t.Parallel()
-	const perMinute, day = 10, 24 * time.Hour
+	const (
+		perMinute = 10
+		day       = 24 * time.Hour
+	)
 	c := at(testserver.Redis(t, "--maxmemory", "6500000").Addr())
 	s := runKeys(t, c, perMinute, 20, day)
 	records := make([]store.Settlement, perMinute*day/time.Minute)

@@ -120,7 +120,11 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 		return nil, fmt.Errorf("store.mysql.tls: %w", err)
 	}
 	o := mysql.NewConfig()
-	o.Net, o.Addr, o.DBName, o.User, o.Passwd = "tcp", c.Address, c.Database, c.Username, c.Password.Reveal()
+	o.Net = "tcp"
+	o.Addr = c.Address
+	o.DBName = c.Database
+	o.User = c.Username
+	o.Passwd = c.Password.Reveal()
 	if c.DSN != "" {
 		if o, err = mysql.ParseDSN(c.DSN.Reveal()); err != nil {
 			return nil, refusedDSN(err)
@@ -154,14 +158,23 @@ func refusedDSN(err error) error {
 // mysqlCauses explain the errors of MySQL. The first match is used. If a DSN is set, errors about the address or the
 // account point to store.mysql.dsn.
 func mysqlCauses(c config.MySQL) []cause {
-	const own, encryption = "store.mysql.", "store.mysql.tls."
-	address, database, username, password := own+"address", own+"database", own+"username", own+"password"
+	const (
+		own        = "store.mysql."
+		encryption = "store.mysql.tls."
+	)
+	address := own + "address"
+	database := own + "database"
+	username := own + "username"
+	password := own + "password"
 	refused := "the server refused the user or the password"
 	if !c.TLS.Enabled {
 		refused += ", or wants TLS" // MariaDB returns the same error for both
 	}
 	if c.DSN != "" {
-		address, database, username, password = own+"dsn", own+"dsn", own+"dsn", own+"dsn"
+		address = own + "dsn"
+		database = own + "dsn"
+		username = own + "dsn"
+		password = own + "dsn"
 	}
 	return append([]cause{
 		{mysqlProblem("innodb_lock_wait_timeout"), own + "dsn", "requests would wait too long for a lock"},

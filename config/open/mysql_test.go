@@ -24,7 +24,10 @@ func atMySQL(t *testing.T, address string) config.Config {
 	c := configured()
 	c.Store.Type = "mysql"
 	m := &c.Store.MySQL
-	m.Address, m.Database, m.Username, m.Migrate = address, "dedup", "root", true
+	m.Address = address
+	m.Database = "dedup"
+	m.Username = "root"
+	m.Migrate = true
 	m.Table = "open_" + store.NewOwner().String()
 	return c
 }
@@ -62,7 +65,9 @@ func TestADatabaseIsMadeReadyIfTheConfigurationSaysSo(t *testing.T) {
 		c.Store.MySQL.Migrate = false
 		works(t, c)
 		c.Store.MySQL.DSN = config.Secret("root@tcp(" + c.Store.MySQL.Address + ")/dedup")
-		c.Store.MySQL.Address, c.Store.MySQL.Database, c.Store.MySQL.Username = "", "", ""
+		c.Store.MySQL.Address = ""
+		c.Store.MySQL.Database = ""
+		c.Store.MySQL.Username = ""
 		works(t, c)
 	})
 }
@@ -71,7 +76,8 @@ func TestEveryStatementThatMendsATableIsTold(t *testing.T) {
 	t.Parallel()
 	onSQL(t, func(t *testing.T, c config.Config) {
 		db := tables(t, c)
-		c.Store.MySQL.Migrate, c.Store.MySQL.JavaCompatible = false, true
+		c.Store.MySQL.Migrate = false
+		c.Store.MySQL.JavaCompatible = true
 		_, err := db.Exec("CREATE TABLE " + c.Store.MySQL.Table + ` (
 			application_name VARCHAR(255) NOT NULL, topic VARCHAR(255) NOT NULL, tag VARCHAR(255) NOT NULL,
 			msg_uniq_key VARCHAR(255) NOT NULL, status VARCHAR(16) NOT NULL, expire_time BIGINT NOT NULL,
@@ -110,7 +116,8 @@ func TestAConsumerWithItsRecordsInADatabase(t *testing.T) {
 	onSQL(t, func(t *testing.T, c config.Config) {
 		db := tables(t, c)
 		b := rmqtest.Start(t, rmqtest.Options{})
-		c.RocketMQ.NameServers, c.RocketMQ.DelayLevels = []string{b.NameServer()}, b.DelayLevels()
+		c.RocketMQ.NameServers = []string{b.NameServer()}
+		c.RocketMQ.DelayLevels = b.DelayLevels()
 		c.RocketMQ.Group = "open-" + store.NewOwner().String()[:12]
 		c.RocketMQ.ConsumeMessageBatchMaxSize = 1
 		c.Defaults.Lease = 2 * time.Second
@@ -138,10 +145,19 @@ func TestDatabasesThatDoNotFit(t *testing.T) {
 		name, setting string
 		change        func(*config.MySQL)
 	}{
-		{"a wrong password", "store.mysql.password", func(m *config.MySQL) { m.Username, m.Password = "dedup", secret+"!" }},
+		{"a wrong password", "store.mysql.password", func(m *config.MySQL) {
+			m.Username = "dedup"
+			m.Password = secret + "!"
+		}},
 		{"no password", "store.mysql.password", func(m *config.MySQL) { m.Username = "dedup" }},
-		{"an unknown user", "store.mysql.password", func(m *config.MySQL) { m.Username, m.Password = "nobody", secret }},
-		{"a user without rights", "store.mysql.username", func(m *config.MySQL) { m.Username, m.Password = "dedup", secret }},
+		{"an unknown user", "store.mysql.password", func(m *config.MySQL) {
+			m.Username = "nobody"
+			m.Password = secret
+		}},
+		{"a user without rights", "store.mysql.username", func(m *config.MySQL) {
+			m.Username = "dedup"
+			m.Password = secret
+		}},
 		{"a locked account", "store.mysql.username", func(m *config.MySQL) { m.Username = "locked_out" }},
 		{"no such database", "store.mysql.database", func(m *config.MySQL) { m.Database = "nowhere" }},
 		{"nobody there", "store.mysql.address", func(m *config.MySQL) { m.Address = "127.0.0.1:1" }},
@@ -175,13 +191,18 @@ func TestDatabasesThatDoNotFit(t *testing.T) {
 
 // withDSN is m with a DSN instead of fields.
 func withDSN(m config.MySQL, dsn string) config.MySQL {
-	m.Address, m.Database, m.Username, m.Password, m.DSN = "", "", "", "", config.Secret(dsn)
+	m.Address = ""
+	m.Database = ""
+	m.Username = ""
+	m.Password = ""
+	m.DSN = config.Secret(dsn)
 	return m
 }
 
 func TestEncryptionOfADatabase(t *testing.T) {
 	t.Parallel()
-	ca, other := testserver.NewCA(t), testserver.NewCA(t)
+	ca := testserver.NewCA(t)
+	other := testserver.NewCA(t)
 	serve := func(host string, until time.Time, more ...string) string {
 		cert := ca.Issue(t, host, until)
 		args := append(more, "--ssl-cert="+cert.CertFile, "--ssl-key="+cert.KeyFile, "--ssl-ca="+ca.File())
@@ -256,7 +277,8 @@ func TestTheStoreIsGivenWhatTheConfigurationSays(t *testing.T) {
 	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Retries: 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	m.Retries, m.JavaCompatible = 0, true
+	m.Retries = 0
+	m.JavaCompatible = true
 	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Retries: -1, Skew: 10 * time.Second}); got != want {
 		t.Errorf("never, and beside the original: got %+v, want %+v", got, want)
 	}
@@ -283,7 +305,8 @@ func TestAWrongDSNIsNeverShown(t *testing.T) {
 		"root:" + secret + "@tcp(127.0.0.1:1)/dedup",
 	} {
 		c := configured()
-		c.Store.Type, c.Store.MySQL.DSN = "mysql", config.Secret(dsn)
+		c.Store.Type = "mysql"
+		c.Store.MySQL.DSN = config.Secret(dsn)
 		ctx, cancel := context.WithTimeout(t.Context(), ample)
 		_, _, err := open.Store(ctx, c)
 		cancel()

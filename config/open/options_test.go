@@ -30,7 +30,8 @@ func unusual() config.Config {
 	c.RocketMQ.Group = "billing"
 	c.RocketMQ.Namespace = "shop"
 	c.RocketMQ.InstanceName = "one"
-	c.RocketMQ.AccessKey, c.RocketMQ.SecretKey = "AK", secret
+	c.RocketMQ.AccessKey = "AK"
+	c.RocketMQ.SecretKey = secret
 	c.RocketMQ.ConsumeMessageBatchMaxSize = 7
 	c.RocketMQ.PullBatchSize = 21
 	c.RocketMQ.ConsumeGoroutines = 3
@@ -71,7 +72,8 @@ func TestOneKeyMakesAConsumerOrderly(t *testing.T) {
 		c, err := config.Load(file)
 		must(t, err)
 		client := clientOptions(t, c)
-		orderly, retries := client.FieldByName("ConsumeOrderly").Bool(), client.FieldByName("MaxReconsumeTimes").Int()
+		orderly := client.FieldByName("ConsumeOrderly").Bool()
+		retries := client.FieldByName("MaxReconsumeTimes").Int()
 		if !orderly || retries != int64(want) {
 			t.Errorf("%q: got orderly %t with %d retries, want true with %d", more, orderly, retries, want)
 		}
@@ -228,15 +230,18 @@ func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 	}{
 		{"as configured", func(*config.Config) {}, "shop%25app:orders:paid:A1"},
 		{"beside the original", func(c *config.Config) {
-			c.Store.Redis.JavaCompatible, c.Store.Redis.Prefix = true, ""
+			c.Store.Redis.JavaCompatible = true
+			c.Store.Redis.Prefix = ""
 		}, "app:orders:paid:A1"},
 		{"without the tag", func(c *config.Config) { c.Topics[0].KeyWithoutTag = true }, "shop%25app:orders::A1"},
 		{"no key", func(c *config.Config) {
-			c.Topics[0].Key, c.Topics[0].MissingKey = "json:no", "dead_letter"
+			c.Topics[0].Key = "json:no"
+			c.Topics[0].MissingKey = "dead_letter"
 		}, "shop%25app:orders:paid:"},
 	} {
 		c := configured()
-		c.Application, c.RocketMQ.Namespace = "app", "shop"
+		c.Application = "app"
+		c.RocketMQ.Namespace = "shop"
 		c.Topics = []config.Topic{{Name: "orders", Key: "keys"}}
 		row.change(&c)
 		m := &primitive.MessageExt{Message: *primitive.NewMessage("orders", []byte(`{}`)).WithTag("paid").WithKeys([]string{"A1"})}
@@ -250,7 +255,8 @@ func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
 	t.Parallel()
 	c := configured()
-	c.DrainTimeout, c.Store.Watch = time.Minute, false
+	c.DrainTimeout = time.Minute
+	c.Store.Watch = false
 	c.Store.Sweep = config.Sweep{Every: time.Hour, Batch: 7}
 	o, err := open.ListenerOptions(c, open.Options{})
 	must(t, err)

@@ -28,7 +28,8 @@ func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	works(t, c)
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
-	k, owner := store.Key{Application: "app", Topic: "orders", ID: "A1"}, store.NewOwner()
+	k := store.Key{Application: "app", Topic: "orders", ID: "A1"}
+	owner := store.NewOwner()
 	_, err = single.Of(s).Complete(t.Context(), k, owner, time.Hour)
 	must(t, err)
 	must(t, closeStore())

@@ -26,12 +26,15 @@ type storeCase struct {
 
 func everyStore(t *testing.T) map[string]storeCase {
 	redis := testserver.Shared(t, "DEDUP_TEST_REDIS")
-	inMemory, behindMemory := configured(), inLayers(t, "")
-	inMemory.Store.Type, behindMemory.Store.Layered.Recent = "memory", "memory"
+	inMemory := configured()
+	behindMemory := inLayers(t, "")
+	inMemory.Store.Type = "memory"
+	behindMemory.Store.Layered.Recent = "memory"
 	database := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 	tables(t, database)
 	behindRedis := database
-	behindRedis.Store.Type, behindRedis.Store.Redis.Addrs = "layered", []string{redis}
+	behindRedis.Store.Type = "layered"
+	behindRedis.Store.Redis.Addrs = []string{redis}
 	return map[string]storeCase{
 		"memory":               {inMemory, dedup.ErrTxUnsupported},
 		"Redis":                {at(redis), dedup.ErrTxUnsupported},
@@ -53,7 +56,8 @@ func TestAnOrderedDeadLetterOutlastsItsDuplicateInEveryStore(t *testing.T) {
 			g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 			must(t, err)
 			for _, tx := range slices.Compact([]bool{false, row.wantTxErr == nil}) {
-				runs, k := 0, store.Key{Application: "billing", Topic: "orders", ID: store.NewOwner().String()}
+				runs := 0
+				k := store.Key{Application: "billing", Topic: "orders", ID: store.NewOwner().String()}
 				fail := func(context.Context) error { runs++; return errors.New("no stock") }
 				for _, message := range []uint64{1, 2, 1, 2} {
 					d := dedup.Delivery{Key: k, Message: message, Ordered: true}
@@ -125,7 +129,8 @@ func listen(t *testing.T, c config.Config, h func(context.Context, *primitive.Me
 		defer cancel()
 		must(t, errors.Join(l.Shutdown(ctx, stopper{}), closeStore()))
 	})
-	callbacks, order := subscriptions{}, store.NewOwner().String()
+	callbacks := subscriptions{}
+	order := store.NewOwner().String()
 	must(t, l.Subscribe(callbacks, "orders", consumer.MessageSelector{}, h))
 	return func() {
 		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}

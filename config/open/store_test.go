@@ -137,7 +137,8 @@ func TestUserAndPassword(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c := at(server.Addr())
-			c.Store.Redis.Username, c.Store.Redis.Password = row.user, config.Secret(row.password)
+			c.Store.Redis.Username = row.user
+			c.Store.Redis.Password = config.Secret(row.password)
 			if row.setting == "" {
 				works(t, c)
 				return
@@ -149,7 +150,8 @@ func TestUserAndPassword(t *testing.T) {
 
 func TestEncryption(t *testing.T) {
 	t.Parallel()
-	ca, other := testserver.NewCA(t), testserver.NewCA(t)
+	ca := testserver.NewCA(t)
+	other := testserver.NewCA(t)
 	soon := time.Now().Add(time.Hour)
 	right := testserver.Redis(t, ca.Issue(t, "127.0.0.1", soon).RedisArgs(ca)...)
 	elsewhere := testserver.Redis(t, ca.Issue(t, "redis.internal", soon).RedisArgs(ca)...)
@@ -232,7 +234,10 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 	}
 	cluster := func(s *config.Store) { s.Redis.Cluster = true }
 	mysql := func(s *config.Store) {
-		s.Type, s.MySQL.Address, s.MySQL.Database, s.MySQL.Username = "mysql", s.Redis.Addrs[0], "dedup", "root"
+		s.Type = "mysql"
+		s.MySQL.Address = s.Redis.Addrs[0]
+		s.MySQL.Database = "dedup"
+		s.MySQL.Username = "root"
 		s.MySQL.ReadTimeout = 100 * time.Millisecond
 	}
 	for _, row := range []struct {

@@ -106,7 +106,8 @@ func Client(c config.Config) ([]kgo.Opt, error) {
 }
 
 func mechanism(s config.SASL) sasl.Mechanism {
-	user, password := s.Username, s.Password.Reveal()
+	user := s.Username
+	password := s.Password.Reveal()
 	switch s.Mechanism {
 	case "plain":
 		return plain.Auth{User: user, Pass: password}.AsMechanism()

@@ -100,7 +100,9 @@ type compiled struct {
 }
 
 func parseTemplate(template string) (Func, error) {
-	t, text, identifying := &compiled{}, strings.Builder{}, false
+	t := &compiled{}
+	text := strings.Builder{}
+	identifying := false
 	for rest := template; rest != ""; {
 		switch {
 		case strings.HasPrefix(rest, "{{"), strings.HasPrefix(rest, "}}"):

@@ -81,7 +81,8 @@ func TestTemplateKeepsPairsApart(t *testing.T) {
 	for _, template := range []string{
 		"{property:A}:{property:B}", "{property:A}:x:{property:B}:", "{{{property:A}}}{{{property:B}}}",
 	} {
-		of, seen := parsed(t, template), map[string]string{}
+		of := parsed(t, template)
+		seen := map[string]string{}
 		for _, a := range values {
 			for _, b := range values {
 				got, err := of(message("", "A", a, "B", b))

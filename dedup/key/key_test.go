@@ -52,7 +52,8 @@ func runKeyCases(t *testing.T, cases []keyCase) {
 
 func TestKeysAndProperty(t *testing.T) {
 	t.Parallel()
-	keys, property := key.Keys(), key.Property
+	keys := key.Keys()
+	property := key.Property
 	runKeyCases(t, []keyCase{
 		{"KEYS is the key", keys, message("", "KEYS", "A1"), "A1", ""},
 		{"separators and braces in KEYS stay", keys, message("", "KEYS", "a:b%{c}"), "a:b%{c}", ""},

@@ -5,7 +5,10 @@ import "reflect"
 // WithTLS returns the option WithTls(true) of rocketmq-client-go. The type Option is consumer.Option or
 // producer.Option. It returns false with v2.1.2, which has no TLS.
 func WithTLS[Option any]() (option Option, ok bool) {
-	const config, useTLS = "RemotingClientConfig", "UseTls"
+	const (
+		config = "RemotingClientConfig"
+		useTLS = "UseTls"
+	)
 	t := reflect.TypeFor[Option]()
 	field, ok := t.In(0).Elem().FieldByName(config)
 	if ok {

@@ -66,7 +66,8 @@ func (b *Breaker) Enter(n int) (first bool) {
 	first = b.waiting == 0
 	b.waiting += n
 	if first {
-		b.limit, b.open = 1, true
+		b.limit = 1
+		b.open = true
 		b.pause()
 	}
 	return first
@@ -80,7 +81,8 @@ func (b *Breaker) Leave(n int) (last bool) {
 	if n == 0 || b.waiting > 0 {
 		return false
 	}
-	b.open, b.paused = false, false
+	b.open = false
+	b.paused = false
 	b.timer.Stop()
 	return true
 }
@@ -124,7 +126,8 @@ func (b *Breaker) Report(answered bool) {
 	b.inFlight--
 	switch {
 	case answered:
-		b.limit, b.open = min(2*b.limit, maxConcurrent), false
+		b.limit = min(2*b.limit, maxConcurrent)
+		b.open = false
 	case b.limit > 1:
 		b.limit /= 2
 	default:

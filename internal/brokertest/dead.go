@@ -86,7 +86,8 @@ func retryAfter(f *Fixture) {
 }
 
 func unmarkedDeadLetter(f *Fixture) {
-	f.Store, f.Handle = refusesMarks{f.Store}, FailByKey
+	f.Store = refusesMarks{f.Store}
+	f.Handle = FailByKey
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, Order("dead"))
@@ -98,7 +99,8 @@ func unmarkedDeadLetter(f *Fixture) {
 func changedAmount(f *Fixture) {
 	f.Options.Fingerprint = key.JSON("amount")
 	order := func(id, body string) Message { return Message{Body: []byte(body), Headers: Order(id).Headers} }
-	first, changed := order("A1", `{"amount":10}`), order("A1", `{"amount":99}`)
+	first := order("A1", `{"amount":10}`)
+	changed := order("A1", `{"amount":99}`)
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, first)

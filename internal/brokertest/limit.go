@@ -63,14 +63,17 @@ func shadowRunsDuplicate(f *Fixture) {
 }
 
 func retriesBoundRuns(f *Fixture) {
-	f.Handle, f.Options.Retries = FailByKey, 3
+	f.Handle = FailByKey
+	f.Options.Retries = 3
 	f.Create(Orders, 1)
 	f.Consume()
 	failMessages(f, "once")
 }
 
 func maxAttemptsBoundRuns(f *Fixture) {
-	f.Handle, f.Options.Retries, f.Options.Policy.MaxAttempts = FailByKey, 5, 2
+	f.Handle = FailByKey
+	f.Options.Retries = 5
+	f.Options.Policy.MaxAttempts = 2
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, Order("dead"))
@@ -111,7 +114,8 @@ func missingKeyWarns(f *Fixture) {
 }
 
 func missingKeyIsDeadLetter(f *Fixture) {
-	f.Options.Key, f.Options.MissingKey = key.Property("absent"), key.MissingDeadLetter
+	f.Options.Key = key.Property("absent")
+	f.Options.MissingKey = key.MissingDeadLetter
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, Order("keyless"))
@@ -143,7 +147,9 @@ func keyFunctionAsksForRetry(f *Fixture) {
 // the handler loses its lease and fails.
 func outageOnLastTry(f *Fixture) {
 	records := &faultyStore{Store: f.Store}
-	f.Store, f.Options.Retries, f.Options.Policy.Lease = records, 1, 3*time.Second
+	f.Store = records
+	f.Options.Retries = 1
+	f.Options.Policy.Lease = 3 * time.Second
 	var cancelled atomic.Int64
 	f.Handle = func(ctx context.Context, _ Message, run int) error {
 		switch run {
@@ -207,7 +213,8 @@ func parallelBounds(n int) func(*Fixture) {
 func runByCustomer(f *Fixture) {
 	f.Create(Orders, 1)
 	right := f.Options
-	f.Options.Key, f.Options.Policy.Mode = key.Property("customer"), dedup.Shadow
+	f.Options.Key = key.Property("customer")
+	f.Options.Policy.Mode = dedup.Shadow
 	c := f.Consume()
 	m := Order("old")
 	m.Headers["customer"] = "new-0"
@@ -245,7 +252,8 @@ func changedKeyInOutage(f *Fixture) {
 	runByCustomer(f)
 	s := &noKeySettings{Store: f.Store.(*memstore.Store)}
 	s.down.Store(true)
-	f.Store, f.Options.Retries = s, 8
+	f.Store = s
+	f.Options.Retries = 8
 	c := f.Consume()
 	s.down.Store(false)
 	ids := f.SendOrders("new", 1)

@@ -53,7 +53,11 @@ func messageScenarios(b Broker) []scenario {
 
 // withHeaders pads a message with headers until all its headers together have the given size in bytes.
 func withHeaders(m Message, size int) Message {
-	const perHeader, name, value = 2, 6, 20
+	const (
+		perHeader = 2
+		name      = 6
+		value     = 20
+	)
 	for k, v := range m.Headers {
 		size -= perHeader + len(k) + len(v)
 	}

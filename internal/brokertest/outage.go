@@ -72,12 +72,14 @@ func recordComesFirst(f *Fixture) {
 // store outage. That consumer writes its record only after the duplicate has reached the store, and the duplicate
 // must still not run.
 func ownerRecordsAfterOutage(f *Fixture) {
-	inner, owner := single.Of(f.Store), store.NewOwner()
+	inner := single.Of(f.Store)
+	owner := store.NewOwner()
 	records := &faultyStore{Store: f.Store}
 	var claimed sync.Once
 	records.beforeClaim = func(ctx context.Context, c store.Claim) {
 		claimed.Do(func() {
-			c.Owner, c.Lease = owner, time.Second
+			c.Owner = owner
+			c.Lease = time.Second
 			if _, err := inner.Claim(ctx, c); err != nil {
 				f.Error(err)
 			}
@@ -141,7 +143,9 @@ func shadowRunsSteps(f *Fixture) {
 // show the retries that are left. There is only one, because on RocketMQ a lost lease uses any retry but the last.
 func stepRunsOnce(f *Fixture) {
 	records := &faultyStore{Store: f.Store}
-	f.Store, f.Options.Retries, f.Options.Policy.Lease = records, 1, 3*time.Second
+	f.Store = records
+	f.Options.Retries = 1
+	f.Options.Policy.Lease = 3 * time.Second
 	f.Handle = func(ctx context.Context, _ Message, _ int) error {
 		_, err := dedup.Step(ctx, "lock", func(ctx context.Context) (int, error) {
 			records.down.Store(true)

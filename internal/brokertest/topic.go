@@ -244,7 +244,8 @@ func groupTopicScenarios(b Broker) (all []scenario) {
 // failMessages sends messages whose handler fails, and checks that they are retried and one becomes a dead letter.
 func failMessages(f *Fixture, when string) {
 	f.Helper()
-	retried, dead := f.SendOrders("retry "+when, 8), f.SendOrders("dead "+when, 1)
+	retried := f.SendOrders("retry "+when, 8)
+	dead := f.SendOrders("dead "+when, 1)
 	f.AwaitRuns(2, retried...)
 	f.AwaitDeadLetter(dead[0])
 	f.AwaitRuns(1+f.Options.Retries, dead...)

@@ -80,7 +80,8 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
 	}
 	o = o.withDefaults(s, b.DefaultKey)
-	c.Options, c.fallback = o, c.newRule(o, Topic{})
+	c.Options = o
+	c.fallback = c.newRule(o, Topic{})
 	for _, t := range o.Topics {
 		c.rules[t.Name] = c.newRule(o, t)
 	}

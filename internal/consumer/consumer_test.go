@@ -39,7 +39,9 @@ var broker = consumer.Broker[message]{
 	DefaultKey: key.MessageID(),
 	FitPolicy:  dedup.Policy.WithDefaults,
 	Decode: func(m message, to *consumer.Message) {
-		to.Fields, to.Topic, to.Last = key.Message{ID: m.id, Keys: m.keys, Body: []byte(m.body)}, m.topic, m.last
+		to.Fields = key.Message{ID: m.id, Keys: m.keys, Body: []byte(m.body)}
+		to.Topic = m.topic
+		to.Last = m.last
 	},
 }
 
@@ -84,7 +86,9 @@ func newFixture(t *testing.T, o consumer.Options) *fixture {
 		t.Fatal(err)
 	}
 	f := &fixture{db: &database{Store: memory}}
-	o.Group, o.Key, o.Guard.Logger = "billing", key.Keys(), slog.New(slog.NewTextHandler(&f.log, nil))
+	o.Group = "billing"
+	o.Key = key.Keys()
+	o.Guard.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
 	if f.Consumer, err = consumer.New(broker, remote{f.db}, o); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +108,11 @@ func (f *fixture) process(m message) dedup.Result {
 
 func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
 	t.Parallel()
-	const ten, none, broken = `{"amount":10}`, `{}`, `secret`
+	const (
+		ten    = `{"amount":10}`
+		none   = `{}`
+		broken = `secret`
+	)
 	for name, c := range map[string]struct {
 		topic         consumer.Topic
 		first, second string
@@ -278,8 +286,10 @@ func TestAConsumerIsReadyFromItsStartUntilItStops(t *testing.T) {
 		"consume returns":  nil,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f, started := newFixture(t, consumer.Options{}), make(chan struct{})
-			withStart, withoutStart := f.Probes(started), f.Probes(nil)
+			f := newFixture(t, consumer.Options{})
+			started := make(chan struct{})
+			withStart := f.Probes(started)
+			withoutStart := f.Probes(nil)
 			check := func(when string, want ...int) {
 				synctest.Wait()
 				for i, h := range []http.Handler{withStart, withoutStart} {

@@ -55,8 +55,12 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) erro
 	if m.Origin != "" {
 		d.Key.Tag = strings.TrimSuffix(m.Origin+"/"+d.Key.Tag, "/")
 	}
-	d.Policy, d.Redelivered, d.Message, d.Properties = r.Policy, m.Redelivered, m.Number, m.Properties
-	d.MaxRetryAfter, d.Ordered = c.broker.MaxRetryAfter, c.broker.Ordered && r.Policy.Mode != dedup.Shadow
+	d.Policy = r.Policy
+	d.Redelivered = m.Redelivered
+	d.Message = m.Number
+	d.Properties = m.Properties
+	d.MaxRetryAfter = c.broker.MaxRetryAfter
+	d.Ordered = c.broker.Ordered && r.Policy.Mode != dedup.Shadow
 	if m.Err != nil && m.Last {
 		return dedup.Permanent(m.Err)
 	}

@@ -17,8 +17,14 @@ import (
 )
 
 func TestWhatFollowsAFailedKeyOrFingerprint(t *testing.T) {
-	const usual, longest = time.Second, time.Hour
-	const retry, dead = consumer.Retry, consumer.DeadLetter
+	const (
+		usual   = time.Second
+		longest = time.Hour
+	)
+	const (
+		retry = consumer.Retry
+		dead  = consumer.DeadLetter
+	)
 	down := errors.New("the registry is down")
 	later := dedup.RetryAfter(down, time.Minute)
 	fails := func(err error) key.Func { return func(*key.Message) (string, error) { return "", err } }

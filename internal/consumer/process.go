@@ -44,11 +44,14 @@ func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 	if b == nil {
 		b = new(Batch[M])
 	}
-	b.storage, b.Items = slices.Grow(b.storage[:0], len(messages))[:len(messages)], b.Items[:0]
+	b.storage = slices.Grow(b.storage[:0], len(messages))[:len(messages)]
+	b.Items = b.Items[:0]
 	for i, source := range messages {
 		it := &b.storage[i]
-		it.Source, b.Items = source, append(b.Items, it)
-		m, d := &it.message, &it.Delivery
+		it.Source = source
+		b.Items = append(b.Items, it)
+		m := &it.message
+		d := &it.Delivery
 		c.broker.Decode(source, m)
 		r := c.ruleOf(m.Topic)
 		d.Err = c.fillDelivery(d, m, r)
@@ -120,13 +123,15 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], report 
 		report(items[0])
 		return
 	}
-	distinct, seen := make([]*Item[M], 0, len(items)), make(map[store.Key]bool, len(items))
+	distinct := make([]*Item[M], 0, len(items))
+	seen := make(map[store.Key]bool, len(items))
 	for _, it := range items {
 		if it.Delivery.Err == nil && seen[it.Delivery.Key] {
 			report(it)
 			continue
 		}
-		seen[it.Delivery.Key], distinct = true, append(distinct, it)
+		seen[it.Delivery.Key] = true
+		distinct = append(distinct, it)
 	}
 	c.deliver(ctx, distinct, dedup.BatchOptions{
 		Parallel: len(distinct),

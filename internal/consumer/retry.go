@@ -72,7 +72,8 @@ func (o Options) MaxRetryAfter(
 ) time.Duration {
 	longest := limits.MinDuration
 	for _, candidate := range candidates {
-		raised, fits := make([]time.Duration, len(pauses)), true
+		raised := make([]time.Duration, len(pauses))
+		fits := true
 		for i, pause := range pauses {
 			raised[i] = max(pause, candidate)
 		}

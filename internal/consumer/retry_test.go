@@ -56,7 +56,10 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 }
 
 func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
-	const m, h = time.Minute, time.Hour
+	const (
+		m = time.Minute
+		h = time.Hour
+	)
 	usual := settings.KafkaRetries()
 	for name, c := range map[string]struct {
 		options consumer.Options

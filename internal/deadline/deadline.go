@@ -38,7 +38,8 @@ func (l *Limiter) Limit(ctx context.Context) (call context.Context, done context
 	if l.timeout == 0 {
 		return ctx, func() {}
 	}
-	parentDone, now := ctx.Done(), time.Since(l.epoch)
+	parentDone := ctx.Done()
+	now := time.Since(l.epoch)
 	l.mu.Lock()
 	if s := l.latest[parentDone]; s != nil && now-s.created < l.timeout/100 {
 		s.calls++

@@ -18,7 +18,8 @@ func TestACrashedConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	var gone atomic.Bool
-	s, ctx := single.Of(crashableStore{records, &gone}), t.Context()
+	s := single.Of(crashableStore{records, &gone})
+	ctx := t.Context()
 	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Owner: store.NewOwner()}
 	request := func(id string, token store.Owner) store.Claim {
 		key := store.Key{Application: "demo", Topic: "orders", ID: id}

@@ -19,7 +19,8 @@ func Run(ctx context.Context, s Settings, records store.Store, out, progress io.
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	name, ledger := "quickstart-"+store.NewOwner().String()[:12], (*ledgerFile)(nil)
+	name := "quickstart-" + store.NewOwner().String()[:12]
+	ledger := (*ledgerFile)(nil)
 	if s.Ledger != "" {
 		if ledger, err = openLedgerFile(s.Ledger); err != nil {
 			return fmt.Errorf("ledger: %w", err)

@@ -42,7 +42,8 @@ func newLedger(plan []string, b *ledgerFile) *ledger {
 			l.unrecorded = append(l.unrecorded, order)
 		}
 	}
-	l.orders, l.recordedBefore = len(orders), len(l.charged)
+	l.orders = len(orders)
+	l.recordedBefore = len(l.charged)
 	return l
 }
 

@@ -105,7 +105,8 @@ func (s *simulation) join() error {
 // wrapper blocks until the simulation ends, so that the broker gets no answer.
 func (m *member) countAcks(cb listener.Callback) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		result, err := consumer.ConsumeRetryLater, error(nil)
+		result := consumer.ConsumeRetryLater
+		err := error(nil)
 		if !m.crashed.Load() {
 			result, err = cb(ctx, msgs...)
 		}

@@ -31,7 +31,8 @@ type forgetful struct{ store.Store }
 
 func (forgetful) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Claimed, Attempt: 1}, nil
+		claims[i].Result = store.ClaimResult{State: store.Claimed, Attempt: 1}
+		claims[i].Err = nil
 	}
 }
 
@@ -40,7 +41,8 @@ type boastful struct{ store.Store }
 
 func (boastful) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
-		claims[i].Result, claims[i].Err = store.ClaimResult{State: store.Done}, nil
+		claims[i].Result = store.ClaimResult{State: store.Done}
+		claims[i].Err = nil
 	}
 }
 

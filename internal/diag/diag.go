@@ -33,7 +33,9 @@ func Found(check, format string, args ...any) Finding {
 // If returns the finding with this level, reason and fix if bad is true, and unchanged otherwise.
 func (f Finding) If(bad bool, level, why, fix string) Finding {
 	if bad {
-		f.Level, f.Why, f.Fix = level, why, fix
+		f.Level = level
+		f.Why = why
+		f.Fix = fix
 	}
 	return f
 }
@@ -51,7 +53,8 @@ func Subscriptions(byMember map[string][]string, level, why string) Finding {
 	seen := map[string]bool{}
 	for _, member := range slices.Sorted(maps.Keys(byMember)) {
 		if topics := fmt.Sprint(slices.Sorted(slices.Values(byMember[member]))); !seen[topics] {
-			seen[topics], kinds = true, append(kinds, member+" has "+topics)
+			seen[topics] = true
+			kinds = append(kinds, member+" has "+topics)
 		}
 	}
 	if len(kinds) < 2 {

@@ -30,7 +30,8 @@ type Position struct {
 func (p Position) OutOfRange() (report.Reset, bool) {
 	r := report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.Offset, To: p.Oldest, Cause: report.Trimmed}
 	if p.Offset > p.End {
-		r.To, r.Cause = p.End, report.Truncated
+		r.To = p.End
+		r.Cause = report.Truncated
 	}
 	return r, p.Offset < p.Oldest || p.Offset > p.End
 }
@@ -97,7 +98,8 @@ func NewReporter(application, group string, s store.Store, log *slog.Logger) *Re
 // Reset logs and counts an offset that was out of range, and saves it in the store for dedupctl doctor.
 // It fills in Application and Group, and waits up to three seconds for the store.
 func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {
-	reset.Application, reset.Group = r.application, r.group
+	reset.Application = r.application
+	reset.Group = r.group
 	why, fix := reset.Advice()
 	r.log.ErrorContext(ctx, fmt.Sprintf("dedup: an offset was out of range or missing: %s: %s", why, fix),
 		"consumerGroup", r.group, "topic", reset.Topic, "queue", reset.Queue, "cause", string(reset.Cause),

@@ -33,7 +33,8 @@ func TestWhatTheStoreMissedIsSavedWhenItIsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, ctx := &unreachable{Store: memory, down: true}, t.Context()
+	s := &unreachable{Store: memory, down: true}
+	ctx := t.Context()
 	r := health.NewReporter("billing", "billing", s, slog.New(slog.DiscardHandler))
 	r.SaveHistory(ctx, "orders", map[string]string{"state": "old"})
 	r.SaveHistory(ctx, "orders", map[string]string{"state": "new"})

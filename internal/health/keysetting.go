@@ -124,7 +124,8 @@ func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 	if err != nil {
 		return err
 	}
-	all, others := make([]KeySetting, len(entries)), []string(nil)
+	all := make([]KeySetting, len(entries))
+	others := []string(nil)
 	for i, n := range entries {
 		// A damaged entry conflicts with every setting that has no version prefix.
 		_ = json.Unmarshal([]byte(n.Text), &all[i])

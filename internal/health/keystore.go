@@ -223,7 +223,8 @@ func callUnlessRefused[T any](
 		if from < i {
 			call(ctx, requests[from:i])
 		}
-		*field, from = err, i+1
+		*field = err
+		from = i + 1
 	}
 	if from < len(requests) {
 		call(ctx, requests[from:])

@@ -81,7 +81,8 @@ func (w *Waiters) join(k *store.Key) (g *group, isPoller bool) {
 		w.groups[*k] = g
 	}
 	g.size++
-	isPoller, g.hasPoller = !g.hasPoller, true
+	isPoller = !g.hasPoller
+	g.hasPoller = true
 	return g, isPoller
 }
 

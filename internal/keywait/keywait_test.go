@@ -38,7 +38,9 @@ func wantWait(t *testing.T, who string, took <-chan time.Duration, want time.Dur
 func TestOnlyOneWaiterForEachKeyPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := keywait.New(nil)
-		first, second, other := startWaiting(t, w, "a"), startWaiting(t, w, "a"), startWaiting(t, w, "b")
+		first := startWaiting(t, w, "a")
+		second := startWaiting(t, w, "a")
+		other := startWaiting(t, w, "b")
 		if w.Len() != 3 {
 			t.Errorf("got %d waiters, want 3", w.Len())
 		}
@@ -55,7 +57,9 @@ func TestOnlyOneWaiterForEachKeyPolls(t *testing.T) {
 func TestNotifyWakesAllWaitersForItsKeyAndNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := keywait.New(nil)
-		first, second, other := startWaiting(t, w, "a"), startWaiting(t, w, "a"), startWaiting(t, w, "b")
+		first := startWaiting(t, w, "a")
+		second := startWaiting(t, w, "a")
+		other := startWaiting(t, w, "b")
 		w.Notify(&store.Key{ID: "a"})
 		wantWait(t, "the first", first, 0)
 		wantWait(t, "the second", second, 0)

@@ -35,7 +35,8 @@ type history map[string]*sample
 // update saves each shard's heartbeat reply, and returns the data losses that a comparison with its previous reply
 // shows. complete says that every shard has answered.
 func (h *history) update(r round, replies []store.HeartbeatReply, complete bool) (losses []Loss) {
-	before, after := *h, history{}
+	before := *h
+	after := history{}
 	for _, reply := range replies {
 		next := &sample{HeartbeatReply: reply, round: r}
 		if prev := before[reply.Part]; prev != nil {
@@ -95,7 +96,9 @@ func mayHaveExpired(prev, next *sample) bool {
 // clockJump returns how far the server's clock was set forward between two heartbeat replies. It is negative if
 // the clock was set back, and 0 within clockTolerance.
 func clockJump(prev, next *sample) time.Duration {
-	passed, least, most := next.Time.Sub(prev.Time), next.sent.Sub(prev.answered), next.answered.Sub(prev.sent)
+	passed := next.Time.Sub(prev.Time)
+	least := next.sent.Sub(prev.answered)
+	most := next.answered.Sub(prev.sent)
 	switch {
 	case passed > most+clockTolerance:
 		return passed - most

@@ -40,7 +40,10 @@ const (
 	conflicts
 )
 
-const deliveries, deliveriesHelp = "deliveries_total", "Deliveries that have ended."
+const (
+	deliveries     = "deliveries_total"
+	deliveriesHelp = "Deliveries that have ended."
+)
 
 var counters = [...]Counter{
 	ran:         {deliveries, deliveriesHelp, "ran"},

@@ -187,7 +187,9 @@ type Action struct {
 func (m *Machine) Step(in Input) Action {
 	switch in.Kind {
 	case Start:
-		m.phase, m.Began, m.retryUntil = claiming, in.Now, in.Now+m.Config.ClaimTimeout
+		m.phase = claiming
+		m.Began = in.Now
+		m.retryUntil = in.Now + m.Config.ClaimTimeout
 		return Action{Kind: Claim}
 	case Claimed:
 		return m.claimed(in)

@@ -103,7 +103,8 @@ type checked struct {
 
 func checkModel(t *testing.T, optimize string, defines ...string) checked {
 	t.Helper()
-	spin, dir := findSpin(t), t.TempDir()
+	spin := findSpin(t)
+	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, modelFile), readModel(t), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,8 @@ func (b *simBatch) answer() {
 // waitsOnLastDelivery keeps messages out of the dead letters: it publishes them again, or has
 // the batch delivered again here.
 func (b *simBatch) waitsOnLastDelivery() bool {
-	s, waits := b.p.s, time.Duration(0)
+	s := b.p.s
+	waits := time.Duration(0)
 	for _, d := range b.members {
 		switch {
 		case !d.excused():
@@ -98,7 +99,8 @@ func (b *simBatch) deadLetter(d *simDelivery) {
 }
 
 func (b *simBatch) sendBack() {
-	s, level := b.p.s, 0
+	s := b.p.s
+	level := 0
 	for _, d := range b.members {
 		if left := d.machine.Result.RetryAfter; left > 0 {
 			level = max(level, s.broker.covering(left))

@@ -77,8 +77,11 @@ func (b *simBatch) begin() {
 
 // call runs a handler.
 func (p *simProcess) call(members ...*simDelivery) {
-	s, c := p.s, &simHandler{members: members, stubborn: p.s.chance(20)}
-	length, err, fatal := s.upTo(200*time.Millisecond), error(nil), false
+	s := p.s
+	c := &simHandler{members: members, stubborn: p.s.chance(20)}
+	length := s.upTo(200 * time.Millisecond)
+	err := error(nil)
+	fatal := false
 	if s.faults && s.chance(20) {
 		length = s.upTo(30 * time.Second)
 	}

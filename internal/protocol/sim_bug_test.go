@@ -35,7 +35,8 @@ func (b simBug) distort(in Input) Input {
 		in.Sent = in.Now
 	}
 	if b.silenceIsAGrant && in.Err != nil {
-		in.Err, in.ClaimResult = nil, store.ClaimResult{State: store.Claimed, Attempt: 1}
+		in.Err = nil
+		in.ClaimResult = store.ClaimResult{State: store.Claimed, Attempt: 1}
 	}
 	return in
 }

@@ -33,7 +33,9 @@ func (j *simChecker) grants(k *simKey, token, attempt int, lease time.Duration) 
 	if attempt != k.attempts {
 		j.broken("attempts count", "key %d is granted as attempt %d, want %d", k.id, attempt, k.attempts)
 	}
-	k.given, k.holder, k.heldUntil = 0, token, j.s.store.now()+lease
+	k.given = 0
+	k.holder = token
+	k.heldUntil = j.s.store.now() + lease
 }
 
 // takesOver is told that d has been granted the lapsed claim before. If that lease ended in an outage

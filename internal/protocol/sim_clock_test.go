@@ -45,8 +45,10 @@ func (c *simClock) after(d time.Duration, do func()) {
 // next moves time to the next event and returns it.
 func (c *simClock) next() func() {
 	q := c.queue
-	first, last := q[0], len(q)-1
-	q[0], q[last] = q[last], simEvent{}
+	first := q[0]
+	last := len(q) - 1
+	q[0] = q[last]
+	q[last] = simEvent{}
 	q = q[:last]
 	for i := 0; ; {
 		down := 2*i + 1
@@ -59,7 +61,8 @@ func (c *simClock) next() func() {
 		q[i], q[down] = q[down], q[i]
 		i = down
 	}
-	c.queue, c.now = q, first.at
+	c.queue = q
+	c.now = first.at
 	return first.do
 }
 

@@ -25,7 +25,8 @@ func (d *simDelivery) countOf() *simCount {
 	if d.key.counts == nil {
 		d.key.counts = map[int]*simCount{}
 	}
-	c, now := d.key.counts[d.message.sent], d.p.s.store.now()
+	c := d.key.counts[d.message.sent]
+	now := d.p.s.store.now()
 	if c == nil || c.expires <= now {
 		c = &simCount{released: map[int]bool{}, open: map[int]bool{}, seen: map[int]bool{}, expires: now + simRetention}
 		d.key.counts[d.message.sent] = c
@@ -39,7 +40,8 @@ func (d *simDelivery) sendCount(after time.Duration) {
 		d.p.s.tokens++
 		d.counter = d.p.s.tokens
 	}
-	token, begun := d.counter, d.machine.phase == counting
+	token := d.counter
+	begun := d.machine.phase == counting
 	d.send(after, RunCounted, func(in *Input) {
 		c := d.countOf()
 		switch {

@@ -36,7 +36,8 @@ type simDelivery struct {
 func (p *simProcess) newDelivery(b *simBatch, m *simMessage) *simDelivery {
 	d := &simDelivery{p: p, life: p.life, batch: b, message: m, key: m.key}
 	terms := p.terms
-	terms.MaxAttempts, terms.HasVerifier = m.key.most, m.key.verified
+	terms.MaxAttempts = m.key.most
+	terms.HasVerifier = m.key.verified
 	d.machine = New(terms)
 	return d
 }
@@ -54,7 +55,8 @@ func (d *simDelivery) start() {
 
 func (d *simDelivery) newOwner() {
 	d.p.s.tokens++
-	d.token, d.robbed = d.p.s.tokens, ""
+	d.token = d.p.s.tokens
+	d.robbed = ""
 }
 
 // gone forgets a delivery that has ended or whose process has.
@@ -92,7 +94,9 @@ func (d *simDelivery) step(in Input) {
 // next steps the machine and has its answer judged.
 func (d *simDelivery) next(in Input) Action {
 	s := d.p.s
-	in.Now, in.Jitter, in.Aborted = d.p.clock(), s.rng.Float64(), d.p.leaving
+	in.Now = d.p.clock()
+	in.Jitter = s.rng.Float64()
+	in.Aborted = d.p.leaving
 	in.Turn = in.Turn || in.Kind == RunCounted && d.alone
 	if in.StoreDown = d.p.failing; in.Kind == Settled {
 		in.StoreDown = d.p.writeBack.stuck
@@ -133,7 +137,8 @@ func (d *simDelivery) perform(a Action) {
 		d.sendCount(a.After)
 	case Isolate:
 		d.alone = true
-		arrives, answered := !s.faults || s.chance(80), !s.faults || s.chance(80)
+		arrives := !s.faults || s.chance(80)
+		answered := !s.faults || s.chance(80)
 		if arrives {
 			d.settleCount(false, false, d.counter)
 		}
@@ -176,7 +181,8 @@ func (d *simDelivery) begin() (runs bool) {
 }
 
 func (d *simDelivery) tickLater() {
-	at, now := d.machine.Wake(), d.p.clock()
+	at := d.machine.Wake()
+	now := d.p.clock()
 	if at == Never || now < d.ticks && d.ticks <= at {
 		return
 	}

@@ -47,7 +47,8 @@ func newPair(t *testing.T, seed uint64) *pair {
 
 // step does the same to both, after some time.
 func (p *pair) step(t *testing.T) {
-	s, ctx := p.s, t.Context()
+	s := p.s
+	ctx := t.Context()
 	wait := s.upTo(2 * time.Second)
 	if s.chance(2) {
 		wait = s.upTo(30 * time.Hour)
@@ -55,8 +56,10 @@ func (p *pair) step(t *testing.T) {
 	wait = wait.Truncate(time.Millisecond) // as a store measures
 	time.Sleep(wait)
 	s.now += wait
-	n, k := 1+s.rng.IntN(len(p.tokens)-1), store.Key{Application: "a", Topic: "t", ID: "1"}
-	token, ran := p.tokens[n], s.chance(50)
+	n := 1 + s.rng.IntN(len(p.tokens)-1)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
+	token := p.tokens[n]
+	ran := s.chance(50)
 	var got, want any
 	var gotErr, wantErr error
 	switch s.rng.IntN(10) {
@@ -64,13 +67,17 @@ func (p *pair) step(t *testing.T) {
 		got = s.store.complete(p.key, n)
 		want, wantErr = p.shipped.Complete(ctx, k, token, simRetention)
 	case 1:
-		gotErr, wantErr = s.store.markDead(p.key, n), p.shipped.DeadLetter(ctx, k, token, simRetention)
+		gotErr = s.store.markDead(p.key, n)
+		wantErr = p.shipped.DeadLetter(ctx, k, token, simRetention)
 	case 2, 3:
-		gotErr, wantErr = s.store.release(p.key, n, ran), p.shipped.Release(ctx, k, token, ran)
+		gotErr = s.store.release(p.key, n, ran)
+		wantErr = p.shipped.Release(ctx, k, token, ran)
 	case 4, 5:
-		gotErr, wantErr = s.store.renew(p.key, n), p.shipped.Renew(ctx, k, token)
+		gotErr = s.store.renew(p.key, n)
+		wantErr = p.shipped.Renew(ctx, k, token)
 	default:
-		lease, attemptRetention := s.between(time.Second, 5*time.Second), s.between(time.Second, time.Hour)
+		lease := s.between(time.Second, 5*time.Second)
+		attemptRetention := s.between(time.Second, time.Hour)
 		c := simClaim{n, n % 3, lease.Truncate(time.Millisecond), attemptRetention.Truncate(time.Millisecond), s.chance(30)}
 		got, gotErr = s.store.claim(p.key, c)
 		want, wantErr = p.shipped.Claim(ctx, store.Claim{

@@ -28,12 +28,15 @@ type simKey struct {
 
 // forgotten says that the record's memory is over.
 func (k *simKey) forgotten() {
-	k.attempts, k.given, k.holder = 0, 0, 0
+	k.attempts = 0
+	k.given = 0
+	k.holder = 0
 }
 
 func (k *simKey) completed(until time.Duration) {
 	k.forgotten()
-	k.doneUntil, k.excuse = max(k.doneUntil, until), ""
+	k.doneUntil = max(k.doneUntil, until)
+	k.excuse = ""
 }
 
 // loseRecord marks whoever runs in the shelter of the record: under its claim, or
@@ -83,9 +86,11 @@ func (x simDataLoss) lose(k *simKey, r simRecord, why string) {
 	case r.state == 'D':
 		k.doneUntil = min(k.doneUntil, r.expires)
 	case k.record.state == 'D':
-		k.doneUntil, k.excuse = 0, why
+		k.doneUntil = 0
+		k.excuse = why
 	}
-	k.record, k.earlier = r, simRecord{}
+	k.record = r
+	k.earlier = simRecord{}
 	k.forgotten()
 	k.attempts = r.attempt
 }
@@ -103,7 +108,8 @@ func (x simDataLoss) jump() {
 	for _, k := range s.keys {
 		over := k.doneUntil > 0 && k.record.expires <= s.store.now()+by
 		if over {
-			k.doneUntil, k.excuse = 0, "jump"
+			k.doneUntil = 0
+			k.excuse = "jump"
 		}
 		if over || by > 0 && s.store.leased(&k.record) > 0 {
 			k.loseRecord("jump")

@@ -108,7 +108,8 @@ func (p *simProcess) crash() {
 	s := p.s
 	s.note("process %d crashes", p.id)
 	s.tally["crashes"]++
-	p.down, p.wakes = true, 0
+	p.down = true
+	p.wakes = 0
 	p.newLife()
 	for _, b := range p.batches {
 		for _, d := range b.members {
@@ -144,7 +145,11 @@ func (p *simProcess) drained() {
 // newLife forgets what a process knew.
 func (p *simProcess) newLife() {
 	p.life++
-	p.leaving, p.held, p.failing, p.writeBack.stuck = nil, 0, false, false
-	p.reach, p.sawOutage = &Reachability{lastSuccess: p.clock()}, 0
+	p.leaving = nil
+	p.held = 0
+	p.failing = false
+	p.writeBack.stuck = false
+	p.reach = &Reachability{lastSuccess: p.clock()}
+	p.sawOutage = 0
 	clear(p.writeBack.entries)
 }

@@ -35,7 +35,8 @@ func simSeeds(t *testing.T) uint64 {
 
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
-	began, seeds := time.Now(), simSeeds(t)
+	began := time.Now()
+	seeds := simSeeds(t)
 	tally, broken := simulate(seeds, simBug{})
 	t.Logf("figure: %d seeds in %.1f s: %v", seeds, time.Since(began).Seconds(), tally)
 	if broken != nil {
@@ -125,7 +126,8 @@ func TestASeedReplaysExactly(t *testing.T) {
 		t.Logf("seed %d:\n%s", seed, replay(seed, simBug{}))
 	}
 	for seed := range uint64(100) {
-		first, second := replay(seed, simBug{}), replay(seed, simBug{})
+		first := replay(seed, simBug{})
+		second := replay(seed, simBug{})
 		if len(first) == 0 || !bytes.Equal(first, second) {
 			t.Fatalf("seed %d: two logs of %d and %d bytes, want them equal", seed, len(first), len(second))
 		}

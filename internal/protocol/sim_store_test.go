@@ -111,7 +111,9 @@ func (st *simStore) grant(k *simKey, c simClaim, attempt int) store.ClaimResult 
 		r.token = k.record.token
 	}
 	if st.s.bug.markBeforeRun {
-		r.state, r.keep, k.holder = 'D', simRetention, 0
+		r.state = 'D'
+		r.keep = simRetention
+		k.holder = 0
 	}
 	st.write(k, r)
 	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: r.runs}
@@ -123,7 +125,8 @@ func (st *simStore) own(k *simKey, token int, to byte, act func(simRecord)) erro
 	unfenced := st.s.bug.unfencedRelease && to == 'R' && r.state == 'P'
 	switch {
 	case r.state == 'P' && r.token == token, unfenced:
-		before, leased := *r, st.leased(r)
+		before := *r
+		leased := st.leased(r)
 		act(*r)
 		st.s.checker.owned(k, token, before, leased)
 		return nil
@@ -152,15 +155,18 @@ func (st *simStore) release(k *simKey, token int, ran bool) error {
 			r.attempt--
 			k.attempts--
 		}
-		r.state, r.token = 'R', token
-		k.given, k.holder = token, 0
+		r.state = 'R'
+		r.token = token
+		k.given = token
+		k.holder = 0
 		st.write(k, r)
 	})
 }
 
 func (st *simStore) markDead(k *simKey, token int) error {
 	return st.own(k, token, 'X', func(r simRecord) {
-		r.state, r.keep = 'X', simRetention
+		r.state = 'X'
+		r.keep = simRetention
 		st.write(k, r)
 		k.holder = 0
 	})
@@ -168,7 +174,8 @@ func (st *simStore) markDead(k *simKey, token int) error {
 
 func (st *simStore) complete(k *simKey, token int) store.CompleteResult {
 	r, _ := st.meet(k)
-	found, keep := store.Late, simRetention
+	found := store.Late
+	keep := simRetention
 	switch {
 	case r.state == 0:
 		found = store.Recreated

@@ -67,7 +67,8 @@ type simTally map[string]int
 // newSim prepares the run of a seed. The log is optional.
 func newSim(seed uint64, bug simBug, log *bytes.Buffer) *sim {
 	s := &sim{simClock: simClock{rng: rand.New(rand.NewPCG(seed, 1)), log: log}, bug: bug, faults: true, tally: simTally{}}
-	s.broker.s, s.checker.s = s, s
+	s.broker.s = s
+	s.checker.s = s
 	s.store = simStore{s: s, skew: 1000 * time.Hour} // it shows none of the others' time
 	s.plan = simPlan{
 		lease: 3 * time.Second, attemptRetention: 20 * time.Minute,
@@ -129,6 +130,11 @@ func (s *sim) outage(d time.Duration) {
 		return
 	}
 	s.note("the store is away for %v", d)
-	s.store.down, s.store.left = true, s.now
-	s.after(d, func() { s.store.down, s.store.returned = false, s.now; s.note("the store is back") })
+	s.store.down = true
+	s.store.left = s.now
+	s.after(d, func() {
+		s.store.down = false
+		s.store.returned = s.now
+		s.note("the store is back")
+	})
 }

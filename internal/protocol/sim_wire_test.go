@@ -15,7 +15,8 @@ var (
 const simCallTimeout = time.Second
 
 func (d *simDelivery) sendClaim(after time.Duration) {
-	c, sent := d.claim(), d.p.s.now+after
+	c := d.claim()
+	sent := d.p.s.now + after
 	unrecorded := d.p.writeBack.entries[d.key] != nil
 	if unrecorded && d.machine.Config.RunUnprotected {
 		d.feed(after, Input{Kind: Claimed, ClaimResult: store.ClaimResult{State: store.Done}})
@@ -51,8 +52,11 @@ func (d *simDelivery) sendRenewal() {
 }
 
 func (d *simDelivery) sendEnd(a Action) {
-	st, token, ran := &d.p.s.store, d.token, d.machine.HasRun && a.Kind == Release
-	counter, blames := d.counter, d.machine.CountsAsAttempt()
+	st := &d.p.s.store
+	token := d.token
+	ran := d.machine.HasRun && a.Kind == Release
+	counter := d.counter
+	blames := d.machine.CountsAsAttempt()
 	if !d.machine.Counted || a.Kind == Complete {
 		counter = 0
 	}

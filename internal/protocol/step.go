@@ -44,7 +44,8 @@ func (m *Machine) claimed(in Input) Action {
 // After ClaimTimeout the delivery waits for the store, runs without a claim, or is left for redelivery.
 func (m *Machine) claimFailed(in Input) Action {
 	class := store.ErrorClassOf(in.Err)
-	m.mayTakeOver, m.mayReplaceOther = false, false
+	m.mayTakeOver = false
+	m.mayReplaceOther = false
 	m.maybeClaimed = m.maybeClaimed || class == store.MaybeApplied && !m.Config.InTx
 	if in.Aborted != nil {
 		return m.deferUnclaimed(in.Err)
@@ -67,8 +68,11 @@ func (m *Machine) claimFailed(in Input) Action {
 // grant handles a granted claim. If the reply took so long that less than a third of the lease is left, the
 // handler does not start and the claim is sent again.
 func (m *Machine) grant(in Input) Action {
-	m.leaseStart, m.Granted, m.renewAt = in.Sent, in.Now, in.Sent+m.Config.Lease/3
-	m.Result.Attempt, m.earlierCrash = in.ClaimResult.Attempt, in.ClaimResult.Attempt-1 > in.ClaimResult.Runs
+	m.leaseStart = in.Sent
+	m.Granted = in.Now
+	m.renewAt = in.Sent + m.Config.Lease/3
+	m.Result.Attempt = in.ClaimResult.Attempt
+	m.earlierCrash = in.ClaimResult.Attempt-1 > in.ClaimResult.Runs
 	m.maybeClaimed = !m.enoughLeaseLeft(in.Now)
 	if m.maybeClaimed {
 		if in.Now < m.retryUntil {
@@ -119,9 +123,11 @@ func (m *Machine) begin(in Input) Action {
 	case !m.Result.Unprotected && !m.enoughLeaseLeft(in.Now):
 		return m.releaseUnused(in.Now, ErrTooLate)
 	}
-	m.phase, m.handlerStart = running, in.Now
+	m.phase = running
+	m.handlerStart = in.Now
 	if in.Kind == Begin && m.CountsBeforeRun() && !m.Counted {
-		m.retries, m.retryUntil = 0, in.Now+m.Config.ClaimTimeout
+		m.retries = 0
+		m.retryUntil = in.Now + m.Config.ClaimTimeout
 		return Action{Kind: CountRun}
 	}
 	return Action{Kind: Run}
@@ -160,7 +166,8 @@ func (m *Machine) runCounted(in Input) Action {
 	case m.phase == counting:
 		return m.settleFailure(in.Now)
 	case counted && m.exhausted(v), in.Err == nil && v.State == store.DeadLettered:
-		m.Result.Outcome, m.Result.Err = Deferred, ErrDeadLettered
+		m.Result.Outcome = Deferred
+		m.Result.Err = ErrDeadLettered
 		return m.settle(deadLettering, DeadLetter, in.Now+m.Config.SettleTimeout)
 	case counted:
 		m.crashes = v.Attempt - 1 - v.Runs
@@ -187,7 +194,8 @@ func (m *Machine) returned(in Input) Action {
 		m.Result.Outcome = Skipped
 		return m.complete(in.Now)
 	}
-	m.Result.Outcome, m.Result.Err = Failed, in.Err
+	m.Result.Outcome = Failed
+	m.Result.Err = in.Err
 	if m.cancelCause == ErrLeaseLost && !errors.Is(in.Err, ErrLeaseLost) {
 		m.Result.Err = fmt.Errorf("%w: %w", ErrLeaseLost, in.Err)
 	}
@@ -316,10 +324,13 @@ func (m *Machine) renewed(in Input) Action {
 
 func (m *Machine) cancel(now time.Duration, cause error) Action {
 	if m.Config.Shadow {
-		m.claimLost, m.Result.Unprotected, m.Granted = true, true, Never-m.Config.MaxConsumeTime
+		m.claimLost = true
+		m.Result.Unprotected = true
+		m.Granted = Never - m.Config.MaxConsumeTime
 		return Action{}
 	}
-	m.cancelCause, m.cancelAt = cause, now
+	m.cancelCause = cause
+	m.cancelAt = now
 	return Action{Kind: Cancel, Cause: cause}
 }
 
@@ -373,7 +384,9 @@ func (m *Machine) releaseUnused(now time.Duration, err error) Action {
 	if m.Config.Shadow && err == ErrTooLate {
 		return m.runUnprotected(now)
 	}
-	m.Result.Outcome, m.Result.Err, m.Result.Unprotected = Deferred, err, false
+	m.Result.Outcome = Deferred
+	m.Result.Err = err
+	m.Result.Unprotected = false
 	if m.claimLost && !m.Counted || m.Config.InTx {
 		return m.finish()
 	}
@@ -384,7 +397,8 @@ func (m *Machine) releaseUnused(now time.Duration, err error) Action {
 // deferUnclaimed leaves a message for redelivery after its claim failed. If the store may have granted the claim
 // anyway, one release is sent. If that fails too, the key stays blocked for one lease.
 func (m *Machine) deferUnclaimed(err error) Action {
-	m.Result.Outcome, m.Result.Err = Deferred, err
+	m.Result.Outcome = Deferred
+	m.Result.Err = err
 	if !m.maybeClaimed {
 		return m.finish()
 	}
@@ -402,12 +416,15 @@ func (m *Machine) releaseDeadline(now time.Duration) time.Duration {
 }
 
 func (m *Machine) settle(p phase, kind ActionKind, giveUp time.Duration) Action {
-	m.phase, m.retries, m.retryUntil = p, 0, giveUp
+	m.phase = p
+	m.retries = 0
+	m.retryUntil = giveUp
 	return Action{Kind: kind}
 }
 
 func (m *Machine) end(o Outcome, err error) Action {
-	m.Result.Outcome, m.Result.Err = o, err
+	m.Result.Outcome = o
+	m.Result.Err = err
 	return m.finish()
 }
 
@@ -418,8 +435,10 @@ func (m *Machine) finish() Action {
 
 // runUnprotected runs the handler without a claim.
 func (m *Machine) runUnprotected(now time.Duration) Action {
-	m.Result.Unprotected, m.Result.RetryAfter = true, 0
-	m.phase, m.Granted = running, now
+	m.Result.Unprotected = true
+	m.Result.RetryAfter = 0
+	m.phase = running
+	m.Granted = now
 	return Action{Kind: Run}
 }
 

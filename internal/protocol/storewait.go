@@ -20,7 +20,9 @@ func (m *Machine) mayWaitForStore(now time.Duration) bool {
 
 // waitForStore makes the delivery wait for the end of a store outage, and keeps err as its error meanwhile.
 func (m *Machine) waitForStore(now time.Duration, err error) Action {
-	m.phase, m.Result.Err, m.mayTakeOver = waitingForStore, err, false
+	m.phase = waitingForStore
+	m.Result.Err = err
+	m.mayTakeOver = false
 	return Action{Kind: WaitForStore, After: m.storeWaitEnd() - now}
 }
 
@@ -52,6 +54,8 @@ func (m *Machine) abandoned(in Input) Action {
 
 // claimWithNewOwner tries one claim with a new owner ID during a store outage. If it fails, the wait goes on.
 func (m *Machine) claimWithNewOwner(now time.Duration) Action {
-	m.phase, m.retryUntil, m.Result.Err = claiming, now, nil
+	m.phase = claiming
+	m.retryUntil = now
+	m.Result.Err = nil
 	return Action{Kind: Claim, NewOwner: true}
 }

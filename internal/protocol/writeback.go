@@ -7,7 +7,8 @@ import "time"
 
 // writeBack hands a success that the store has not accepted to the write-back queue, which retries it.
 func (m *Machine) writeBack(now time.Duration, err error) Action {
-	m.phase, m.Result.Err = writingBack, err
+	m.phase = writingBack
+	m.Result.Err = err
 	return Action{Kind: WriteBack, After: max(0, m.ackBy-now)}
 }
 
@@ -15,14 +16,17 @@ func (m *Machine) writtenBack(in Input) Action {
 	if in.Err != nil {
 		return m.unrecorded(in)
 	}
-	m.Result.CompleteResult, m.Result.RetryAfter, m.Result.Err = in.CompleteResult, 0, nil
+	m.Result.CompleteResult = in.CompleteResult
+	m.Result.RetryAfter = 0
+	m.Result.Err = nil
 	return m.finish()
 }
 
 // unrecorded ends a delivery whose success could not be recorded in time. The message is acknowledged, with
 // two exceptions: a shutdown has cut the wait short, or a Verifier can confirm the success on redelivery.
 func (m *Machine) unrecorded(in Input) Action {
-	m.Result.Unrecorded, m.Result.Err = true, in.Err
+	m.Result.Unrecorded = true
+	m.Result.Err = in.Err
 	if m.Result.Unprotected {
 		return m.finish()
 	}

@@ -83,10 +83,12 @@ func (r *Report) Alive() bool { return !r.Ended && r.Age < aliveFor }
 // Read returns the reports of all applications for about the last day, those of the latest hour last.
 func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
 	var groups []string
-	hours, now := map[string]time.Time{}, time.Now().Truncate(time.Hour)
+	hours := map[string]time.Time{}
+	now := time.Now().Truncate(time.Hour)
 	for i := -24; i <= 1; i++ { // the clock of a consumer may be ahead
 		hour := now.Add(time.Duration(i) * time.Hour)
-		groups, hours[hourGroup(hour)] = append(groups, hourGroup(hour)), hour
+		groups = append(groups, hourGroup(hour))
+		hours[hourGroup(hour)] = hour
 	}
 	entries, err := s.GetMetadata(ctx, groups)
 	var all []Report

@@ -67,11 +67,13 @@ func sum(t *testing.T, s store.Monitor) (c report.Counts, latest report.Report) 
 
 func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 	bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
-		lost, k := errors.New("lost"), store.Key{Application: "billing", Topic: "orders", ID: "1"}
+		lost := errors.New("lost")
+		k := store.Key{Application: "billing", Topic: "orders", ID: "1"}
 		w.AddMetadata(k, report.MetaError, "timeout", time.Hour)
 		for _, fault := range [][2]error{{lost, nil}, {nil, lost}, {lost, nil}, {lost, nil}, {nil, lost}, {}} {
 			time.Sleep(25 * time.Minute)
-			s.request, s.reply = fault[0], fault[1]
+			s.request = fault[0]
+			s.reply = fault[1]
 			w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
 			_ = w.Send(t.Context(), report.State{})
 		}

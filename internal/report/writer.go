@@ -112,7 +112,8 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 	}
 	if group := hourGroup(w.report.Hour); text != w.latest || now.Sub(w.at) >= idleEvery {
 		w.unsent[group] = store.Metadata{Group: group, Name: w.name, Text: text, Retention: retention}
-		w.latest, w.at = text, now
+		w.latest = text
+		w.at = now
 	}
 	if len(w.unsent) > 0 {
 		if err := w.store.PutMetadata(ctx, slices.Collect(maps.Values(w.unsent))); err != nil {
@@ -127,7 +128,9 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 func (w *Writer) collect(now time.Time) {
 	r := &w.report
 	if hour := now.Truncate(time.Hour); hour.After(r.Hour) { // a clock that is set back must not erase an hour
-		r.Hour, r.Topics, r.Minutes = hour, map[string]Counts{}, [60][4]int64{}
+		r.Hour = hour
+		r.Topics = map[string]Counts{}
+		r.Minutes = [60][4]int64{}
 	}
 	w.recent = slices.DeleteFunc(w.recent, func(t sample) bool { return now.Sub(t.at) >= time.Minute })
 	minute := &r.Minutes[now.UTC().Minute()]
@@ -135,7 +138,8 @@ func (w *Writer) collect(now time.Time) {
 	r.Tagged = w.tagged
 	for topic, c := range w.counts {
 		if *c != (Counts{}) {
-			r.Topics[topic], w.recent = r.Topics[topic].Plus(*c), append(w.recent, sample{now, topic, *c})
+			r.Topics[topic] = r.Topics[topic].Plus(*c)
+			w.recent = append(w.recent, sample{now, topic, *c})
 			*minute = [4]int64{minute[0] + c.Ran, minute[1] + c.Prevented, minute[2] + c.Deferred, minute[3] + c.Failed}
 			*c = Counts{}
 		}

@@ -24,7 +24,11 @@ var RocketMQGroup = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,255}$`)
 
 // RocketMQDelayLevels returns the retry delays of a broker with the default messageDelayLevel.
 func RocketMQDelayLevels() []time.Duration {
-	const s, m, h = time.Second, time.Minute, time.Hour
+	const (
+		s = time.Second
+		m = time.Minute
+		h = time.Hour
+	)
 	return []time.Duration{
 		1 * s, 5 * s, 10 * s, 30 * s, 1 * m, 2 * m, 3 * m, 4 * m, 5 * m, 6 * m, 7 * m, 8 * m, 9 * m, 10 * m,
 		20 * m, 30 * m, 1 * h, 2 * h,

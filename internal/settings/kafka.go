@@ -20,7 +20,10 @@ var KafkaTopic = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 
 // KafkaRetries returns the default pauses before the retries of a failed record: 19 minutes in all.
 func KafkaRetries() []time.Duration {
-	const s, m = time.Second, time.Minute
+	const (
+		s = time.Second
+		m = time.Minute
+	)
 	return []time.Duration{1 * s, 5 * s, 10 * s, 30 * s, 1 * m, 2 * m, 5 * m, 10 * m}
 }
 

@@ -22,7 +22,8 @@ type traffic struct {
 
 // NewForecast counts each successful run in the reports as a new record. The function parts describes a topic's record.
 func NewForecast(reports []report.Report, now time.Time, parts func(topic string) []Part) Forecast {
-	f, minute := Forecast{}, now.Truncate(time.Minute)
+	f := Forecast{}
+	minute := now.Truncate(time.Minute)
 	for _, r := range reports {
 		var ran int64
 		for _, counts := range r.Topics {
@@ -122,7 +123,8 @@ func (t *traffic) sum(minutes float64) (records float64) {
 	length := t.elapsed
 	for i := 0; i < len(t.minutes) && minutes > 0; i++ {
 		records += t.minutes[i] * minutes / max(minutes, length)
-		minutes, length = minutes-length, 1
+		minutes = minutes - length
+		length = 1
 	}
 	return records
 }

@@ -52,7 +52,10 @@ func reportsOf(now time.Time, topics map[string]load) (all []report.Report) {
 func TestForecast(t *testing.T) {
 	t.Parallel()
 	// A record has one byte, so 1,000 runs a minute take 60,000 bytes an hour and 1,440,000 a day.
-	const always, aDay = 1000 * day, 1_440_000
+	const (
+		always = 1000 * day
+		aDay   = 1_440_000
+	)
 	retentions := map[string]time.Duration{"day": day, "week": 7 * day, "short": 10 * time.Minute}
 	for name, c := range map[string]struct {
 		topics             map[string]load

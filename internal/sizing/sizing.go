@@ -61,7 +61,8 @@ func (r Record) JavaRedis() []Part {
 // write removes it, and the full record of the first 30 seconds. Buckets that are nearly empty take up to 3 MB more in
 // all.
 func (r Record) CompactRedis() []Part {
-	digest, recent := 24+r.fingerprint(9), r
+	digest := 24 + r.fingerprint(9)
+	recent := r
 	recent.Retention = min(r.Retention, 30*time.Second)
 	return append([]Part{{digest, r.Retention}, {digest, r.Retention / 8}}, recent.Redis()...)
 }
@@ -134,7 +135,8 @@ func allocated(n int) float64 {
 func Format(bytes float64) string {
 	units := []string{"B", "kB", "MB", "GB", "TB", "PB"}
 	for math.Round(bytes) >= 1000 && len(units) > 1 {
-		bytes, units = bytes/1000, units[1:]
+		bytes = bytes / 1000
+		units = units[1:]
 	}
 	if bytes < 9.95 {
 		return fmt.Sprintf("%.1f %s", bytes, units[0])

@@ -23,7 +23,8 @@ type Browser struct {
 // NewBrowser starts a browser with an empty profile. It needs chromedriver in PATH.
 func NewBrowser(t testing.TB) *Browser {
 	t.Helper()
-	program, port := findProgram(t, "chromedriver", "chromium-driver"), freePort(t)
+	program := findProgram(t, "chromedriver", "chromium-driver")
+	port := freePort(t)
 	driver := start(t, exec.Command(program, "--port="+strconv.Itoa(port)))
 	t.Cleanup(driver.kill)
 	if !driver.await("started successfully") {

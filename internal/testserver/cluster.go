@@ -57,14 +57,18 @@ func newClusterNodes(t testing.TB, masters, replicas int, args []string) []*Serv
 	var dirs []string
 	var lines [][2]string // each node's line in nodes.conf, split where the flag "myself" goes
 	for i := range masters + replicas {
-		dir, port, bus := t.TempDir(), freePort(t), freePort(t)
+		dir := t.TempDir()
+		port := freePort(t)
+		bus := freePort(t)
 		options := append(baseOptions(dir), "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
 			"--repl-diskless-sync", "no")
 		nodes = append(nodes, newRedis(t, port, clusterReadyLog, append(options, args...)))
 		dirs = append(dirs, dir)
-		role, share := "master -", fmt.Sprintf("%d-%d", i*slots/masters, (i+1)*slots/masters-1)
+		role := "master -"
+		share := fmt.Sprintf("%d-%d", i*slots/masters, (i+1)*slots/masters-1)
 		if i >= masters {
-			role, share = "slave "+nodeID(i-masters), ""
+			role = "slave " + nodeID(i-masters)
+			share = ""
 		}
 		lines = append(lines, [2]string{
 			fmt.Sprintf("%s 127.0.0.1:%d@%d ", nodeID(i), port, bus),

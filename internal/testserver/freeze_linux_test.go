@@ -21,7 +21,10 @@ func TestAFrozenProcessDoesNothingAnyMore(t *testing.T) {
 		if err := busy[i].Start(); err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _, _ = busy[i].Process.Kill(), busy[i].Wait() }() // killed is what it is to be
+		defer func() {
+			_ = busy[i].Process.Kill()
+			_ = busy[i].Wait()
+		}() // killed is what it is to be
 	}
 	for _, c := range busy {
 		for range 2 { // a frozen process, too

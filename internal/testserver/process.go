@@ -48,7 +48,8 @@ func (p *process) await(text string) bool {
 	limit := time.After(30 * time.Second)
 	for ended := p.ended; ; {
 		p.mu.Lock()
-		logged, more := strings.Contains(p.log.String(), text), p.more
+		logged := strings.Contains(p.log.String(), text)
+		more := p.more
 		p.mu.Unlock()
 		if logged || ended == nil {
 			return logged

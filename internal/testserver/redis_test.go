@@ -95,7 +95,8 @@ func TestRedisTakesOptions(t *testing.T) {
 func TestCertificatesAreRightAndWrong(t *testing.T) {
 	t.Parallel()
 	ca := testserver.NewCA(t)
-	tomorrow, yesterday := time.Now().Add(24*time.Hour), time.Now().Add(-24*time.Hour)
+	tomorrow := time.Now().Add(24 * time.Hour)
+	yesterday := time.Now().Add(-24 * time.Hour)
 	var wrongName x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError

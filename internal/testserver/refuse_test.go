@@ -32,7 +32,8 @@ func TestNoServerStartsWhereNoneIsWanted(t *testing.T) {
 		"MariaDB":  func(t testing.TB) { testserver.MariaDB(t) },
 		"SQL":      func(t testing.TB) { testserver.SQL(t) },
 	} {
-		s, over := &skipped{TB: t}, make(chan struct{})
+		s := &skipped{TB: t}
+		over := make(chan struct{})
 		go func() { defer close(over); begin(s) }()
 		if <-over; !strings.Contains(s.why, "DEDUP_TEST_SERVERS") {
 			t.Errorf("%s: got %q, want a skip that names the variable", name, s.why)

@@ -44,13 +44,16 @@ func (s *SentinelSet) Addrs() []string { return addrs(s.Sentinels) }
 func newSentinelServers(t testing.TB, args []string) []*Server {
 	t.Helper()
 	ports := []int{freePort(t), freePort(t), freePort(t), freePort(t), freePort(t)}
-	master, replica, sentinels := ports[0], ports[1], ports[2:]
+	master := ports[0]
+	replica := ports[1]
+	sentinels := ports[2:]
 	all := []*Server{
 		newConfiguredServer(t, master, readyLog, serverConfig(t.TempDir())),
 		newConfiguredServer(t, replica, readyLog, serverConfig(t.TempDir())+fmt.Sprintf("replicaof 127.0.0.1 %d\n", master)),
 	}
 	for i, port := range sentinels {
-		config, options := sentinelConfig(i, sentinels, master, replica), append([]string{"--sentinel"}, args...)
+		config := sentinelConfig(i, sentinels, master, replica)
+		options := append([]string{"--sentinel"}, args...)
 		all = append(all, newConfiguredServer(t, port, "+monitor master "+MasterName, config, options...))
 	}
 	return all

@@ -25,7 +25,8 @@ func until(t *testing.T, s *testserver.Server, command, want string) {
 func TestAClusterSharesTheSlots(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 3, 1, "--appendonly", "yes")
-	first, last := c.Masters[0], c.Masters[2]
+	first := c.Masters[0]
+	last := c.Masters[2]
 	// The slots of a and b are 15495 and 3300.
 	says(t, dial(t, last.Addr()), "SET a 1", "+OK")
 	says(t, dial(t, last.Addr()), "SET b 1", "-MOVED 3300 "+first.Addr())

@@ -5,4 +5,7 @@ package testserver
 import "os"
 
 // This system has no signal that freezes a process, so sending these placeholders fails the test.
-var sigStop, sigCont = os.Interrupt, os.Interrupt
+var (
+	sigStop = os.Interrupt
+	sigCont = os.Interrupt
+)

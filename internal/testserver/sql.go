@@ -24,7 +24,8 @@ type SQLServer struct {
 // options, which come before the caller's own.
 func startSQL(t testing.TB, data fs.FS, newCmd func(options []string) *exec.Cmd) *SQLServer {
 	t.Helper()
-	client, dir := findProgram(t, "mariadb", "mariadb-client-core"), t.TempDir()
+	client := findProgram(t, "mariadb", "mariadb-client-core")
+	dir := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(dir, "data"), data))
 	options := sqlOptions(t, dir)
 	command := func(port string) *exec.Cmd {

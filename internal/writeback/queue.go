@@ -90,11 +90,14 @@ func (q *Queue) Add(e *Entry) *Entry {
 	if q.closed {
 		return nil
 	}
-	e.added, e.done = time.Now(), make(chan struct{})
-	q.byKey[e.Key], q.entries = e, append(q.entries, e)
+	e.added = time.Now()
+	e.done = make(chan struct{})
+	q.byKey[e.Key] = e
+	q.entries = append(q.entries, e)
 	q.length.Store(int32(len(q.entries)))
 	if !q.writing {
-		q.writing, q.writer = true, startWriter(q)
+		q.writing = true
+		q.writer = startWriter(q)
 	}
 	return e
 }
@@ -132,7 +135,8 @@ func (q *Queue) Flush(ctx context.Context) []*Entry {
 		}
 	}
 	q.mu.Lock()
-	q.closed, w = true, q.writer
+	q.closed = true
+	w = q.writer
 	if q.writing {
 		w.stop()
 	}

@@ -31,7 +31,8 @@ func (s *fakeStore) Settle(_ context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		switch {
 		case !time.Now().Before(s.upAt):
-			settlements[i].Result, settlements[i].Err = store.Completed, nil
+			settlements[i].Result = store.Completed
+			settlements[i].Err = nil
 		case s.panics:
 			panic("boom")
 		default:

@@ -62,7 +62,8 @@ func (w *writer) nextBatch() []*Entry {
 	n := min(len(w.entries), batchSize)
 	if n == 0 || w.ctx.Err() != nil {
 		w.cancel()
-		w.writing, w.failing = false, false
+		w.writing = false
+		w.failing = false
 		return nil
 	}
 	return w.entries[:n]
@@ -96,9 +97,11 @@ func (w *writer) applyResults(batch []*Entry) (scheduled bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	remaining := append(make([]*Entry, 0, len(w.entries)), w.entries[len(batch):]...)
-	recorded, failure := 0, error(nil)
+	recorded := 0
+	failure := error(nil)
 	for i, e := range batch {
-		e.result, e.Err = w.buffer[i].Result, w.buffer[i].Err
+		e.result = w.buffer[i].Result
+		e.Err = w.buffer[i].Err
 		if e.Err == nil && e.result == 0 {
 			e.Err = protocol.ErrNoResult
 		}
@@ -116,7 +119,8 @@ func (w *writer) applyResults(batch []*Entry) (scheduled bool) {
 		close(e.done)
 	}
 	w.options.OnCall(failure)
-	w.entries, w.failing = remaining, recorded == 0
+	w.entries = remaining
+	w.failing = recorded == 0
 	w.length.Store(int32(len(remaining)))
 	w.recorded += recorded
 	switch {

@@ -231,7 +231,8 @@ func TestHandle(t *testing.T) {
 		"RetryAfter lengthens the pauses up to its cap, which lets no step expire": func(f *fixture) {
 			f.options.Policy.Retention = 3 * time.Hour
 			f.start()
-			began, locks := time.Now(), 0
+			began := time.Now()
+			locks := 0
 			f.want(<-f.handle(f.Context(), order("A"), func(ctx context.Context) error {
 				_, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { locks++; return 1, nil })
 				return errors.Join(err, dedup.RetryAfter(errTry, 99*time.Hour))
@@ -282,7 +283,8 @@ func TestHandle(t *testing.T) {
 		"a duplicate waits for a long run without using a retry": func(f *fixture) {
 			f.options.Retries = []time.Duration{}
 			f.start()
-			first, second := f.handle(f.Context(), order("A"), takes(5*time.Minute)), f.handle(f.Context(), order("A"), takes(5*time.Minute))
+			first := f.handle(f.Context(), order("A"), takes(5*time.Minute))
+			second := f.handle(f.Context(), order("A"), takes(5*time.Minute))
 			f.want(errors.Join(<-first, <-second), nil)
 			f.wantCounts(1, 0)
 		},
@@ -295,7 +297,8 @@ func TestHandle(t *testing.T) {
 		"a success is acknowledged only after its record, however long that takes": func(f *fixture) {
 			f.start()
 			f.store.settleFails.Store(true)
-			withKey, without := f.handle(f.Context(), order("A"), returns(nil)), f.handle(f.Context(), order(""), returns(nil))
+			withKey := f.handle(f.Context(), order("A"), returns(nil))
+			without := f.handle(f.Context(), order(""), returns(nil))
 			time.Sleep(10 * time.Minute)
 			if len(withKey)+len(without) > 0 {
 				f.Fatal("Handle has returned before the record was written")
@@ -313,7 +316,8 @@ func TestHandle(t *testing.T) {
 			f.wantCounts(2, 0)
 		},
 		"a dead-letter hook that fails or panics is called again, and the handler is not": func(f *fixture) {
-			hook, calls := f.options.DeadLetter, 0
+			hook := f.options.DeadLetter
+			calls := 0
 			f.options.DeadLetter = func(ctx context.Context, m anylistener.Message, cause error) error {
 				switch calls++; calls {
 				case 1:
@@ -346,7 +350,8 @@ func TestHandle(t *testing.T) {
 			f.start()
 			ctx, cancel := context.WithTimeout(f.Context(), 10*time.Second)
 			defer cancel()
-			running, failing := f.handle(ctx, order("A"), takes(time.Minute)), f.handle(ctx, order("B"), returns(errTry))
+			running := f.handle(ctx, order("A"), takes(time.Minute))
+			failing := f.handle(ctx, order("B"), returns(errTry))
 			time.Sleep(time.Second)
 			waiting := f.handle(ctx, order("A"), returns(nil))
 			time.Sleep(10 * time.Second)
@@ -372,7 +377,8 @@ func TestHandle(t *testing.T) {
 		"Run waits for handlers until DrainTimeout, and a cancelled one is no dead letter": func(f *fixture) {
 			f.options.Retries = []time.Duration{}
 			stop := f.start()
-			quick, slow := f.handle(f.Context(), order("A"), takes(20*time.Second)), f.handle(f.Context(), order("B"), takes(time.Hour))
+			quick := f.handle(f.Context(), order("A"), takes(20*time.Second))
+			slow := f.handle(f.Context(), order("B"), takes(time.Hour))
 			time.Sleep(time.Second)
 			f.want(stop(), dedup.ErrDraining)
 			f.want(<-quick, nil)

@@ -89,7 +89,10 @@ func copyFields(m key.Message) *key.Message {
 func (l *Listener) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
-	to.Topic, to.Number, to.Properties = m.Topic, m.number(), m
+	to.Topic = m.Topic
+	to.Number = m.number()
+	to.Properties = m
 	to.Origin = m.origin()
-	to.Redelivered, to.Last = c.retries > 0, c.retries >= len(l.options.Retries)
+	to.Redelivered = c.retries > 0
+	to.Last = c.retries >= len(l.options.Retries)
 }

@@ -84,7 +84,8 @@ func consume(b *testing.B, seeds kgo.Opt, run func(ctx context.Context, topic, g
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	var n atomic.Int64
-	done, ended := make(chan struct{}), make(chan error, 1)
+	done := make(chan struct{})
+	ended := make(chan error, 1)
 	b.ResetTimer()
 	go func() {
 		ended <- run(ctx, topic, topic, func() {

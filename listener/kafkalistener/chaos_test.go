@@ -134,7 +134,8 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 		}
 	}
 	got := read(t, m.LogFile, all)
-	got.kills, got.copies = kills, copies
+	got.kills = kills
+	got.copies = copies
 	t.Logf("figure: kafka mode=%q %+v", mode, got)
 	switch mode {
 	case guarded:
@@ -159,10 +160,12 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 // catchUp waits until all is committed. It gives up when nothing more is for a minute.
 func (r *fixture) catchUp() {
 	r.Helper()
-	least, since := r.lag(), time.Now()
+	least := r.lag()
+	since := time.Now()
 	for lag := least; lag > 0; lag = r.lag() {
 		if lag < least {
-			least, since = lag, time.Now()
+			least = lag
+			since = time.Now()
 		}
 		if time.Since(since) > time.Minute {
 			r.Fatalf("%d records are not committed, and no more of them for a minute", lag)
@@ -229,7 +232,8 @@ func read(t *testing.T, handlerLog string, all []string) (got chaosCase) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runs, newest := map[string]int{}, map[string]string{}
+	runs := map[string]int{}
+	newest := map[string]string{}
 	for body := range strings.Lines(string(text)) {
 		body = strings.TrimSpace(body)
 		got.runs++

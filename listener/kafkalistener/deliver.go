@@ -22,9 +22,12 @@ var (
 func (l *Listener) decode(it *item, to *consumer.Message) {
 	r := Record{it.record}
 	to.Fields = key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: r}
-	to.Topic, to.Number, to.Properties = r.Topic, r.messageNumber(), r
+	to.Topic = r.Topic
+	to.Number = r.messageNumber()
+	to.Properties = r
 	to.Origin = r.origin()
-	to.Redelivered, to.Last = it.retries > 0, it.retries >= len(l.options.Retries)
+	to.Redelivered = it.retries > 0
+	to.Last = it.retries >= len(l.options.Retries)
 	if r.Topic == l.options.RetryTopic {
 		to.Err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic lacks the header " + headerTopic))
 	}

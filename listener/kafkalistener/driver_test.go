@@ -20,7 +20,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-const orders, retries, deadLetters = brokertest.Orders, brokertest.Retries, brokertest.DeadLetters
+const (
+	orders      = brokertest.Orders
+	retries     = brokertest.Retries
+	deadLetters = brokertest.DeadLetters
+)
 
 // maxBody makes a batch with one order exactly as large as a broker allows by default.
 const maxBody = 1_048_588 - 86
@@ -107,7 +111,8 @@ func (d *driver) Create(t brokertest.Topic, queues int) { d.createWith(t, queues
 func (d *driver) createWith(t brokertest.Topic, queues int, config map[string]*string) {
 	_, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, config, d.Name(t))
 	if t != orders && errors.Is(err, kerr.TopicAlreadyExists) {
-		queues, err = 1, nil // a running consumer was quicker
+		queues = 1
+		err = nil // a running consumer was quicker
 	}
 	d.must(err)
 	d.await("the new topic", func() bool { return len(d.ends(t)) >= queues })

@@ -53,7 +53,8 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 func requestFailed(check string, err error) admin.Finding {
 	what, fix := diag.Unreachable("Kafka", err)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
-		what, fix = "Kafka refused the user or the password", "check the SASL mechanism, the user and the password"
+		what = "Kafka refused the user or the password"
+		fix = "check the SASL mechanism, the user and the password"
 	}
 	return diag.Found(check, "%s: %v", cmp.Or(what, "Kafka refuses or hangs up"), err).
 		If(true, diag.Problem, noRecords, cmp.Or(fix, checkAccess))
@@ -87,7 +88,8 @@ const headerOverhead = 1024
 // largest record of the subscribed topics.
 func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []admin.Finding {
 	var all []admin.Finding
-	o, need := &b.listener.options, 0
+	o := &b.listener.options
+	need := 0
 	for _, name := range sources {
 		if name != o.RetryTopic {
 			need = max(need, b.sizeLimit(ctx, name)+headerOverhead)

@@ -47,7 +47,8 @@ func ExampleListener_SubscribeTx() {
 }
 
 func ExampleTransform() {
-	kafka, ctx := "127.0.0.1:9092", context.Background()
+	kafka := "127.0.0.1:9092"
+	ctx := context.Background()
 	invoice := func() error {
 		err := kafkalistener.Transform{
 			Group: "invoicing", ID: "invoicing-1", Topics: []string{"orders"},

@@ -70,7 +70,8 @@ func TestADuplicateWaitsForTheRunningRecord(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition, kafkalistener.OrderNone} {
 		t.Run(order.String(), func(t *testing.T) {
 			onEach(t, 3, func(r *fixture) {
-				ran, release := &handlerLog{}, make(chan struct{})
+				ran := &handlerLog{}
+				release := make(chan struct{})
 				stop := r.start(kafkalistener.Options{
 					Key: number, Order: order, Policy: dedup.Policy{Lease: time.Second},
 				}, func(_ context.Context, m *kgo.Record) error {
@@ -103,7 +104,9 @@ func TestADuplicateWaitsForTheRunningRecord(t *testing.T) {
 
 func TestASlowRecordHoldsUpItsPartitionOnlyWhenTheWindowIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeFixture(t, 1), &handlerLog{}, make(chan struct{})
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
+		release := make(chan struct{})
 		stop := r.start(kafkalistener.Options{Window: 20, Parallel: 4}, func(_ context.Context, m *kgo.Record) error {
 			if string(m.Value) == "a-slow" {
 				<-release
@@ -156,7 +159,8 @@ func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 	}
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
 		synctest.Test(t, func(t *testing.T) {
-			r, ran := newFakeFixture(t, 2), &handlerLog{}
+			r := newFakeFixture(t, 2)
+			ran := &handlerLog{}
 			down := &failing{Store: r.store}
 			r.store = down
 			down.down.Store(true)
@@ -177,7 +181,8 @@ func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 
 func TestRunTellsWhichHandlersAreLeftAtItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{
 			Key: body, DrainTimeout: time.Minute, Retries: []time.Duration{},
 			Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
@@ -219,7 +224,8 @@ func TestRunTellsWhichHandlersAreLeftAtItsEnd(t *testing.T) {
 
 func TestARecordFromTheRetryTopicLooksAsItWas(t *testing.T) {
 	onEach(t, 1, func(r *fixture) {
-		seen, fail := &handlerLog{}, fails(1, errTry)
+		seen := &handlerLog{}
+		fail := fails(1, errTry)
 		r.send("x", "a")
 		stop := r.start(kafkalistener.Options{
 			Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Millisecond}, Key: kafkalistener.DefaultKey(),
@@ -274,7 +280,8 @@ func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	proxy := testserver.NewProxy(t, address)
-	r, ran := newFixture(t, 4, kgo.SeedBrokers(address)), &handlerLog{}
+	r := newFixture(t, 4, kgo.SeedBrokers(address))
+	ran := &handlerLog{}
 	direct := r.kafka
 	r.kafka = append(r.kafka, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, proxy.Addr())
@@ -322,7 +329,9 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 		t.Skip("takes several seconds")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
+		fail := fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Minute}}
 		stop := r.start(o, func(_ context.Context, m *kgo.Record) error { return fail(string(m.Value)) })
 		r.send("a")
@@ -356,7 +365,9 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 
 func TestAPartitionThatWasPausedGoesOnWhenItComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, release := newFakeFixture(t, 2), &handlerLog{}, make(chan struct{})
+		r := newFakeFixture(t, 2)
+		ran := &handlerLog{}
+		release := make(chan struct{})
 		// A commit that waits for the client's mutex during a hand-over would stop the fake clock.
 		r.kafka = append(r.kafka, kgo.AutoCommitInterval(time.Hour))
 		o := kafkalistener.Options{Window: 3, Order: kafkalistener.OrderPartition}
@@ -425,7 +436,8 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 			onEach(t, 1, func(r *fixture) {
 				r.send("before")
 				r.kafka = append(r.kafka, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
-				failed, ran := &handlerLog{}, &handlerLog{}
+				failed := &handlerLog{}
+				ran := &handlerLog{}
 				o := kafkalistener.Options{Order: order, Retries: []time.Duration{5 * time.Second, 5 * time.Second}}
 				stop := r.start(o, func(_ context.Context, m *kgo.Record) error { failed.add(string(m.Value)); return errTry })
 				r.eventually("a record fails", func() bool {
@@ -447,7 +459,10 @@ func TestAGroupThatBeginsAtTheEndSkipsNothingAfterARestart(t *testing.T) {
 }
 
 func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
-	const n, depth = 6000, 5500
+	const (
+		n     = 6000
+		depth = 5500
+	)
 	r := newFakeFixture(t, 1)
 	records := make([]*kgo.Record, n)
 	for i := range records {
@@ -466,7 +481,8 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	if !errors.Is(err, admin.ErrIncomplete) || len(ids) != depth {
 		t.Fatalf("got %d records and %v, want %d and that the search is incomplete", len(ids), err, depth)
 	}
-	newest, oldest := slices.Index(ids, "0@5999"), slices.Index(ids, "0@500")
+	newest := slices.Index(ids, "0@5999")
+	oldest := slices.Index(ids, "0@500")
 	if distinct := len(slices.Compact(slices.Sorted(slices.Values(ids)))); distinct != depth || newest > oldest {
 		t.Errorf("got %d distinct records, the newest at %d and the oldest at %d", distinct, newest, oldest)
 	}
@@ -528,7 +544,8 @@ func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 		t.Skip("takes several seconds")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		records := &noSettlements{Store: r.store}
 		r.store = records
 		records.refuses.Store(true)

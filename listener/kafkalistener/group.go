@@ -48,7 +48,8 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	name, retry := b.listener.group, b.listener.options.RetryTopic
+	name := b.listener.group
+	retry := b.listener.options.RetryTopic
 	group, err := b.describeGroup(ctx)
 	switch {
 	case err != nil:

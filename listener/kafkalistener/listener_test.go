@@ -126,7 +126,8 @@ func buries(r *fixture, order kafkalistener.Order) {
 func TestRecordsAreProcessedAgainUnderANewApplication(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		consume := func(application string, bodies ...string) {
 			stop := r.start(kafkalistener.Options{Application: application}, func(_ context.Context, m *kgo.Record) error {
 				ran.add(string(m.Value))

@@ -56,7 +56,8 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	if err := cmp.Or(errOldest, oldest.Error(), errEnds, ends.Error(), errCommitted); err != nil {
 		return err
 	}
-	noOffsets, mayBeFirst := len(committed[topic]) == 0, s.fromEnd && topic != s.retryTopic
+	noOffsets := len(committed[topic]) == 0
+	mayBeFirst := s.fromEnd && topic != s.retryTopic
 	starts := oldest[topic]
 	switch {
 	case !noOffsets || !mayBeFirst:
@@ -75,7 +76,8 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	var commits []*kgo.Record
 	var resets []report.Reset
 	for p, start := range starts {
-		at, own := start.Offset, assigned[p] == kgo.NewOffset().AtStart()
+		at := start.Offset
+		own := assigned[p] == kgo.NewOffset().AtStart()
 		if c, ok := committed[topic][p]; ok {
 			at = c.At
 		} else if noOffsets || own {
@@ -109,7 +111,8 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 // same poll were queued or processed.
 func (s *session) handleErrors(ctx context.Context, failed []kgo.FetchError) {
 	for _, f := range failed {
-		at, err := topicPartition{f.Topic, f.Partition}, f.Err
+		at := topicPartition{f.Topic, f.Partition}
+		err := f.Err
 		if errors.Is(err, kerr.OffsetOutOfRange) {
 			err = s.reset(ctx, at) // if the reset fails, the client reports the offset again
 		}

@@ -124,7 +124,8 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 			first = i
 		}
 	}
-	own, added = slices.Clone(r.Headers[:first]), map[string]string{}
+	own = slices.Clone(r.Headers[:first])
+	added = map[string]string{}
 	for _, h := range r.Headers[first:] {
 		switch h.Key {
 		case headerTopic, headerPosition, headerRetries, headerPause, headerError:
@@ -140,7 +141,8 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 func original(r *kgo.Record) *kgo.Record {
 	c := *r
 	own, added := splitHeaders(r)
-	c.Topic, c.Headers = cmp.Or(added[headerTopic], r.Topic), own
+	c.Topic = cmp.Or(added[headerTopic], r.Topic)
+	c.Headers = own
 	position := strings.Split(added[headerPosition], "@")
 	if len(position) != 3 {
 		return &c
@@ -149,7 +151,9 @@ func original(r *kgo.Record) *kgo.Record {
 	offset, err2 := strconv.ParseInt(position[1], 10, 64)
 	millis, err3 := strconv.ParseInt(position[2], 36, 64)
 	if errors.Join(err1, err2, err3) == nil {
-		c.Partition, c.Offset, c.Timestamp = int32(partition), offset, time.UnixMilli(millis)
+		c.Partition = int32(partition)
+		c.Offset = offset
+		c.Timestamp = time.UnixMilli(millis)
 	}
 	return &c
 }
@@ -161,7 +165,9 @@ func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration)
 	o = original(r)
 	_, added := splitHeaders(r)
 	if _, dead := added[headerError]; dead {
-		o.Partition, o.Offset, o.Timestamp = r.Partition, r.Offset, r.Timestamp
+		o.Partition = r.Partition
+		o.Offset = r.Offset
+		o.Timestamp = r.Timestamp
 		return o, 0, 0
 	}
 	retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0

@@ -81,10 +81,12 @@ func TestAReaderOfDeadLettersTellsTheirTopicsApart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
-		payments, refunds := r.orders, r.create("refunds")
+		payments := r.orders
+		refunds := r.create("refunds")
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{}}
 		consume := func(group, topic string, result error) int {
-			r.group, r.orders = group, topic
+			r.group = group
+			r.orders = topic
 			ran := &handlerLog{}
 			stop := r.start(o, func(context.Context, *kgo.Record) error { ran.add(""); return result })
 			time.Sleep(10 * time.Second)

@@ -19,7 +19,9 @@ import (
 
 func TestARetryIsDueInSpiteOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
+		fail := fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{12 * time.Second}}
 		r.send("a")
 		for life, want := range []int{1, 2} {
@@ -36,7 +38,9 @@ func TestARetryIsDueInSpiteOfRestarts(t *testing.T) {
 func TestARetryIsNeverEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 6 * time.Second
-		r, ran, fail := newFakeFixture(t, 1), make(chan time.Time, 4), fails(1, errTry)
+		r := newFakeFixture(t, 1)
+		ran := make(chan time.Time, 4)
+		fail := fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{delay}}
 		r.start(o, func(context.Context, *kgo.Record) error {
 			ran <- time.Now()
@@ -54,7 +58,8 @@ func TestARetryIsNeverEarly(t *testing.T) {
 // A handler that uses a Guard for another key can return ErrBusy. That must not retry the record for ever.
 func TestAHandlersOwnBusyErrorUsesARetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Second}}
 		r.start(o, func(context.Context, *kgo.Record) error { ran.add("a"); return dedup.ErrBusy })
 		r.send("a")
@@ -87,7 +92,8 @@ func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		records := &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}
 		l, err := kafkalistener.New(r.group, records, kafkalistener.Options{
 			Retries: []time.Duration{}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
@@ -112,7 +118,9 @@ func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 // Both records go through the same partition of the retry topic.
 func TestALongRetryAfterOutlastsARestartAndHoldsUpNoOtherRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran, fail := newFakeFixture(t, 1), &handlerLog{}, fails(1, errTry)
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
+		fail := fails(1, errTry)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Second}}
 		handle := func(_ context.Context, m *kgo.Record) error {
 			id := string(m.Value)
@@ -134,7 +142,8 @@ func TestALongRetryAfterOutlastsARestartAndHoldsUpNoOtherRetry(t *testing.T) {
 
 func TestRetryAfterHoldsUpAnOrderedPartitionButNoShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ran := newFakeFixture(t, 1), &handlerLog{}
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
 		o := kafkalistener.Options{Order: kafkalistener.OrderPartition}
 		handle := func(_ context.Context, m *kgo.Record) error {
 			ran.add(string(m.Value))
@@ -142,7 +151,8 @@ func TestRetryAfterHoldsUpAnOrderedPartitionButNoShutdown(t *testing.T) {
 		}
 		r.send("a", "b")
 		for life := range 2 { // The pause is only in memory, so the record runs again after the restart.
-			began, stop := time.Now(), r.start(o, handle)
+			began := time.Now()
+			stop := r.start(o, handle)
 			time.Sleep(20 * time.Second)
 			err := stop()
 			if got := ran.all(); err != nil || len(got) != life+1 || got[life] != "a" || time.Since(began) > time.Minute {

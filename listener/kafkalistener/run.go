@@ -103,7 +103,9 @@ func (r *run) items(records []*kgo.Record) []item {
 	items := make([]item, len(records))
 	for i, raw := range records {
 		it := &items[i]
-		it.record, it.offset, it.epoch = raw, raw.Offset, raw.LeaderEpoch
+		it.record = raw
+		it.offset = raw.Offset
+		it.epoch = raw.LeaderEpoch
 		if raw.Attrs.IsControl() {
 			it.finished = true
 		} else if raw.Topic == r.options.RetryTopic {
@@ -135,7 +137,8 @@ func (r *run) dispatch(ctx context.Context) {
 // settle acts on the result of handling a record: it lets the offset be committed, schedules a retry in this
 // process, or sends the record to the retry or dead-letter topic in the background.
 func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
-	it, result := delivered.Source, &delivered.Result
+	it := delivered.Source
+	result := &delivered.Result
 	interrupted := r.consumer.Interrupted(ctx, delivered)
 	r.scheduler.releaseWorker()
 	next, pause := r.options.nextAction(result, it, interrupted)

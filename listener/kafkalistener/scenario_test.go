@@ -230,7 +230,8 @@ func randomOrder(id string, size int) brokertest.Message {
 }
 
 func aboveDefaultLimit(f *brokertest.Fixture, d *driver) {
-	f.Handle, d.order = brokertest.FailByKey, kafkalistener.OrderKey
+	f.Handle = brokertest.FailByKey
+	d.order = kafkalistener.OrderKey
 	d.createWith(orders, 1, map[string]*string{"max.message.bytes": new("6000000")})
 	f.Consume()
 	f.Send(orders, randomOrder("dead", 5_000_000))
@@ -241,7 +242,9 @@ func aboveDefaultLimit(f *brokertest.Fixture, d *driver) {
 }
 
 func refusedDeadLetter(f *brokertest.Fixture, d *driver) {
-	f.Handle, f.Options.Retries, f.Options.Parallel = brokertest.FailByKey, 0, 1
+	f.Handle = brokertest.FailByKey
+	f.Options.Retries = 0
+	f.Options.Parallel = 1
 	f.Create(orders, 1)
 	d.createWith(deadLetters, 1, map[string]*string{"max.message.bytes": new("1000")})
 	c := f.Consume()

@@ -34,7 +34,8 @@ type topicPartition struct {
 
 func newScheduler(o Options) *scheduler {
 	s := &scheduler{order: o.Order, window: o.Window, parallel: o.Parallel, partitions: map[topicPartition]*partition{}}
-	s.wake.L, s.needMore.L = &s.mu, &s.mu
+	s.wake.L = &s.mu
+	s.needMore.L = &s.mu
 	return s
 }
 
@@ -75,7 +76,8 @@ func (s *scheduler) enqueue(it *item) {
 	case s.order == OrderPartition:
 		it.ordered = true
 	case s.order == OrderKey && it.record.Key != nil:
-		it.ordered, it.key = true, string(it.record.Key)
+		it.ordered = true
+		it.key = string(it.record.Key)
 	}
 	if it.ordered {
 		before := p.last[it.key]
@@ -177,7 +179,8 @@ func (s *scheduler) finish(it *item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := it.partition
-	it.finished, it.record = true, nil
+	it.finished = true
+	it.record = nil
 	p.bytes -= it.size
 	if it.next != nil {
 		s.start(it.next)

@@ -86,9 +86,11 @@ func (b *Broker) addRanges(
 	var offset int64
 	parts, _ := fmt.Sscanf(s.MessageID, "%d@%d", &partition, &offset) // the ID is optional
 	for p, end := range ends[topic] {
-		first, last := end.Offset-int64(s.Depth), end.Offset
+		first := end.Offset - int64(s.Depth)
+		last := end.Offset
 		if parts == 2 && p == partition && topic != b.listener.options.DeadLetterTopic {
-			first, last = offset, min(last, offset+1)
+			first = offset
+			last = min(last, offset+1)
 		}
 		older = older || first > starts[topic][p].Offset
 		first = max(first, starts[topic][p].Offset)
@@ -104,7 +106,8 @@ func takeLatest(ranges map[topicPartition]offsetRange, n int64) map[topicPartiti
 	latest := map[topicPartition]offsetRange{}
 	for p, r := range ranges {
 		cut := max(r.from, r.to-n)
-		latest[p], ranges[p] = offsetRange{cut, r.to}, offsetRange{r.from, cut}
+		latest[p] = offsetRange{cut, r.to}
+		ranges[p] = offsetRange{r.from, cut}
 		if cut == r.from {
 			delete(ranges, p)
 		}
@@ -156,7 +159,8 @@ func firstOffsets(ranges map[topicPartition]offsetRange) map[string]map[int32]kg
 
 func (b *Broker) reportMatch(r *kgo.Record, all bool, found func(admin.Message) bool) (more bool) {
 	o := &b.listener.options
-	dead, retries := r.Topic == o.DeadLetterTopic, 0
+	dead := r.Topic == o.DeadLetterTopic
+	retries := 0
 	if dead || r.Topic == o.RetryTopic { // restore the original position, from which the default key is made
 		_, added := splitHeaders(r)
 		retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0

@@ -66,14 +66,20 @@ func (s *status) fetchFailed(topic string, err error) {
 }
 
 func (s *status) joined() {
-	s.update(func() { s.group, s.inGroup = nil, true })
+	s.update(func() {
+		s.group = nil
+		s.inGroup = true
+	})
 }
 
 // OnGroupManageError is called by the client when it cannot join the group or stay in it. It then tries again.
 func (s *status) OnGroupManageError(err error) {
 	f := diag.Found("group", "the consumer cannot join its group: %v", err).If(true, diag.Problem, noRecords,
 		"check that Kafka is up, the user's rights, the session timeout and the balancers of the other members")
-	s.update(func() { s.group, s.inGroup = []diag.Finding{f}, false })
+	s.update(func() {
+		s.group = []diag.Finding{f}
+		s.inGroup = false
+	})
 }
 
 func (s *status) update(change func()) {

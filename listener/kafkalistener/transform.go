@@ -136,7 +136,8 @@ func (b *transformBatch) poll(ctx context.Context) *kgo.Record {
 // first error from Make or from Kafka.
 func (b *transformBatch) publish(ctx context.Context, r *kgo.Record) error {
 	published := kgo.AbortingFirstErrPromise(b.tx.Client())
-	began, unsent := time.Now(), 0
+	began := time.Now()
+	unsent := 0
 	for n := 1; r != nil; n++ {
 		made, err := b.make(ctx, r)
 		if err != nil {
@@ -146,7 +147,8 @@ func (b *transformBatch) publish(ctx context.Context, r *kgo.Record) error {
 			size := recordSize(m)
 			unsent += size
 			if unsent > transformBytes {
-				unsent, err = size, b.tx.Client().Flush(ctx)
+				unsent = size
+				err = b.tx.Client().Flush(ctx)
 			}
 			if err != nil {
 				return err

@@ -33,7 +33,8 @@ func TestATransformPublishesEachRecordOnce(t *testing.T) {
 		}
 		r.send(want...)
 		var made atomic.Int64
-		hang, fail := make(chan struct{}), fails(1, errTry)
+		hang := make(chan struct{})
+		fail := fails(1, errTry)
 		transform := kafkalistener.Transform{
 			Group: r.group, ID: r.group, Topics: []string{r.orders}, Logger: slog.New(slog.DiscardHandler),
 			Make: func(_ context.Context, m *kgo.Record) ([]*kgo.Record, error) {

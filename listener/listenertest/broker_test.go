@@ -81,7 +81,8 @@ func face(m, first *primitive.MessageExt) string {
 
 func createTopics(t *testing.T, server, name string) {
 	t.Helper()
-	servers, o := []string{server}, rmqadmin.Options{}
+	servers := []string{server}
+	o := rmqadmin.Options{}
 	if err := rmqadmin.CreateTopic(t.Context(), name, 1, servers, o); err != nil {
 		t.Fatal(err)
 	}

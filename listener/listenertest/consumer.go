@@ -104,7 +104,8 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) An
 	copies := b.copies
 	topic := copies[0].Topic
 	c.mu.Lock()
-	cb, stopped := c.callbacks[topic], c.stopped
+	cb := c.callbacks[topic]
+	stopped := c.stopped
 	c.mu.Unlock()
 	if stopped {
 		return Answer{Err: errors.New("listenertest: deliver: the consumer has stopped")}
@@ -119,7 +120,8 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) An
 	ctx = context.WithValue(c.clientContext(ctx, copies), eventLogKey{}, &n)
 	ctx = rmq.WithSimulation(ctx, &b.Simulation)
 	a, answered := call(primitive.WithConcurrentlyCtx(ctx, answering), cb, copies)
-	a.DelayLevel, a.Events = answering.DelayLevelWhenNextConsume, n.all()
+	a.DelayLevel = answering.DelayLevelWhenNextConsume
+	a.Events = n.all()
 	if answered {
 		a.Disposition = c.disposition(a, b)
 	}

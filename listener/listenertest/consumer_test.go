@@ -69,7 +69,10 @@ func TestAnAnswerTellsTheDispositionOfTheMessage(t *testing.T) {
 		runtime.Goexit()
 		return consumer.ConsumeSuccess, nil
 	}
-	const success, retry = consumer.ConsumeSuccess, consumer.ConsumeRetryLater
+	const (
+		success = consumer.ConsumeSuccess
+		retry   = consumer.ConsumeRetryLater
+	)
 	for name, c := range map[string]struct {
 		cb          listener.Callback
 		retries     int
@@ -106,7 +109,8 @@ func TestAnAnswerTellsTheDispositionOfTheMessage(t *testing.T) {
 
 func TestAConsumerMayBeRetriedSixteenTimes(t *testing.T) {
 	c := subscribed(t, answering(consumer.ConsumeRetryLater, 0, nil))
-	m, deliveries := c.Message(order("7")), 1
+	m := c.Message(order("7"))
+	deliveries := 1
 	for c.Deliver(m).Disposition != listenertest.DeadLettered {
 		m = c.Retry(m, 0)
 		deliveries++
@@ -154,7 +158,8 @@ func TestTheCallbackGetsWhatTheClientGives(t *testing.T) {
 		}
 		return consumer.ConsumeRetryLater, nil
 	})
-	first, second := c.Message(order("7")), c.Message(order("8"))
+	first := c.Message(order("7"))
+	second := c.Message(order("8"))
 	for range 2 { // a delivery sees nothing of the one before
 		c.Deliver(first, second)
 		if string(second.Body) != "8" || second.GetKeys() != "8" {

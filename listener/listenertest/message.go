@@ -37,7 +37,8 @@ func (l *commitLog) append(topic string, size int) (commitLogOffset, queueOffset
 	if l.queues == nil {
 		l.queues = make(map[string]int64)
 	}
-	commitLogOffset, queueOffset = l.end, l.queues[topic]
+	commitLogOffset = l.end
+	queueOffset = l.queues[topic]
 	l.end += int64(size)
 	l.queues[topic]++
 	return commitLogOffset, queueOffset
@@ -142,7 +143,8 @@ const magic = 0xDAA320A7
 
 // frame appends a message to a pull response, in the broker's binary format.
 func frame(reply []byte, m *primitive.MessageExt) []byte {
-	queue, properties := queueOf(m), m.MarshallProperties()
+	queue := queueOf(m)
+	properties := m.MarshallProperties()
 	var b bytes.Buffer
 	put := func(fields ...any) {
 		for _, f := range fields {

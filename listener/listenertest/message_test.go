@@ -92,7 +92,9 @@ func TestARetryKeepsTheMessageAndChangesItsOffsets(t *testing.T) {
 func TestAResendIsAnotherDuplicateWithTheSameID(t *testing.T) {
 	var c listenertest.Consumer
 	m := order("7")
-	first, again, anew := c.Message(m), c.Message(m), c.Message(order("7"))
+	first := c.Message(m)
+	again := c.Message(m)
+	anew := c.Message(order("7"))
 	if first.MsgId != again.MsgId || first.OffsetMsgId == again.OffsetMsgId {
 		t.Errorf("the same message sent again: got %v after %v", again, first)
 	}

@@ -54,7 +54,8 @@ func TestTheOrderlyListenerFailsAtTheSamePointsAsTheConcurrentOne(t *testing.T) 
 					}
 				}), everything()...)
 			}
-			got, want := try(true), try(false)
+			got := try(true)
+			want := try(false)
 			if fmt.Sprint(points(got)) != fmt.Sprint(points(want)) {
 				t.Errorf("%s: got %v\nwant failures at %q", name, got, points(want))
 			}

@@ -29,7 +29,8 @@ func (faultyStore) Instant() {}
 func (s faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	if fault := s.claim(ctx, claims); fault != nil {
 		for i := range claims {
-			claims[i].Result, claims[i].Err = store.ClaimResult{}, fault
+			claims[i].Result = store.ClaimResult{}
+			claims[i].Err = fault
 		}
 	}
 }
@@ -49,7 +50,8 @@ func (s faultyStore) claim(ctx context.Context, claims []store.Claim) error {
 func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	if fault := s.settle(ctx, settlements); fault != nil {
 		for i := range settlements {
-			settlements[i].Result, settlements[i].Err = 0, fault
+			settlements[i].Result = 0
+			settlements[i].Err = fault
 		}
 	}
 }
@@ -97,7 +99,8 @@ func (s faultyStore) injectBefore(ctx context.Context, p faultPoint) (Fault, err
 		return 0, errDown
 	}
 	r := s.process.run
-	t, fault := r.deliveryOf(ctx), r.reach(p)
+	t := r.deliveryOf(ctx)
+	fault := r.reach(p)
 	switch fault {
 	case CrashBefore:
 		t.die()

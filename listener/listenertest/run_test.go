@@ -84,7 +84,8 @@ func TestADeadProcessDoesNotReachItsStore(t *testing.T) {
 			one := single.Of(records)
 			return c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context,
 				_ ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-				k, token := store.Key{Application: "billing", Topic: "orders", ID: "7"}, store.NewOwner()
+				k := store.Key{Application: "billing", Topic: "orders", ID: "7"}
+				token := store.NewOwner()
 				v, err := one.Claim(ctx, store.Claim{Key: k, Owner: token, Lease: hour, AttemptRetention: hour})
 				if err != nil || v.State != store.Claimed {
 					return consumer.ConsumeSuccess, err
@@ -179,7 +180,10 @@ func TestAPermanentErrorIsDead(t *testing.T) {
 func TestAFencingTokenKeepsALateOwnerOut(t *testing.T) {
 	for _, fenced := range []bool{true, false} {
 		err := listenertest.TestCrashes(func(r *listenertest.Run) error {
-			w, owners, owner, highest := &world{Run: r}, 0, 0, int64(0)
+			w := &world{Run: r}
+			owners := 0
+			owner := 0
+			highest := int64(0)
 			w.handle(func(ctx context.Context) error {
 				owners++
 				me := owners
@@ -191,7 +195,8 @@ func TestAFencingTokenKeepsALateOwnerOut(t *testing.T) {
 					if fenced && fence < highest {
 						return errBoom
 					}
-					owner, highest = me, fence
+					owner = me
+					highest = fence
 					return nil
 				})
 			})

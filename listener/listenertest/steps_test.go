@@ -150,6 +150,9 @@ func openSQLite(t *testing.T) (*sql.DB, store.Store) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _, _ = db.Close(), records.Close() })
+	t.Cleanup(func() {
+		_ = db.Close()
+		_ = records.Close()
+	})
 	return db, records
 }

@@ -79,7 +79,8 @@ func (w *world) byHand(careless bool, do func(context.Context) error) func(*list
 		one := single.Of(records)
 		return c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context,
 			msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-			k, t := store.Key{Application: "billing", Topic: "orders", ID: string(msgs[0].Body)}, store.NewOwner()
+			k := store.Key{Application: "billing", Topic: "orders", ID: string(msgs[0].Body)}
+			t := store.NewOwner()
 			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Hour})
 			switch {
 			case err != nil && !careless, v.State == store.Busy:

@@ -22,7 +22,8 @@ func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
 	var working []rmq.QueueSet
 	for _, topic := range b.settings.Topics {
 		findings, sets := b.examineTopic(ctx, b.named(topic))
-		all, working = append(all, findings...), append(working, sets...)
+		all = append(all, findings...)
+		working = append(working, sets...)
 	}
 	findings, sets := b.examineTopic(ctx, rmq.RetryPrefix+b.servers.Group)
 	for _, s := range working { // A group without retry queues may have no retry topic.
@@ -66,7 +67,8 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Fi
 			all = append(all, p.Finding)
 			continue
 		}
-		all, working = append(all, b.examineOffsets(ctx, s)...), append(working, s)
+		all = append(all, b.examineOffsets(ctx, s)...)
+		working = append(working, s)
 	}
 	if len(known.StoreTimes) > 0 && len(working) == len(sets) && len(sets) > 0 && check == "topic" {
 		_, noOffsets, _ := b.servers.LacksOffsets(ctx, sets) // examineOffsets has reported any error
@@ -94,7 +96,8 @@ func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []admin.Fin
 }
 
 func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
-	group, master := b.servers.Group, s.Master
+	group := b.servers.Group
+	master := s.Master
 	var list struct{ ConnectionSet []struct{ ClientID string } }
 	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
 	if err != nil && !rmq.IsRefused(err) {

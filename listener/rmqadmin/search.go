@@ -161,12 +161,14 @@ func (s search) read(ctx context.Context, topic string) error {
 // scan reads the queues in turn, from the newest messages to the oldest.
 func (s search) scan(ctx context.Context, queues []offsetRange) (err error) {
 	for err == nil && len(queues) > 0 {
-		q, last := queues[0], queues[0]
+		q := queues[0]
+		last := queues[0]
 		last.from = max(q.from, q.to-chunkSize)
 		if s.down[q.set.Broker] == nil {
 			err = s.skipIfDown(ctx, q.set, s.pull(ctx, last))
 		}
-		q.to, queues = last.from, queues[1:]
+		q.to = last.from
+		queues = queues[1:]
 		if err == nil && q.to > q.from {
 			queues = append(queues, q)
 		}
@@ -211,9 +213,11 @@ func (s search) pull(ctx context.Context, q offsetRange) error {
 func (s search) report(from rmq.QueueSet, body []byte) error {
 	for _, m := range primitive.DecodeMessage(body) {
 		m.Queue = &primitive.MessageQueue{Topic: m.Topic}
-		dead, retries := m.Topic == rmq.DeadLetterPrefix+s.servers.Group, int(m.ReconsumeTimes)
+		dead := m.Topic == rmq.DeadLetterPrefix+s.servers.Group
+		retries := int(m.ReconsumeTimes)
 		if dead { // the broker counts the move to the dead-letter queue as one more retry
-			m.Topic, retries = m.GetProperty(primitive.PropertyRetryTopic), max(retries-1, 0)
+			m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
+			retries = max(retries-1, 0)
 		}
 		d, err := s.listener.Delivery(m)
 		send := func(ctx context.Context) error { return s.servers.Replay(ctx, from, m) }

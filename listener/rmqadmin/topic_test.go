@@ -81,7 +81,8 @@ func serve(t *testing.T, handle func(net.Conn)) string {
 func (c *cluster) answer(broker string, r *remoting.Command) *remoting.Command {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	topic, answer := r.ExtFields["topic"], &remoting.Command{Opaque: r.Opaque, Flag: 1}
+	topic := r.ExtFields["topic"]
+	answer := &remoting.Command{Opaque: r.Opaque, Flag: 1}
 	c.seen = append(c.seen, strings.TrimSpace(fmt.Sprintf("%d %s %s", r.Code, broker, topic)))
 	c.account = r.ExtFields["AccessKey"]
 	_, exists := c.topics[broker][topic]
@@ -103,7 +104,8 @@ func (c *cluster) answer(broker string, r *remoting.Command) *remoting.Command {
 	case r.Code == 202 && !exists:
 		answer.Code = 17
 	case r.Code == 17 && c.refuse == broker:
-		answer.Code, answer.Remark = 16, "no permission"
+		answer.Code = 16
+		answer.Remark = "no permission"
 	case r.Code == 17:
 		c.topics[broker][topic] = r.ExtFields["readQueueNums"] + "/" + r.ExtFields["writeQueueNums"]
 	}
@@ -221,7 +223,8 @@ func TestCreationEndsWithItsContext(t *testing.T) {
 	c := newCluster(t, "a")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c.hidden, c.vain = 1<<30, cancel
+	c.hidden = 1 << 30
+	c.vain = cancel
 	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{c.nameServer}, rmqadmin.Options{})
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "created, but the name servers do not know it yet") {
 		t.Errorf("got %v, want its end and what is missing", err)
@@ -261,7 +264,8 @@ func TestNameServersThatDoNotAnswerAreNamed(t *testing.T) {
 func TestCreationRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	servers, o := []string{c.nameServer}, rmqadmin.Options{}
+	servers := []string{c.nameServer}
+	o := rmqadmin.Options{}
 	for want, err := range map[string]error{
 		"the group is empty":           rmqadmin.EnsureRetryTopic(t.Context(), "", servers, o),
 		"no name server is known":      rmqadmin.EnsureRetryTopic(t.Context(), "g", nil, o),

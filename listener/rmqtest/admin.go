@@ -9,7 +9,9 @@ import (
 )
 
 func (b *Broker) onCreateTopic(r *request) *remoting.Command {
-	name, read, write := r.text("topic"), r.number("readQueueNums"), r.number("writeQueueNums")
+	name := r.text("topic")
+	read := r.number("readQueueNums")
+	write := r.number("writeQueueNums")
 	if err := checkUserTopic(name); err != nil || r.err != nil {
 		return refuse(remoting.InvalidParameter, "%v", cmp.Or(r.err, err))
 	}

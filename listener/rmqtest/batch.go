@@ -13,9 +13,11 @@ func decodeBatch(batch message) (all []message, _ error) {
 	for rest := bytes.NewBuffer(batch.body); rest.Len() > 0; {
 		var header struct{ Size, Magic, Checksum, Flag, BodySize int32 } // producers leave Magic and Checksum empty
 		var propertiesSize uint16
-		m, before := batch, rest.Len()
+		m := batch
+		before := rest.Len()
 		errHeader := binary.Read(rest, binary.BigEndian, &header)
-		m.flag, m.body = header.Flag, rest.Next(max(int(header.BodySize), 0))
+		m.flag = header.Flag
+		m.body = rest.Next(max(int(header.BodySize), 0))
 		errSize := binary.Read(rest, binary.BigEndian, &propertiesSize)
 		m.properties = properties(rest.Next(int(propertiesSize)))
 		if errHeader != nil || errSize != nil || header.BodySize < 0 || len(m.properties) < int(propertiesSize) {

@@ -95,7 +95,8 @@ func TestStartFailsTheTestThatGivesBadOptions(t *testing.T) {
 	for want, options := range map[string][]rmqtest.Options{
 		"Queues is -1": {{Queues: -1}}, "2 Options": {{}, {}},
 	} {
-		f, done := &failing{TB: t}, make(chan struct{})
+		f := &failing{TB: t}
+		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			rmqtest.Start(f, options...)

@@ -70,7 +70,8 @@ func FuzzProperties(f *testing.F) {
 		var m primitive.Message
 		m.UnmarshalProperties([]byte(all))
 		m.WithProperty(set, value)
-		want, got := m.GetProperty(name), rmqtest.Property(all, set, value, name)
+		want := m.GetProperty(name)
+		got := rmqtest.Property(all, set, value, name)
 		if want != "" && got != want {
 			t.Fatalf("%q with %s=%s: got %q for %s, want %q", all, set, value, got, name, want)
 		}

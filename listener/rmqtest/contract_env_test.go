@@ -67,7 +67,8 @@ func (s *contractEnv) findBroker() {
 		s.t.Fatalf("got %v, %v, want one broker", brokers, err)
 	}
 	for name, b := range brokers {
-		s.broker, s.brokerName = b.Master(), name
+		s.broker = b.Master()
+		s.brokerName = name
 	}
 }
 
@@ -105,7 +106,8 @@ func (i inbox) first(t *testing.T, names ...string) []*primitive.MessageExt {
 	for len(names) > 0 {
 		m := i.take(t, 1)[0]
 		if n := slices.Index(names, deliveryOf(m)); n >= 0 {
-			got, names = append(got, m), slices.Delete(slices.Clone(names), n, n+1)
+			got = append(got, m)
+			names = slices.Delete(slices.Clone(names), n, n+1)
 		}
 	}
 	return got

@@ -17,7 +17,8 @@ import (
 // The first one leaves after a retry: the client that is shut down while it still
 // looks at its topics tells the broker once more that it is there.
 func playRestart(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	for i := range 4 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
 	}
@@ -59,7 +60,8 @@ func playFirstStart(s *contractEnv) {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
 	}
 	for i, from := range []consumer.ConsumeFromWhere{consumer.ConsumeFromFirstOffset, consumer.ConsumeFromLastOffset} {
-		group, in := fmt.Sprint(s.group, "-", i), newInbox()
+		group := fmt.Sprint(s.group, "-", i)
+		in := newInbox()
 		s.deleteAtTheEnd("%RETRY%" + group)
 		consume(s.t, s, group, s.topic, in.accept, consumer.WithConsumeFromWhere(from))
 		send(s.t, p, message(s.topic, fmt.Sprint("B-", i), ""))
@@ -110,7 +112,8 @@ func (h *holders) queues() map[string][]int {
 }
 
 func playRebalance(s *contractEnv) {
-	p, h := s.produceWith(), &holders{of: map[int]string{}}
+	p := s.produceWith()
+	h := &holders{of: map[int]string{}}
 	share := func(names ...string) {
 		s.t.Helper()
 		var queues map[string][]int
@@ -139,7 +142,8 @@ func playRebalance(s *contractEnv) {
 // One queue: what is suspended comes again before what follows it, and goes to the
 // dead letters when it failed too often.
 func playOrderly(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	for i := range 4 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithShardingKey("customer 7"))
 	}

@@ -17,7 +17,8 @@ var anyID = regexp.MustCompile(`\b[0-9A-Fa-f]{32,}\b`)
 
 // playJavaClient has the Java client and that of Go send to each other.
 func playJavaClient(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	send(s.t, p, message(s.topic, "G-single", "").WithTag("paid"))
 	send(s.t, p, message(s.topic, "G-fails", "").WithTag("paid"))
 	var batch []*primitive.Message

@@ -13,7 +13,8 @@ import (
 )
 
 func playSingle(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	rich := message(s.topic, "A-0", "two apples").WithTag("paid").WithShardingKey("customer 7")
 	rich.WithProperty("colour", "red")
 	rich.WithProperty("empty", "")
@@ -30,7 +31,8 @@ func playSingle(s *contractEnv) {
 }
 
 func playGoBatch(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	batch := []*primitive.Message{
 		message(s.topic, "A-0", "two apples").WithTag("paid"), message(s.topic, "A-1", "one pear"),
 		message(s.topic, "A-2", "ten plums"),
@@ -66,7 +68,8 @@ func playJavaBatch(s *contractEnv) {
 }
 
 func playTags(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	for i, tag := range []string{"paid", "", "shipped", "returned", "Paid", "paid || shipped", "paid"} {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithTag(tag))
 	}
@@ -80,7 +83,8 @@ func playTags(s *contractEnv) {
 // A message is stored in its queue when its level's delay is over, whatever was
 // sent before it.
 func playDelayed(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	for _, level := range []int{3, 1, 2, 0} {
 		m := message(s.topic, fmt.Sprint("level ", level), "").WithDelayTimeLevel(level)
 		s.showSent(m.GetKeys(), send(s.t, p, m))

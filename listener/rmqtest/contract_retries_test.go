@@ -16,7 +16,8 @@ import (
 // Every kind of message fails three times: sent back at the level that the broker
 // chooses, then at one of the consumer's choice, then to the dead letters.
 func playRetries(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	single := message(s.topic, "single", "two apples").WithTag("paid")
 	single.WithProperty("colour", "red")
 	send(s.t, p, single)
@@ -33,7 +34,8 @@ func playRetries(s *contractEnv) {
 }
 
 func playRejected(s *contractEnv) {
-	p, in := s.produceWith(), newInbox()
+	p := s.produceWith()
+	in := newInbox()
 	send(s.t, p, message(s.topic, "A-0", "two apples"))
 	s.consume(in.reject(-1))
 	s.show(in.take(s.t, 1)...)
@@ -46,7 +48,8 @@ func playRejected(s *contractEnv) {
 // if the producer has told, and each answer delivers the message once more. That
 // is left to chance, so that only the first copies are in the trace.
 func playTransactions(s *contractEnv) {
-	in, k := newInbox(), steadyBank{&bank{first: map[string]primitive.LocalTransactionState{
+	in := newInbox()
+	k := steadyBank{&bank{first: map[string]primitive.LocalTransactionState{
 		"committed": primitive.CommitMessageState, "rolled back": primitive.RollbackMessageState,
 		"unknown": rmq.TxUnknown,
 	}}}

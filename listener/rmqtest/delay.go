@@ -60,14 +60,16 @@ func (b *Broker) putInSystemTopic(m *message, systemTopic string, queue int, d t
 // moveTo redirects the message to another topic and queue, and saves the real ones in its properties.
 func (m *message) moveTo(topic string, queue int) {
 	m.properties = m.properties.with(propRealTopic, m.topic).with(propRealQueue, decimal(int64(m.queue)))
-	m.topic, m.queue = topic, int32(queue)
+	m.topic = topic
+	m.queue = int32(queue)
 }
 
 // moveBack restores the real topic and queue of a message. Like the real broker, it keeps the properties that held
 // them.
 func (m *message) moveBack() {
 	queue, _ := strconv.Atoi(m.properties.get(propRealQueue)) // the broker wrote this number itself
-	m.topic, m.queue = m.properties.get(propRealTopic), int32(queue)
+	m.topic = m.properties.get(propRealTopic)
+	m.queue = int32(queue)
 }
 
 // deliver moves a delayed message that is now due to its real topic, unless that topic or queue was deleted.

@@ -18,7 +18,8 @@ func TestDelayedMessagesComeInTheOrderOfTheirTimes(t *testing.T) {
 	if err := b.CreateTopic("orders", 1); err != nil {
 		t.Fatal(err)
 	}
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	start := time.Now().Truncate(time.Millisecond) // a producer's times have no more
 	for _, level := range []int{9, 1, 2, 1} {      // 9 is the highest, 3
 		send(t, p, message("orders", fmt.Sprint("level ", level), "").WithDelayTimeLevel(level))
@@ -47,7 +48,8 @@ func TestDelayedMessagesComeInTheOrderOfTheirTimes(t *testing.T) {
 func TestDelayedMessageKeepsItsUniqueKeyAndLevel(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	sent := send(t, p, message("orders", "A-1", "one").WithDelayTimeLevel(6))
 	consume(t, b, "billing", "orders", in.accept)
 	m := in.take(t, 1)[0]

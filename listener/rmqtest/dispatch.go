@@ -86,7 +86,9 @@ func (b *Broker) answer(r *request, reply *remoting.Command, sent func()) {
 	if drop {
 		return
 	}
-	reply.Language, reply.Version, reply.Opaque = "GO", version, r.Opaque
+	reply.Language = "GO"
+	reply.Version = version
+	reply.Opaque = r.Opaque
 	reply.Flag |= remoting.IsResponse
 	write := func() {
 		if sent != nil {

@@ -66,7 +66,8 @@ func ExampleStart() {
 		}
 		c, err := consumer.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{b.NameServer()}))
 		// … subscribe, start, wait for the effect …
-		_, _ = c, err
+		_ = c
+		_ = err
 		if n := len(b.Deliveries("A-1")); n != 1 {
 			t.Errorf("delivered %d times", n)
 		}

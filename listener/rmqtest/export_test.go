@@ -33,7 +33,8 @@ func EncodeMessage(w Wire) []byte {
 func DecodeBatch(body []byte) (bodies [][]byte, props []string, err error) {
 	items, err := decodeBatch(message{body: body})
 	for _, p := range items {
-		bodies, props = append(bodies, p.body), append(props, string(p.properties))
+		bodies = append(bodies, p.body)
+		props = append(props, string(p.properties))
 	}
 	return bodies, props, err
 }

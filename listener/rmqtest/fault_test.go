@@ -16,7 +16,8 @@ import (
 func TestDroppedReplyMakesTheProducerSendAgain(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b, producer.WithSendMsgTimeout(100*time.Millisecond)), newInbox()
+	p := produceWith(t, b, producer.WithSendMsgTimeout(100*time.Millisecond))
+	in := newInbox()
 	send(t, p, message("orders", "warm-up", ""))
 	b.DropReplies(rmqtest.SendMessage, 1)
 	send(t, p, message("orders", "A-1", "one"))
@@ -37,7 +38,8 @@ func TestDelayedReplyComesLateAndTheNextOneDoesNot(t *testing.T) {
 	const late = 200 * time.Millisecond
 	b := oneQueue(t)
 	b.DelayReplies(remoting.MaxOffset, 1, late)
-	c, start := dial(t, b), time.Now()
+	c := dial(t, b)
+	start := time.Now()
 	slow := c.tell(remoting.MaxOffset, about(), nil, 0)
 	quick := c.tell(remoting.MaxOffset, about(), nil, 0)
 	if first, second := c.read(), c.read(); first.Opaque != quick || second.Opaque != slow {

@@ -10,7 +10,9 @@ import (
 // onUnregister removes a client from its groups. Only the Java client sends this request; the Go client just
 // disconnects.
 func (b *Broker) onUnregister(r *request) *remoting.Command {
-	client, consumers, producers := r.text("clientID"), r.text("consumerGroup"), r.text("producerGroup")
+	client := r.text("clientID")
+	consumers := r.text("consumerGroup")
+	producers := r.text("producerGroup")
 	b.mu.Lock()
 	delete(b.producers[producers], client)
 	b.mu.Unlock()

@@ -41,7 +41,9 @@ func members(t *testing.T, b *rmqtest.Broker) string {
 func TestMembersHearOfOthersThatComeAndGo(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	stays, goes, cut := dial(t, b), dial(t, b), dial(t, b)
+	stays := dial(t, b)
+	goes := dial(t, b)
+	cut := dial(t, b)
 	stays.join("stays")
 	heard := func(of string) {
 		t.Helper()

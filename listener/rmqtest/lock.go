@@ -39,7 +39,8 @@ func (b *Broker) onLock(r *request) *remoting.Command {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	held, now := []messageQueue{}, time.Now()
+	held := []messageQueue{}
+	now := time.Now()
 	for _, q := range body.Queues {
 		key := lockedQueue{body.Group, q.Topic, q.Queue}
 		l := b.locks[key]

@@ -33,8 +33,10 @@ func newMessageLog(host netip.AddrPort, limit int64) *messageLog {
 func (l *messageLog) append(m message) *message {
 	q := l.topics[m.topic].queues[m.queue]
 	m.body = bytes.Clone(m.body) // the body may belong to the caller of Produce, or be a part of a large frame
-	m.queueOffset, m.logOffset = q.next, l.end
-	m.stored, m.storeHost = time.Now().UnixMilli(), l.host
+	m.queueOffset = q.next
+	m.logOffset = l.end
+	m.stored = time.Now().UnixMilli()
+	m.storeHost = l.host
 	q.entries = append(q.entries, &m)
 	q.next++
 	l.entries = append(l.entries, &m)
@@ -52,7 +54,8 @@ func (l *messageLog) shrink() {
 		oldest := l.entries[0]
 		q := l.topics[oldest.topic].queues[oldest.queue]
 		l.bytes -= int64(oldest.size())
-		l.entries, q.entries = dropFirst(l.entries), dropFirst(q.entries)
+		l.entries = dropFirst(l.entries)
+		q.entries = dropFirst(q.entries)
 	}
 }
 

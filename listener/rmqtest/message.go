@@ -60,7 +60,8 @@ func (m *message) size() int { return fixedSize + len(m.body) + len(m.topic) + l
 
 // appendTo appends the message in the form in which brokers send it. The hosts must be IPv4 addresses.
 func (m *message) appendTo(out []byte) []byte {
-	out, be := slices.Grow(out, m.size()), binary.BigEndian
+	out = slices.Grow(out, m.size())
+	be := binary.BigEndian
 	out = be.AppendUint32(out, uint32(m.size()))
 	out = be.AppendUint32(out, magicCode)
 	out = be.AppendUint32(out, crc32.ChecksumIEEE(m.body)&0x7FFFFFFF)

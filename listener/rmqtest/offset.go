@@ -32,7 +32,8 @@ func (r *request) groupQueue() groupQueue {
 }
 
 func (b *Broker) onUpdateOffset(r *request) *remoting.Command {
-	q, offset := r.groupQueue(), r.number("commitOffset")
+	q := r.groupQueue()
+	offset := r.number("commitOffset")
 	if r.err != nil {
 		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}
@@ -74,7 +75,8 @@ func (b *Broker) onSearchOffset(r *request) *remoting.Command {
 // aboutQueue finds the queue that a request names, and builds the response with the given function while holding the
 // broker's lock.
 func (b *Broker) aboutQueue(r *request, reply func(*queue) *remoting.Command) *remoting.Command {
-	name, id := r.text("topic"), r.number("queueId")
+	name := r.text("topic")
+	id := r.number("queueId")
 	if r.err != nil {
 		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}

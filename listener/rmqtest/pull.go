@@ -59,8 +59,11 @@ func (b *Broker) onPull(r *request) *remoting.Command {
 
 func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
 	p := &pull{request: r, group: r.text("consumerGroup")}
-	p.offset, p.maxMessages = r.number("queueOffset"), r.number("maxMsgNums")
-	topic, id, flags := r.text("topic"), r.number("queueId"), r.number("sysFlag")
+	p.offset = r.number("queueOffset")
+	p.maxMessages = r.number("maxMsgNums")
+	topic := r.text("topic")
+	id := r.number("queueId")
+	flags := r.number("sysFlag")
 	commit := r.numberOr("commitOffset", 0)
 	if r.err != nil {
 		return nil, refuse(remoting.InvalidParameter, "%v", r.err)
@@ -78,7 +81,8 @@ func (b *Broker) readPull(r *request) (*pull, *remoting.Command) {
 	}
 	expression, ok := b.group(p.group).subscribed[topic]
 	if flags&pullHasQuery != 0 {
-		expression, ok = r.text("subscription"), true
+		expression = r.text("subscription")
+		ok = true
 	}
 	if !ok {
 		return nil, refuse(remoting.SubscriptionNotExist, "the consumer's subscription not exist")
@@ -109,7 +113,8 @@ func (b *Broker) answerPull(p *pull, reply *remoting.Command, found []*message) 
 
 // read builds the response to a pull from the messages that are in the queue now.
 func (b *Broker) read(p *pull) (*remoting.Command, []*message) {
-	q, next := p.queue, p.offset
+	q := p.queue
+	next := p.offset
 	answer := func(code int) *remoting.Command {
 		reply := refuse(code, "")
 		reply.ExtFields = map[string]string{
@@ -141,7 +146,8 @@ func (b *Broker) read(p *pull) (*remoting.Command, []*message) {
 // choose returns the messages for one pull response, and how many messages it has examined, including those that the
 // tag filter skips.
 func (p *pull) choose(entries []*message) (found []*message, passed int) {
-	size, most := 0, int(min(max(p.maxMessages, 1), maxPulled))
+	size := 0
+	most := int(min(max(p.maxMessages, 1), maxPulled))
 	for _, e := range entries {
 		if len(found) == most || len(found) > 0 && size+e.size() > maxPulledBytes {
 			break

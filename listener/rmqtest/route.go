@@ -28,7 +28,9 @@ func (b *Broker) onRoute(r *request) *remoting.Command {
 func (b *Broker) queuesOf(name string) (remoting.Queues, bool) {
 	q := remoting.Queues{Broker: brokerName, Perm: readAndWrite}
 	if name == defaultTopic {
-		q.Read, q.Write, q.Perm = b.o.Queues, b.o.Queues, readAndWrite|1 // 1: new topics may inherit this route
+		q.Read = b.o.Queues
+		q.Write = b.o.Queues
+		q.Perm = readAndWrite | 1 // 1: new topics may inherit this route
 		return q, true
 	}
 	b.mu.Lock()
@@ -40,7 +42,8 @@ func (b *Broker) queuesOf(name string) (remoting.Queues, bool) {
 	if t == nil {
 		return remoting.Queues{}, false
 	}
-	q.Read, q.Write = t.read, t.write
+	q.Read = t.read
+	q.Write = t.write
 	return q, true
 }
 

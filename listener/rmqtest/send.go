@@ -81,7 +81,8 @@ func (b *Broker) sendSingle(m *message, maxReconsumed int64) *remoting.Command {
 func (b *Broker) deadLetterIfExhausted(m *message, group string, maxReconsumed int64) {
 	if int64(m.reconsumed) > maxReconsumed || b.locked(group) {
 		m.properties = m.properties.with(propDelay, "-1")
-		m.topic, m.queue = deadPrefix+group, 0
+		m.topic = deadPrefix + group
+		m.queue = 0
 		b.log.ensure(m.topic, 1)
 	}
 }

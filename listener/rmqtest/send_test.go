@@ -14,7 +14,8 @@ import (
 func TestSentMessagesArriveAsTheProducerMadeThem(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	m := message("orders", "A-1", "one").WithTag("paid")
 	m.Flag = 7
 	m.WithProperty("colour", "red")
@@ -43,7 +44,8 @@ func TestSentMessagesArriveAsTheProducerMadeThem(t *testing.T) {
 func TestBatchOfTheGoClientHasNoUniqueKeys(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	var batch []*primitive.Message
 	for i := range 5 {
 		batch = append(batch, message("orders", fmt.Sprint("A-", i), fmt.Sprint("body ", i)))
@@ -61,7 +63,8 @@ func TestBatchOfTheGoClientHasNoUniqueKeys(t *testing.T) {
 func TestOneWayAndAsynchronousSendsArrive(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	if err := p.SendOneWay(t.Context(), message("orders", "A-1", "one")); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +86,8 @@ func TestOneWayAndAsynchronousSendsArrive(t *testing.T) {
 func TestCompressedBodiesArriveWhole(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p, in := produceWith(t, b), newInbox()
+	p := produceWith(t, b)
+	in := newInbox()
 	long := message("orders", "A-1", string(make([]byte, 100_000)))
 	send(t, p, long)
 	consume(t, b, "billing", "orders", in.accept)

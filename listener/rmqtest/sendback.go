@@ -9,7 +9,9 @@ import (
 // onSendBack handles a message that a consumer has failed to process. A copy goes to the group's retry topic after a
 // delay, or to its dead-letter queue.
 func (b *Broker) onSendBack(r *request) *remoting.Command {
-	group, offset, level := r.text("group"), r.number("offset"), r.numberOr("delayLevel", 0)
+	group := r.text("group")
+	offset := r.number("offset")
+	level := r.numberOr("delayLevel", 0)
 	maxReconsumed := r.numberOr("maxReconsumeTimes", defaultMaxReconsumed)
 	if err := cmp.Or(r.err, checkTopic(retryPrefix+group)); err != nil {
 		return refuse(remoting.InvalidParameter, "%v", err)
@@ -24,10 +26,12 @@ func (b *Broker) onSendBack(r *request) *remoting.Command {
 	m := *e
 	m.properties = m.properties.withDefault(propRetryTopic, m.topic).withDefault(propOriginID, m.offsetID())
 	if int64(m.reconsumed) >= maxReconsumed || level < 0 {
-		m.topic, m.queue = b.log.ensure(deadPrefix+group, 1).name, 0
+		m.topic = b.log.ensure(deadPrefix+group, 1).name
+		m.queue = 0
 		level = 0
 	} else {
-		m.topic, m.queue = retry.name, int32(b.random.IntN(max(retry.write, 1)))
+		m.topic = retry.name
+		m.queue = int32(b.random.IntN(max(retry.write, 1)))
 		if level == 0 {
 			level = 3 + int64(m.reconsumed)
 		}

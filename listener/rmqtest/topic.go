@@ -79,7 +79,8 @@ func (l *messageLog) setTopic(name string, read, write int) *topic {
 		t = &topic{name: name}
 		l.topics[name] = t
 	}
-	t.read, t.write = read, write
+	t.read = read
+	t.write = write
 	for len(t.queues) < max(read, write) {
 		t.queues = append(t.queues, &queue{id: int32(len(t.queues))})
 	}

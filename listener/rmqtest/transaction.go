@@ -54,7 +54,9 @@ func (b *Broker) forgetHalf(h *half) {
 // onEndTransaction commits or rolls back a half message. It does nothing if the producer reports the outcome as
 // unknown.
 func (b *Broker) onEndTransaction(r *request) *remoting.Command {
-	offset, outcome, place := r.number("commitLogOffset"), r.number("commitOrRollback"), r.number("tranStateTableOffset")
+	offset := r.number("commitLogOffset")
+	outcome := r.number("commitOrRollback")
+	place := r.number("tranStateTableOffset")
 	if r.err != nil {
 		return refuse(remoting.InvalidParameter, "%v", r.err)
 	}
@@ -93,7 +95,8 @@ func (b *Broker) askProducer(h *half) {
 	if b.halves[h.copies[0].logOffset] != h {
 		return // the transaction has ended
 	}
-	asked, clients := len(h.copies), b.producers[h.producer]
+	asked := len(h.copies)
+	clients := b.producers[h.producer]
 	if asked > maxChecks {
 		b.forgetHalf(h)
 		return

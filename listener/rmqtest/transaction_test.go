@@ -95,7 +95,8 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 			sent = frame
 			continue
 		}
-		asked, last = asked+1, frame
+		asked = asked + 1
+		last = frame
 		m := primitive.DecodeMessage(frame.Body)[0]
 		if frame.Code != 39 || m.Topic != "orders" || m.MsgId != "U-1" || frame.ExtFields["transactionId"] != "U-1" {
 			t.Fatalf("got the question %+v about %v", frame, m)

@@ -43,7 +43,8 @@ func (p *Publisher) lookUpOutcome(ctx context.Context, m *primitive.MessageExt) 
 	defer cancel()
 	defer func() {
 		if v := recover(); v != nil {
-			outcome, err = dedup.TxUnknown, &dedup.PanicError{Value: v}
+			outcome = dedup.TxUnknown
+			err = &dedup.PanicError{Value: v}
 		}
 	}()
 	text := m.GetProperty(rmq.TxProperty)

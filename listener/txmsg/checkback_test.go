@@ -267,7 +267,8 @@ func TestAProducerIsMadeKnownToTheBrokersOfItsTopics(t *testing.T) {
 
 func TestAStartThatCannotBeRightIsRefused(t *testing.T) {
 	t.Parallel()
-	b, other := newFixture(t), newFixture(t)
+	b := newFixture(t)
+	other := newFixture(t)
 	for want, err := range map[string]error{
 		"the producer is nil": b.Start(t.Context(), nil, "next"),
 		"no topics":           b.Start(t.Context(), &fakeProducer{listener: b}),

@@ -132,7 +132,8 @@ func TestTheMessagesOfAHandlerStayAsTheyAre(t *testing.T) {
 	b := newFixture(t)
 	p := &fakeProducer{listener: b}
 	kept := primitive.NewMessage("next", []byte("body")).WithKeys([]string{"A-1"}).WithTag("paid")
-	kept.Flag, kept.Queue = 7, &primitive.MessageQueue{QueueId: 3}
+	kept.Flag = 7
+	kept.Queue = &primitive.MessageQueue{QueueId: 3}
 	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) ([]*primitive.Message, error) {
 		return []*primitive.Message{kept}, nil
 	}))

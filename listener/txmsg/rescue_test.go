@@ -17,7 +17,8 @@ import (
 func (b *fixture) givenUp(t *testing.T) *primitive.MessageExt {
 	t.Helper()
 	m := b.half(t, "a")
-	m.Topic, m.Body = txmsg.GivenUpTopic, []byte("body")
+	m.Topic = txmsg.GivenUpTopic
+	m.Body = []byte("body")
 	for name, value := range map[string]string{
 		"TRAN_MSG": "true", "PGROUP": "out", "REAL_TOPIC": "%RETRY%rescue", "REAL_QID": "1", "UNIQ_KEY": "U",
 		"__transactionId__": "U", "TRANSACTION_CHECK_TIMES": "15", "CLUSTER": "c", "MIN_OFFSET": "0", "MAX_OFFSET": "9",
@@ -34,13 +35,15 @@ func (b *fixture) finds(r store.Record, err error) {
 
 func TestACommittedMessageThatWasGivenUpIsPublishedAsTheHandlerReturnedIt(t *testing.T) {
 	t.Parallel()
-	b, p := newFixture(t), &producer{}
+	b := newFixture(t)
+	p := &producer{}
 	m := b.givenUp(t)
 	b.finds(store.Record{Status: store.StatusDone, Owner: b.records.token}, nil)
 	if got := consume(t, b.Rescue(p), m); got != success || len(p.sent) != 1 {
 		t.Fatalf("got %v and %d messages, want success and one", got, len(p.sent))
 	}
-	sent, want := p.sent[0], map[string]string{"KEYS": "a-1", "TAGS": "eu", "colour": "red"}
+	sent := p.sent[0]
+	want := map[string]string{"KEYS": "a-1", "TAGS": "eu", "colour": "red"}
 	if sent.Topic != "next" || string(sent.Body) != "body" || !maps.Equal(sent.GetProperties(), want) {
 		t.Errorf("got %s to %s with %v, want body to next with %v", sent.Body, sent.Topic, sent.GetProperties(), want)
 	}
@@ -83,7 +86,8 @@ func TestAMessageThatWasGivenUpIsLeftAloneOrComesAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, p := newFixture(t), &producer{err: c.send}
+			b := newFixture(t)
+			p := &producer{err: c.send}
 			m := b.givenUp(t)
 			b.finds(store.Record{Status: store.StatusDone, Owner: b.records.token}, nil)
 			c.alter(b, m)

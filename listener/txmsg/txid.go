@@ -49,7 +49,8 @@ func (id txID) label(messages []*primitive.Message) ([]*primitive.Message, error
 	labeled := make([]*primitive.Message, len(messages))
 	for i, m := range messages {
 		c := primitive.NewMessage(m.Topic, m.Body)
-		c.Flag, c.Queue = m.Flag, m.Queue
+		c.Flag = m.Flag
+		c.Queue = m.Queue
 		c.WithProperties(m.GetProperties())
 		c.WithProperty(rmq.TxProperty, text)
 		c.WithProperty(topicProperty, m.Topic)

@@ -33,8 +33,10 @@ func check(err error) {
 func succeed(context.Context) error { return nil }
 
 func Example() {
-	ctx, reader := context.Background(), metric.NewManualReader()
-	meters, tracers := metric.NewMeterProvider(metric.WithReader(reader)), sdk.NewTracerProvider()
+	ctx := context.Background()
+	reader := metric.NewManualReader()
+	meters := metric.NewMeterProvider(metric.WithReader(reader))
+	tracers := sdk.NewTracerProvider()
 	records, _ := memstore.New(memstore.Options{})
 
 	observer, err := otelmetrics.New(meters, "billing", "orders")
@@ -126,7 +128,8 @@ func TestEachStepIsAChildSpan(t *testing.T) {
 	for i, want := range map[int]string{
 		0: "step lock true ", 1: "step pay true error", 3: "step lock false ", 4: "step pay true panic",
 	} {
-		s, delivery := ended[i], ended[i/3*3+2]
+		s := ended[i]
+		delivery := ended[i/3*3+2]
 		got := fmt.Sprintf("%s %t %s", s.Name(), s.Attributes()[0].Value.AsBool(), s.Status().Description)
 		if got != want || !s.Parent().Equal(delivery.SpanContext()) || strings.Contains(fmt.Sprint(s.Attributes()), "secret") {
 			t.Errorf("span %d: got %q, want %q below its delivery and no secret", i, got, want)

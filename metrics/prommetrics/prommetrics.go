@@ -32,7 +32,8 @@ func New(r prometheus.Registerer, group string, topics ...string) (*Observer, er
 	if r == nil || group == "" {
 		return nil, errors.New("prommetrics: want a registry and a consumer group")
 	}
-	claims, runs := histogram(metrics.ClaimTime, metrics.ClaimTimeHelp), histogram(metrics.RunTime, metrics.RunTimeHelp)
+	claims := histogram(metrics.ClaimTime, metrics.ClaimTimeHelp)
+	runs := histogram(metrics.RunTime, metrics.RunTimeHelp)
 	o := &Observer{
 		registry: prometheus.WrapRegistererWith(prometheus.Labels{"consumer_group": group}, r),
 		table: metrics.NewTable(func(topic string) times {
@@ -84,7 +85,8 @@ func (o *Observer) collect(out chan<- prometheus.Metric) {
 }
 
 func sample(g store.Gauge, labels []string, values ...string) prometheus.Metric {
-	desc, kind := prometheus.NewDesc(metrics.Prefix+g.Name, g.Help, labels, nil), prometheus.GaugeValue
+	desc := prometheus.NewDesc(metrics.Prefix+g.Name, g.Help, labels, nil)
+	kind := prometheus.GaugeValue
 	if strings.HasSuffix(g.Name, "_total") {
 		kind = prometheus.CounterValue
 	}

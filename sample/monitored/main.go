@@ -53,7 +53,8 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	records := must(layeredstore.New(index, nil, layeredstore.Options{Filter: filters}))
 	sweeper := must(sweep.New(index, sweep.Options{}))
 	reconciler := must(reconcile.New(records, reconcile.Options{Application: "billing", Verifier: lookUp, Retry: resend}))
-	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+	registry := prometheus.NewRegistry()
+	mux := http.NewServeMux()
 
 	observer, err := prommetrics.New(registry, "billing", "orders")
 	check(err)

@@ -20,7 +20,8 @@ import (
 )
 
 func TestPrometheusAnswersEveryQueryOfTheDashboardAndTheAlerts(t *testing.T) {
-	programs, dir := testserver.Shared(t, "DEDUP_TEST_PROMETHEUS"), t.TempDir()
+	programs := testserver.Shared(t, "DEDUP_TEST_PROMETHEUS")
+	dir := t.TempDir()
 	port := must(net.Listen("tcp", "127.0.0.1:0"))
 	var sample sync.WaitGroup
 	sample.Go(func() { run(t.Context(), dir, port) })
@@ -61,7 +62,8 @@ func TestPrometheusAnswersEveryQueryOfTheDashboardAndTheAlerts(t *testing.T) {
 }
 
 func startPrometheus(t *testing.T, programs, dir string, target net.Addr) (address string) {
-	free, file := must(net.Listen("tcp", "127.0.0.1:0")), filepath.Join(dir, "prometheus.yml")
+	free := must(net.Listen("tcp", "127.0.0.1:0"))
+	file := filepath.Join(dir, "prometheus.yml")
 	check(free.Close())
 	check(os.WriteFile(file, fmt.Appendf(nil,
 		"scrape_configs: [{job_name: sample, scrape_interval: 1s, static_configs: [{targets: ['%s']}]}]", target), 0o600))

@@ -49,7 +49,8 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), binary, args...)
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	var exit *exec.ExitError
 	if err := cmd.Run(); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
@@ -68,7 +69,8 @@ func TestEverySeed(t *testing.T) {
 			})
 		}
 	})
-	doubled, longest := 0, 0.0
+	doubled := 0
+	longest := 0.0
 	for _, r := range reports {
 		if r.Without.Extra > 0 {
 			doubled++

@@ -127,7 +127,10 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 
 func TestTheTableOfSettingsIsThatOfTheCode(t *testing.T) {
 	t.Parallel()
-	const begin, end = "<!-- settings:begin -->\n", "<!-- settings:end -->\n"
+	const (
+		begin = "<!-- settings:begin -->\n"
+		end   = "<!-- settings:end -->\n"
+	)
 	dir := tree(t, map[string]string{
 		"config/doc.go": "// Package config is here.\n//\n//\tkey   default   meaning\n//\tname  required  who $1 is\n" +
 			"//\ta.b   5s        one | two,\n//\t                or three\npackage config\n",

@@ -67,7 +67,8 @@ func hasHeading(page, anchor string) bool {
 // readTree returns the contents of the Go files and of the Markdown files below dir, keyed by relative path.
 // It skips hidden folders, such as .git and .services.
 func readTree(dir string) (code, pages map[string]string, err error) {
-	code, pages = map[string]string{}, map[string]string{}
+	code = map[string]string{}
+	pages = map[string]string{}
 	err = filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && file != dir && strings.HasPrefix(d.Name(), ".") {
 			return filepath.SkipDir

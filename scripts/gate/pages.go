@@ -92,7 +92,8 @@ func occursIn(code map[string]string, part string) bool {
 // differences reports the first heading, table row or code block in which a page and its translation differ
 // in structure. Generated tables are ignored.
 func differences(page, text, translation string) []string {
-	a, b := structure(text), structure(translation)
+	a := structure(text)
+	b := structure(translation)
 	for i := range max(len(a), len(b)) {
 		if i >= len(a) || i >= len(b) || a[i].kind != b[i].kind {
 			return []string{fmt.Sprintf("%s and its Chinese translation differ: %s there, %s here", page, at(a, i), at(b, i))}
@@ -118,7 +119,8 @@ func structure(text string) (elements []element) {
 		kind := ""
 		switch mark, _, _ := strings.Cut(line, " "); {
 		case strings.HasPrefix(line, "```"):
-			kind, inCode = line, !inCode
+			kind = line
+			inCode = !inCode
 		case inCode:
 		case strings.HasPrefix(line, "|"):
 			kind = "row"

@@ -78,7 +78,9 @@ func settingsPages(dir string, pages map[string]string) (map[string]string, erro
 	var page, twin strings.Builder
 	section := ""
 	for _, row := range settingRow.FindAllStringSubmatch(string(source), -1) {
-		key, value, meaning := row[1], row[2], row[3]+lineBreak.ReplaceAllString(row[4], " ")
+		key := row[1]
+		value := row[2]
+		meaning := row[3] + lineBreak.ReplaceAllString(row[4], " ")
 		if key == "key" {
 			page.WriteString("| key | default | meaning |\n|---|---|---|\n")
 			twin.WriteString("| 配置项 | 默认值 | 含义 |\n|---|---|---|\n")
@@ -89,7 +91,8 @@ func settingsPages(dir string, pages map[string]string) (map[string]string, erro
 			fmt.Fprintf(&page, "\n## %s\n\n| key | default | meaning |\n|---|---|---|\n", section)
 			fmt.Fprintf(&twin, "\n## %s\n\n| 配置项 | 默认值 | 含义 |\n|---|---|---|\n", section)
 		}
-		code, word := "`"+value+"`", words[value]
+		code := "`" + value + "`"
+		word := words[value]
 		if word != "" {
 			code = value
 		}

@@ -24,7 +24,8 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 		t.Skip("compiles every module")
 	}
 	version := releaseVersion(t)
-	proxy, bin := t.TempDir(), t.TempDir()
+	proxy := t.TempDir()
+	bin := t.TempDir()
 	modules := map[string]string{} // folders by module path
 	for line := range strings.Lines(goCommand(t, ".", nil, "list", "-m", "-f", "{{.Path}} {{.Dir}}")) {
 		module, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -140,7 +141,8 @@ func goCommand(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir = dir
+	cmd.Stderr = &stderr
 	cmd.Env = append(cmd.Environ(), env...)
 	out, err := cmd.Output()
 	if err != nil {

@@ -39,7 +39,10 @@ const keepOldClient = "replace github.com/apache/rocketmq-client-go/v2 => github
 var oldClient = flag.Bool("oldclient", false, "build the old service with rocketmq-client-go v2.1.2")
 
 func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {
-	const orders, interrupted = 50, "7"
+	const (
+		orders      = 50
+		interrupted = "7"
+	)
 	if testing.Short() {
 		t.Skip("compiles the library with the lowest versions")
 	}
@@ -67,7 +70,9 @@ func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {
 // buildOldService adds the library to oldModule as a user would, checks the versions, and returns the executable.
 func buildOldService(t *testing.T) string {
 	t.Helper()
-	proxy, dir, version := t.TempDir(), t.TempDir(), releaseVersion(t)
+	proxy := t.TempDir()
+	dir := t.TempDir()
+	version := releaseVersion(t)
 	publish(t, proxy, root, version, "../..")
 	imports := "package main\n" // every package must compile with the old versions, too
 	for p := range strings.FieldsSeq(goCommand(t, "../..", nil, "list", "-f",

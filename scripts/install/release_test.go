@@ -16,10 +16,12 @@ import (
 func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	files, want := []string{"go.work", "scripts/release.sh"}, []string{}
+	files := []string{"go.work", "scripts/release.sh"}
+	want := []string{}
 	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
 		folder := "." + strings.TrimPrefix(module, root)
-		files, want = append(files, path.Join(folder, "go.mod")), append(want, path.Join(folder, "v1.20.0"))
+		files = append(files, path.Join(folder, "go.mod"))
+		want = append(want, path.Join(folder, "v1.20.0"))
 	}
 	slices.Sort(want)
 	shell := func(line string) (string, error) {

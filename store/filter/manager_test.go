@@ -52,7 +52,8 @@ func (x *table) complete(first, n int) {
 func (x *table) set(err error, silent bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.err, x.silent = err, silent
+	x.err = err
+	x.silent = silent
 }
 
 func (x *table) asked() []store.Query {

@@ -55,7 +55,8 @@ func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
 // startRebuild counts the database's done keys and creates an empty Bloom filter for 1.5 times as many.
 func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	m.logEvent(ctx, "filter: nearly full, making a new one")
-	after, records := "", uint64(0)
+	after := ""
+	records := uint64(0)
 	err := m.read(ctx, &after, func(page []uint64) { records += uint64(len(page)) })
 	if err != nil {
 		return err
@@ -67,7 +68,10 @@ func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 			return err
 		}
 	}
-	m.cursor, m.filled, m.records, m.lastLogged = "", 0, records, time.Now()
+	m.cursor = ""
+	m.filled = 0
+	m.records = records
+	m.lastLogged = time.Now()
 	m.filters.Store(&filters{old, next})
 	m.measure()
 	return nil

@@ -17,7 +17,11 @@ import (
 // a moment after it was added, as when its transaction commits.
 func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	t.Parallel()
-	const callers, replacements, most = 4, 5, 50 * time.Millisecond
+	const (
+		callers      = 4
+		replacements = 5
+		most         = 50 * time.Millisecond
+	)
 	const every = 50 * time.Millisecond // a caller may be held up for longer between adding a key and its commit
 	x := &table{}
 	m, err := filter.NewManager(x, 5000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})

@@ -48,7 +48,8 @@ func (m *Manager) measure() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s.Rebuild, s.Err = m.rebuildProgress(), m.stats.Err
+	s.Rebuild = m.rebuildProgress()
+	s.Err = m.stats.Err
 	m.stats = s
 }
 

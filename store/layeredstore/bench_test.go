@@ -36,7 +36,8 @@ func (l *load) key() store.Key {
 }
 
 func claims(b *testing.B, s store.Store, _ string, k store.Key) {
-	r, ctx := request(k), context.Background()
+	r := request(k)
+	ctx := context.Background()
 	one := single.Of(s)
 	v, err := one.Claim(ctx, r)
 	if err == nil && v.State == store.Claimed {
@@ -101,14 +102,16 @@ func BenchmarkAgainstTheIndexAlone(b *testing.B) {
 				b.Fatal(err)
 			}
 			b.Cleanup(func() { _, _ = db.Exec("DROP TABLE " + orders) }) // the next run has another name
-			one, two := &load{duplicates: c.duplicates, app: "alone"}, &load{duplicates: c.duplicates, app: "layers"}
+			one := &load{duplicates: c.duplicates, app: "alone"}
+			two := &load{duplicates: c.duplicates, app: "layers"}
 			first := func(n int) time.Duration { return takes(n, func() { c.handle(b, alone, orders, one.key()) }) }
 			second := func(n int) time.Duration { return takes(n, func() { c.handle(b, layers, orders, two.key()) }) }
 			first(8000)
 			second(8000) // the layers find out whether they pay
 			var ratios []float64
 			for b.Loop() { // there and back, or the second would meet what the first has left to write
-				before, layers := first(2000), second(4000)
+				before := first(2000)
+				layers := second(4000)
 				ratios = append(ratios, (before+first(2000)).Seconds()/layers.Seconds())
 			}
 			slices.Sort(ratios)

@@ -100,7 +100,8 @@ func (r *cache) lookUp(ctx context.Context, queries []store.DoneQuery) (done int
 			}
 			continue
 		}
-		q.ExpiresIn, q.Fingerprint = named[i].ExpiresIn, named[i].Fingerprint
+		q.ExpiresIn = named[i].ExpiresIn
+		q.Fingerprint = named[i].Fingerprint
 		if q.ExpiresIn > 0 {
 			done++
 		}
@@ -160,7 +161,8 @@ func (r *cache) flushLoop() {
 		time.Sleep(writeLinger)
 		r.mu.Lock()
 		all := r.queued
-		r.queued, r.flushing = nil, len(all) > 0
+		r.queued = nil
+		r.flushing = len(all) > 0
 		r.mu.Unlock()
 		if len(all) == 0 {
 			return
@@ -187,8 +189,10 @@ func (r *cache) fillFromIndex(all []doneKey) {
 	r.index.LookUp(ctx, queries)
 	for i := range all {
 		if n := &all[i]; n.expires.IsZero() {
-			n.since, n.expires = began, began.Add(queries[0].ExpiresIn) // 0 after an error: the key is not cached
-			n.fingerprint, queries = queries[0].Fingerprint, queries[1:]
+			n.since = began
+			n.expires = began.Add(queries[0].ExpiresIn) // 0 after an error: the key is not cached
+			n.fingerprint = queries[0].Fingerprint
+			queries = queries[1:]
 		}
 	}
 }
@@ -196,7 +200,8 @@ func (r *cache) fillFromIndex(all []doneKey) {
 // write stores done keys in the cache, except those that were queued too long ago or expire soon. It ignores errors,
 // because a key that is missing from the cache only costs a database query.
 func (r *cache) write(all []doneKey) {
-	settlements, sending := make([]store.Settlement, 0, len(all)), r.writeDelay/4
+	settlements := make([]store.Settlement, 0, len(all))
+	sending := r.writeDelay / 4
 	for _, n := range all {
 		// Use half of the record's remaining time, so that even a delayed or rounded entry expires before the record.
 		left := time.Until(n.expires)

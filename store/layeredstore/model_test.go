@@ -61,14 +61,19 @@ func (r rules) next(w world, transaction bool) (steps []step) {
 	}
 	if w.forget == 0 && w.index == done {
 		add("the index forgets", "", func(to *world) {
-			to.index, to.effects, to.forget = 0, 0, 1
+			to.index = 0
+			to.effects = 0
+			to.forget = 1
 			for i := range to.all {
 				to.all[i].old = to.all[i].news
 			}
 		})
 	}
 	if w.forget == 1 && (r.hasty || !w.all[0].old && !w.all[1].old && !w.all[2].old) {
-		add("recent forgets", "", func(to *world) { to.recent, to.forget = false, 2 })
+		add("recent forgets", "", func(to *world) {
+			to.recent = false
+			to.forget = 2
+		})
 	}
 	for i, m := range w.all {
 		me := int8(i + 1)
@@ -76,8 +81,16 @@ func (r rules) next(w world, transaction bool) (steps []step) {
 			add(fmt.Sprintf("%d %s", me, name), bad, func(to *world) { change(to, &to.all[i]) })
 		}
 		if m.news {
-			does("tells recent", "", func(to *world, m *message) { to.recent, to.seen, m.news, m.old = true, true, false, false })
-			does("has its news dropped", "", func(_ *world, m *message) { m.news, m.old = false, false })
+			does("tells recent", "", func(to *world, m *message) {
+				to.recent = true
+				to.seen = true
+				m.news = false
+				m.old = false
+			})
+			does("has its news dropped", "", func(_ *world, m *message) {
+				m.news = false
+				m.old = false
+			})
 		}
 		if m.at > arrives && m.at < ended && w.crashes < 2 {
 			does("crashes, and comes again", "", func(to *world, m *message) {
@@ -103,9 +116,15 @@ func (r rules) next(w world, transaction bool) (steps []step) {
 			case r.decides && !w.seen:
 				does("is unknown to the filter", "", func(_ *world, m *message) { m.at = claimed })
 			case w.index == done:
-				does("is skipped by the index", skipped, func(_ *world, m *message) { m.at, m.news = ended, true })
+				does("is skipped by the index", skipped, func(_ *world, m *message) {
+					m.at = ended
+					m.news = true
+				})
 			case w.index == 0:
-				does("claims", "", func(to *world, m *message) { to.index, m.at = me, claimed })
+				does("claims", "", func(to *world, m *message) {
+					to.index = me
+					m.at = claimed
+				})
 			}
 		case claimed:
 			if r.early && !m.news {
@@ -116,13 +135,20 @@ func (r rules) next(w world, transaction bool) (steps []step) {
 				doubled = "doubled"
 			}
 			does("works", doubled, func(to *world, m *message) {
-				to.effects, m.at = 1, worked
+				to.effects = 1
+				m.at = worked
 				if transaction {
-					to.index, m.at, m.news = done, ended, true
+					to.index = done
+					m.at = ended
+					m.news = true
 				}
 			})
 		case worked:
-			does("records", "", func(to *world, m *message) { to.index, m.at, m.news = done, ended, true })
+			does("records", "", func(to *world, m *message) {
+				to.index = done
+				m.at = ended
+				m.news = true
+			})
 		}
 	}
 	return steps
@@ -135,7 +161,8 @@ func (r rules) explore(transaction bool) (worlds int, broken map[string]string) 
 		from world
 		by   string
 	}
-	known, broken := map[world]origin{{}: {}}, map[string]string{}
+	known := map[world]origin{{}: {}}
+	broken = map[string]string{}
 	for queue := []world{{}}; len(queue) > 0; queue = queue[1:] {
 		for _, s := range r.next(queue[0], transaction) {
 			if s.bad != "" && broken[s.bad] == "" {

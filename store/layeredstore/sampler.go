@@ -48,6 +48,7 @@ func (w *sampler) count(k *store.Key, done bool) {
 	}
 	if pays := w.done*minHitRatio >= decideAfter; pays || w.asked == decideAfter {
 		w.sampled.Store(!pays)
-		w.asked, w.done = 0, 0
+		w.asked = 0
+		w.done = 0
 	}
 }

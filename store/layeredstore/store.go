@@ -119,10 +119,12 @@ func (s *Store) Wait(ctx context.Context) error { return s.cache.background.Wait
 
 // Claim answers Done for the keys that the cache knows, and asks the index for all others.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
-	queries, indexes := make([]store.DoneQuery, 0, len(claims)), make([]int, 0, len(claims))
+	queries := make([]store.DoneQuery, 0, len(claims))
+	indexes := make([]int, 0, len(claims))
 	for i := range claims {
 		if c := &claims[i]; s.cache.sampler.shouldLookUp(&c.Key) && c.Validate() == nil {
-			queries, indexes = append(queries, store.DoneQuery{Key: c.Key}), append(indexes, i)
+			queries = append(queries, store.DoneQuery{Key: c.Key})
+			indexes = append(indexes, i)
 		}
 	}
 	if s.cache.lookUp(ctx, queries) == 0 {
@@ -132,7 +134,9 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	done := make([]bool, len(claims))
 	for n, i := range indexes {
 		if q := &queries[n]; q.ExpiresIn > 0 {
-			done[i], claims[i].Result, claims[i].Err = true, doneResult(q), nil
+			done[i] = true
+			claims[i].Result = doneResult(q)
+			claims[i].Err = nil
 		}
 	}
 	rest := make([]store.Claim, 0, len(claims))
@@ -146,7 +150,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 	for i := range claims {
 		if !done[i] {
-			claims[i], rest = rest[0], rest[1:]
+			claims[i] = rest[0]
+			rest = rest[1:]
 		}
 	}
 }

@@ -23,7 +23,9 @@ func TestADuplicateDoesNotReachTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		s := layered(t, x, opaque{memory(t)}, layeredstore.Options{})
-		done, running, free := newKey(), newKey(), newKey()
+		done := newKey()
+		running := newKey()
+		free := newKey()
 		runs(t, s, done)
 		answers(t, s, running, store.Claimed)
 		x.claims.Store(0)
@@ -42,7 +44,8 @@ func TestADuplicateDoesNotReachTheIndex(t *testing.T) {
 
 func TestADuplicateBeginsNoTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x, f := &index{Store: memory(t)}, &front{cacheStore: memory(t)}
+		x := &index{Store: memory(t)}
+		f := &front{cacheStore: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		k := newKey()
 		transacts(t, s, k, store.Claimed)
@@ -63,7 +66,8 @@ func TestTheCacheLearnsOnlyWhatIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		s := layered(t, x, memory(t), layeredstore.Options{})
-		k, failure := newKey(), errors.New("no such account")
+		k := newKey()
+		failure := errors.New("no such account")
 		_, err := s.Transact(t.Context(), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime},
 			func(ctx context.Context, _ *sql.Tx, _ int) error {
 				answers(t, s, k, store.Busy)
@@ -102,9 +106,11 @@ func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 
 func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, begun := &front{cacheStore: memory(t)}, new(seen)
+		f := &front{cacheStore: memory(t)}
+		begun := new(seen)
 		s := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{Filter: begun})
-		k, failed := newKey(), newKey()
+		k := newKey()
+		failed := newKey()
 		transacts(t, s, k, store.Claimed)
 		transacts(t, s, k, store.Done) // recent knows it
 		f.forgets = true
@@ -125,7 +131,8 @@ func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 func TestAForgottenKeyRunsAgainAlthoughTheCacheIsWrittenLate(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Millisecond, 200 * time.Millisecond, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			x, r := &index{Store: memory(t)}, memory(t)
+			x := &index{Store: memory(t)}
+			r := memory(t)
 			consumer := layered(t, x, &front{cacheStore: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
@@ -147,7 +154,8 @@ func TestAKeyIsForgottenByItsDigests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := layered(t, &index{Store: memory(t)}, memory(t), layeredstore.Options{})
 		long := newKey()
-		long.Application, long.ID = strings.Repeat("a", 300), strings.Repeat("1", 300)
+		long.Application = strings.Repeat("a", 300)
+		long.ID = strings.Repeat("1", 300)
 		runs(t, s, long)
 		shown, err := store.ParseKey(long.String())
 		if err != nil {
@@ -197,7 +205,8 @@ func TestACacheEntryDoesNotOutliveTheRecord(t *testing.T) {
 func TestASilentCacheHoldsUpOneClaimOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &front{cacheStore: memory(t), silent: true}
-		s, began := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{}), time.Now()
+		s := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{})
+		began := time.Now()
 		for range 100 {
 			answers(t, s, newKey(), store.Claimed)
 		}
@@ -226,7 +235,9 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		for name, recent := range map[string]cacheStore{"far away": opaque{memory(t)}, "in memory": memory(t)} {
-			s, k, token := layered(t, x, recent, layeredstore.Options{}), newKey(), store.NewOwner()
+			s := layered(t, x, recent, layeredstore.Options{})
+			k := newKey()
+			token := store.NewOwner()
 			if _, err := single.Of(x).Complete(t.Context(), k, token, keepTime); err != nil {
 				t.Fatal(err)
 			}
@@ -246,7 +257,8 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 
 func TestTheCacheIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x, f := &index{Store: memory(t)}, &front{cacheStore: memory(t)}
+		x := &index{Store: memory(t)}
+		f := &front{cacheStore: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		for range 6000 {
 			answers(t, s, newKey(), store.Claimed)
@@ -321,7 +333,10 @@ func TestNewReportsAllMistakes(t *testing.T) {
 
 func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 	t.Parallel()
-	const recorded, other = 1<<63 + 1, 2
+	const (
+		recorded = 1<<63 + 1
+		other    = 2
+	)
 	complete := func(s store.Store, k store.Key, f store.Fingerprint) error {
 		return single.Of(s).CompleteWith(context.Background(), k, store.NewOwner(), keepTime, f)
 	}
@@ -351,11 +366,14 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				x, k, sent := &index{Store: memory(t)}, newKey(), store.Fingerprint(recorded)
+				x := &index{Store: memory(t)}
+				k := newKey()
+				sent := store.Fingerprint(recorded)
 				s := layered(t, x, opaque{memory(t)}, c.options)
 				var err error
 				if c.doneBefore {
-					sent, err = other, complete(x, k, recorded)
+					sent = other
+					err = complete(x, k, recorded)
 				}
 				if err := errors.Join(err, c.learn(s, k, sent), s.Wait(t.Context())); err != nil {
 					t.Fatal(err)

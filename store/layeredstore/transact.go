@@ -17,7 +17,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if r.Validate() == nil && (s.doneInCache(ctx, queries) || s.doneInIndex(ctx, r, queries)) {
 		return doneResult(&queries[0]), nil
 	}
-	began, ended := time.Now(), time.Time{}
+	began := time.Now()
+	ended := time.Time{}
 	v, err := s.index.Transact(ctx, r, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		defer func() { ended = time.Now() }()
 		return do(ctx, tx, attempt)

@@ -23,7 +23,8 @@ func TestAClaimThatIsRefusedAllocatesNothing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := newStore(t, memstore.Options{})
-	done, busy := request("done"), request("busy")
+	done := request("done")
+	busy := request("busy")
 	complete(t, s, done)
 	claim(t, s, busy, store.Claimed)
 	busy.Owner = store.NewOwner()
@@ -105,7 +106,8 @@ func BenchmarkClaimAndCompleteParallel(b *testing.B) {
 	var workers atomic.Int64
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
-		w, prefix := newWorker(s), strconv.FormatInt(workers.Add(1), 10)+"-"
+		w := newWorker(s)
+		prefix := strconv.FormatInt(workers.Add(1), 10) + "-"
 		for i := 0; pb.Next(); i++ {
 			id := prefix + strconv.Itoa(i)
 			w.claim(b, id)
@@ -130,7 +132,8 @@ func BenchmarkClaimDoneParallel(b *testing.B) {
 // The memory of one record that is done, with a key of 58 bytes.
 func BenchmarkRecordBytes(b *testing.B) {
 	s := newStore(b, memstore.Options{MaxRecords: 1 << 30})
-	w, before := newWorker(s), heapBytes()
+	w := newWorker(s)
+	before := heapBytes()
 	for i := 0; b.Loop(); i++ {
 		w.complete(b, "an order number of the usual kind "+strconv.Itoa(1_000_000+i))
 	}

@@ -13,7 +13,8 @@ var errFull = errors.New("the store is full: raise MaxRecords, or wait until rec
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &claims[i]
-		c.Result, c.Err = store.ClaimResult{}, check(ctx, "claim", c.Validate())
+		c.Result = store.ClaimResult{}
+		c.Err = check(ctx, "claim", c.Validate())
 		if c.Err != nil {
 			continue
 		}
@@ -31,7 +32,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		t := &settlements[i]
-		t.Result, t.Err = 0, check(ctx, t.End.String(), t.Validate())
+		t.Result = 0
+		t.Err = check(ctx, t.End.String(), t.Validate())
 		if t.Err == nil {
 			s.update(t.Key, func(r *record, now int64) (changed bool) { return r.Settle(t, now) })
 		}

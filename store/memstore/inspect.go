@@ -13,7 +13,8 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, now := s.records.find(k.Bounded()), s.now()
+	r := s.records.find(k.Bounded())
+	now := s.now()
 	if r.Absent(now) {
 		return store.Record{}, store.ErrNoRecord
 	}
@@ -29,7 +30,9 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	now := s.now()
 	for i := range queries {
 		q := &queries[i]
-		q.ExpiresIn, q.Fingerprint, q.Err = 0, 0, check(ctx, "look up", q.Validate())
+		q.ExpiresIn = 0
+		q.Fingerprint = 0
+		q.Err = check(ctx, "look up", q.Validate())
 		if q.Err != nil {
 			continue
 		}
@@ -46,7 +49,8 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, now := s.records.find(k.Bounded()), s.now()
+	r := s.records.find(k.Bounded())
+	now := s.now()
 	switch {
 	case r.Absent(now):
 		return store.ErrNoRecord

@@ -43,7 +43,8 @@ func (rs *records) put(r *record) {
 		return
 	case nil:
 		rs.added++
-		r.key, r.number = clone(r.key), rs.added
+		r.key = clone(r.key)
+		r.number = rs.added
 		rs.byKey[r.key] = r
 	default:
 		heap.Remove(r.heap, r.heapIndex)
@@ -87,7 +88,8 @@ func (rs *records) remove(r *record) {
 func clone(k store.Key) store.Key {
 	all := k.Application + k.Topic + k.Tag + k.ID
 	cut := func(part string) (own string) {
-		own, all = all[:len(part)], all[len(part):]
+		own = all[:len(part)]
+		all = all[len(part):]
 		return own
 	}
 	return store.Key{Application: cut(k.Application), Topic: cut(k.Topic), Tag: cut(k.Tag), ID: cut(k.ID)}
@@ -101,7 +103,8 @@ func (q expiryHeap) Less(i, j int) bool { return q[i].Expires < q[j].Expires }
 
 func (q expiryHeap) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].heapIndex, q[j].heapIndex = i, j
+	q[i].heapIndex = i
+	q[j].heapIndex = j
 }
 
 func (q *expiryHeap) Push(r any) {

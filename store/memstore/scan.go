@@ -33,7 +33,8 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 func (s *Store) forEach(ctx context.Context, visit func(*record, int64)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, visited := s.now(), 0
+	now := s.now()
+	visited := 0
 	for _, r := range s.records.byKey {
 		visited++
 		if visited%recordsPerLock == 0 {

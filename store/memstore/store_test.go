@@ -51,7 +51,8 @@ func TestAFullStoreRefusesNewKeysUntilOneExpires(t *testing.T) {
 func TestWritesRemoveWhatExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, memstore.Options{})
-		one, random := single.Of(s), rand.New(rand.NewPCG(1, 2))
+		one := single.Of(s)
+		random := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			r := request(strconv.Itoa(random.IntN(200)))
 			v, err := one.Claim(t.Context(), r)
@@ -89,7 +90,8 @@ func TestARecordDoesNotKeepTheMessageAlive(t *testing.T) {
 	for i := range 100 {
 		body := strings.Repeat(strconv.Itoa(i%10), 1<<20)
 		r := request(body[:100+i])
-		r.Key.Topic, r.Key.Tag = body[100:107], body[200:203]
+		r.Key.Topic = body[100:107]
+		r.Key.Tag = body[200:203]
 		complete(t, s, r)
 	}
 	if grown := heapBytes() - before; grown > 10<<20 {
@@ -104,7 +106,8 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	s := newStore(t, memstore.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	one, r := single.Of(s), request("1")
+	one := single.Of(s)
+	r := request("1")
 	_, claimErr := one.Claim(ctx, r)
 	_, completeErr := one.Complete(ctx, r.Key, r.Owner, keepTime)
 	_, fenceErr := s.FencingToken(ctx, r.Key, r.Owner)

@@ -117,7 +117,9 @@ func (a *agreement) now(ctx context.Context) (ms int64, err error) {
 
 // draw takes a random step in the table, and returns the rule for it.
 func (a *agreement) draw(ctx context.Context) (what string, got answer, decide decision) {
-	i, keep, ran := a.random.IntN(len(a.tokens)), a.duration(), a.random.IntN(2) == 0
+	i := a.random.IntN(len(a.tokens))
+	keep := a.duration()
+	ran := a.random.IntN(2) == 0
 	token := a.tokens[i]
 	switch n := a.random.IntN(13); n {
 	case 0, 1, 2, 3:
@@ -240,11 +242,17 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 		case rule.Consuming:
 			r.Retention = 0
 		case rule.Released:
-			r.Retention, r.Lease = 0, 0
+			r.Retention = 0
+			r.Lease = 0
 		case rule.Consumed, rule.Parked:
-			r.Lease, r.AttemptRetention, r.Runs = 0, 0, 0
+			r.Lease = 0
+			r.AttemptRetention = 0
+			r.Runs = 0
 		default:
-			r.Lease, r.AttemptRetention, r.Retention, r.Runs = 0, 0, 0, 0
+			r.Lease = 0
+			r.AttemptRetention = 0
+			r.Retention = 0
+			r.Runs = 0
 		}
 	}
 	if off := want.Expires - got.Expires; off >= 0 && off <= during.to-during.from {

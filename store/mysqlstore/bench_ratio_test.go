@@ -49,7 +49,8 @@ func newJavaStatements(t testing.TB, db *sql.DB) *javaStatements {
 func (r *javaStatements) insertThenUpdate(t testing.TB) {
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
-	k, now := newKey(), time.Now().UnixMilli()
+	k := newKey()
+	now := time.Now().UnixMilli()
 	if _, err := r.insert.ExecContext(ctx, k.Application, k.Topic, k.Tag, k.ID, now+600_000); err != nil {
 		t.Error(err)
 	}
@@ -69,7 +70,8 @@ type comparison struct {
 }
 
 func comparisons(t testing.TB, s *mysqlstore.Store, r *javaStatements) []comparison {
-	single, theirs := func() { claimThenComplete(t, s) }, func() { r.insertThenUpdate(t) }
+	single := func() { claimThenComplete(t, s) }
+	theirs := func() { r.insertThenUpdate(t) }
 	return []comparison{
 		{"20 callers", 20, single, theirs, 1, 0.2},
 		{"64 callers", 64, single, theirs, 1, 0.3},

@@ -33,10 +33,14 @@ func TestAServerThatBreaksLosesNothing(t *testing.T) {
 
 func frozen(t *testing.T, server *testserver.SQLServer) {
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
-	k, token := newKey(), store.NewOwner()
+	k := newKey()
+	token := store.NewOwner()
 	claims(t, s, request(k, token), 1)
 	server.Pause()
-	const callers, patience = 30, 200 * time.Millisecond
+	const (
+		callers  = 30
+		patience = 200 * time.Millisecond
+	)
 	var all sync.WaitGroup
 	for i := range callers {
 		all.Go(func() {
@@ -69,7 +73,10 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 // twice. What was acknowledged must be there, and nobody may own what another
 // owns.
 func killed(t *testing.T, server *testserver.SQLServer) {
-	const callers, keep = 12, time.Hour
+	const (
+		callers = 12
+		keep    = time.Hour
+	)
 	s := migrated(t, pool(t, server.Addr(), ""), mysqlstore.Options{})
 	owners := ownerTracker{t: t, held: map[store.Key]store.Owner{}}
 	var completed sync.Map

@@ -23,7 +23,11 @@ const (
 )
 
 // opComplete, opRelease and opDeadLetter are the names of the three operations that end a claim.
-var opComplete, opRelease, opDeadLetter = store.Complete.String(), store.Release.String(), store.DeadLetter.String()
+var (
+	opComplete   = store.Complete.String()
+	opRelease    = store.Release.String()
+	opDeadLetter = store.DeadLetter.String()
+)
 
 // call is one operation on one record, such as a claim or a renewal, together with its result.
 type call struct {
@@ -54,7 +58,8 @@ type rowKey [4]string
 func (c *call) key() rowKey { return c.columns }
 
 func (s *Store) initCall(c *call, op string, k store.Key, t store.Owner) {
-	c.op, c.owner = op, t
+	c.op = op
+	c.owner = t
 	c.parts = s.boundedKey(k)
 	c.columns = s.columnsOf(c.parts)
 }
@@ -161,7 +166,8 @@ func lockedResult() store.ClaimResult {
 // becomes the result Busy.
 func (c *call) setError(err error) {
 	if c.op == opClaim && isLockTimeout(err) {
-		c.claim.Result, err = lockedResult(), nil
+		c.claim.Result = lockedResult()
+		err = nil
 	}
 	c.err = err
 }

@@ -146,7 +146,9 @@ func (s *Store) checkStatements(ctx context.Context) error {
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k
 	other.ID += "+"
-	a, b, one := store.NewOwner(), store.NewOwner(), single.Of(s)
+	a := store.NewOwner()
+	b := store.NewOwner()
+	one := single.Of(s)
 	claim := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
 			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute})

@@ -81,13 +81,15 @@ func addJavaDurations(r *rule.Record, now int64) {
 func (v *columnValues) convertForJava(r *rule.Record, skew int64) {
 	v.mark = "X''"
 	if r.Status == rule.Released || r.Status == rule.Parked {
-		v.status, v.mark = "'CONSUMING'", v.status
+		v.mark = v.status
+		v.status = "'CONSUMING'"
 	}
 	if r.Status == rule.Released { // It must look expired even to a Java consumer whose clock is behind.
 		skew = -skew - 1
 	}
 	if isUnfinished(r.Status) {
-		v.skew, v.expireTime = skew, r.Expires-r.AttemptRetention+skew
+		v.skew = skew
+		v.expireTime = r.Expires - r.AttemptRetention + skew
 	}
 }
 

@@ -93,7 +93,8 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 					if protected > 1 || protected == 0 && g.unprotected == 0 {
 						t.Errorf("round %d: granted to %d of theirs and %d of ours, want one of all", i, g.theirs, g.ours)
 					}
-					total.theirs, total.ours = total.theirs+g.theirs, total.ours+g.ours
+					total.theirs = total.theirs + g.theirs
+					total.ours = total.ours + g.ours
 					total.unprotected += g.unprotected
 				}
 				t.Logf("granted to theirs %d, to ours %d; run without a claim by theirs: %d",
@@ -171,7 +172,10 @@ func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 	})
 }
 
-const fleetKeys, fleetTurns = 40, 300
+const (
+	fleetKeys  = 40
+	fleetTurns = 300
+)
 
 func (l *ledger) theirNode(o original, random *rand.Rand) {
 	ctx := l.t.Context()
@@ -203,7 +207,8 @@ func (l *ledger) theirNode(o original, random *rand.Rand) {
 func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 	ctx := l.t.Context()
 	for range fleetTurns {
-		k, a := goldenKey("", strconv.Itoa(random.IntN(fleetKeys))), store.NewOwner()
+		k := goldenKey("", strconv.Itoa(random.IntN(fleetKeys)))
+		a := store.NewOwner()
 		v, err := single.Of(s).Claim(ctx, request(k, a))
 		switch {
 		case err != nil:

@@ -71,7 +71,8 @@ func TestOurDeliveriesLookLikeTheOriginals(t *testing.T) {
 	const skew = 7 * time.Second
 	inDialects(t, skew, func(t *testing.T, o original, s *mysqlstore.Store) {
 		for _, g := range golden {
-			k, a := goldenKey(g.tag, g.id), store.NewOwner()
+			k := goldenKey(g.tag, g.id)
+			a := store.NewOwner()
 			o.wantMeets(t, k, runs)
 			wantOnly(t, o, goldenHead+g.parts, "CONSUMING", time.Minute)
 			if g.fails {
@@ -100,7 +101,8 @@ func TestOurDeliveriesLookLikeTheOriginals(t *testing.T) {
 // wantOnly wants the table to hold one row, or none when parts is "".
 func wantOnly(t testing.TB, o original, parts, status string, d time.Duration) {
 	t.Helper()
-	now, rows := time.Now().UnixMilli(), dump(t, o.db)
+	now := time.Now().UnixMilli()
+	rows := dump(t, o.db)
 	if parts == "" && len(rows) == 0 {
 		return
 	}
@@ -134,7 +136,8 @@ func TestKeysThatTheOriginalsCollationTookForOneAreApart(t *testing.T) {
 // have. In utf8mb4 both sides have it after the upgrade.
 func TestAnEmojiIsTheSameKeyForBoth(t *testing.T) {
 	inDialects(t, time.Second, func(t *testing.T, o original, s *mysqlstore.Store) {
-		k, a := goldenKey("", emoji), store.NewOwner()
+		k := goldenKey("", emoji)
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		got, err := o.meets(within(t, ample), k)
 		if got != sendsBack || err != nil {

@@ -28,7 +28,8 @@ func TestTheOriginalsTableIsUpgradedInPlace(t *testing.T) {
 				o := newOriginal(p.open(t, dialect))
 				must(t, o.db, originalTable)
 				fill(t, o)
-				s, before := openCompat(t, p.open(t, ""), time.Second), dump(t, o.db)
+				s := openCompat(t, p.open(t, ""), time.Second)
+				before := dump(t, o.db)
 				wantMentions(t, s.Check(within(t, ample)), "table t_rocketmq_dedup", "ALTER TABLE `t_rocketmq_dedup`",
 					"MODIFY COLUMN msg_uniq_key VARBINARY(766) NOT NULL", "ADD COLUMN owner")
 				if after := dump(t, o.db); !slices.Equal(before, after) {
@@ -141,7 +142,8 @@ func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 				p := newPlace(t, address)
 				o := newOriginal(p.open(t, "charset=utf8"))
 				must(t, o.db, v.table)
-				done, running := goldenKey("TagA", "订单-9"), goldenKey("", "A1001")
+				done := goldenKey("TagA", "订单-9")
+				running := goldenKey("", "A1001")
 				if v.what == "latin1" {
 					done.ID = "é-9"
 				}

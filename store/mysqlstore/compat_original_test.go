@@ -39,7 +39,8 @@ type place struct{ address, name string }
 
 func newPlace(t testing.TB, address string) place {
 	t.Helper()
-	db, name := pool(t, address, "innodb_lock_wait_timeout=50"), "test_"+store.NewOwner().String()
+	db := pool(t, address, "innodb_lock_wait_timeout=50")
+	name := "test_" + store.NewOwner().String()
 	must(t, db, "CREATE DATABASE "+name)
 	t.Cleanup(func() { drop(t, db, "DATABASE "+name) })
 	return place{address, name}
@@ -228,7 +229,8 @@ func hexKey(k store.Key) string {
 // just below d from now.
 func wantRow(t testing.TB, db *sql.DB, k store.Key, status string, d time.Duration) {
 	t.Helper()
-	now, got := time.Now().UnixMilli(), theirs{}
+	now := time.Now().UnixMilli()
+	got := theirs{}
 	for _, r := range dump(t, db) {
 		if r.parts == hexKey(k) {
 			got = r

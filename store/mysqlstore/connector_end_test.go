@@ -57,7 +57,8 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 						cancel()
 					}
 				}}
-				b, k := newShop(t, address, wrap(withConnector(tell, late))), newKey()
+				b := newShop(t, address, wrap(withConnector(tell, late)))
+				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 				fails(t, "transact", err, store.NotApplied)
@@ -113,7 +114,8 @@ func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
 		for name, calls := range callsOf {
 			t.Run("called by "+name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+				b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+				k := newKey()
 				b.stock = b.newStock()
 				procedure := b.stock + "_p"
 				executes(t, b.db, "CREATE PROCEDURE %s() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"+
@@ -134,8 +136,9 @@ func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
 
 func TestADeadlockThatABlockKeepsToItselfIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"),
-		mysqlstore.Connector(connectorTo(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), ""))), newKey()
+	b := newShop(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"),
+		mysqlstore.Connector(connectorTo(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")))
+	k := newKey()
 	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		b.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
 			_, err := tx.ExecContext(ctx, "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"+
@@ -160,7 +163,8 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				c := mysqlstore.Connector(connectorTo(t, address, "multiStatements=true"))
-				b, k := newShop(t, address, c), newKey()
+				b := newShop(t, address, c)
+				k := newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
 						rows, err := tx.QueryContext(ctx, "SELECT 1; UPDATE "+table+" SET n = n + 1 WHERE id = 2")
@@ -186,11 +190,12 @@ func TestATransactionWithoutAFailureIsNotCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
-		b, k := newShop(t, address, mysqlstore.Connector(lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
+		b := newShop(t, address, mysqlstore.Connector(lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
 			if strings.HasPrefix(statement, "SELECT 1 FROM `") {
 				looks.Add(1)
 			}
-		}})), newKey()
+		}}))
+		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			// Arguments have the driver tell package sql to prepare it, and rows have an end.
 			return errors.Join(b.sell(k)(ctx, tx, attempt), drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)))
@@ -230,7 +235,8 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, wrap(mysqlstore.Connector(connectorTo(t, address, "")))), newKey()
+				b := newShop(t, address, wrap(mysqlstore.Connector(connectorTo(t, address, ""))))
+				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, lastOnes["a text"])
@@ -262,7 +268,8 @@ func TestATransactionThatAChangedRowHasRolledBackIsNotCommitted(t *testing.T) {
 	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, "innodb_snapshot_isolation=1"))), newKey()
+			b := newShop(t, address, withConnector(tell, connectorTo(t, address, "innodb_snapshot_isolation=1")))
+			k := newKey()
 			stock := b.newStock()
 			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 				if err := tx.QueryRowContext(ctx, "SELECT n FROM "+stock+" WHERE id = 1").Scan(new(int)); err != nil {
@@ -298,7 +305,8 @@ func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrCheckedBeforeCommit(t
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, mysqlstore.Connector(wrap(connectorTo(t, address, "")))), newKey()
+				b := newShop(t, address, mysqlstore.Connector(wrap(connectorTo(t, address, ""))))
+				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				b.stock = b.newStock()
 				old, err := b.through.PrepareContext(within(t, ample), "UPDATE "+b.stock+" SET n = n + 1 WHERE id = 2")
@@ -334,7 +342,8 @@ func TestTheRecordOfATransactionHasItsOwnerIDOnceItIsCommitted(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
-			lapsed, fresh := newKey(), newKey()
+			lapsed := newKey()
+			fresh := newKey()
 			before := store.NewOwner()
 			claims(t, s, request(lapsed, before), 1)
 			releases(t, s, lapsed, before)
@@ -380,7 +389,8 @@ func TestAPoolClosesTheConnectorThatIsWrapped(t *testing.T) {
 func TestNothingIsPreparedAfterADeadlock(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), true})), newKey()
+		b := newShop(t, address, mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), true}))
+		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			b.deadlock(ctx, tx, lastOnes["a text"])
 			if err := b.sell(k)(ctx, tx, attempt); err == nil {

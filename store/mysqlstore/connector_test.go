@@ -70,7 +70,8 @@ func TestWhatCannotBeWatchedIsCheckedBeforeCommit(t *testing.T) {
 				t.Parallel()
 				statements := name != "a later row of a query"
 				through := mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), statements})
-				b, k := newShop(t, address, through), newKey()
+				b := newShop(t, address, through)
+				k := newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 					b.deadlock(ctx, tx, last)
 					return nil
@@ -96,7 +97,8 @@ func (c simpleConnector) Connect(ctx context.Context) (driver.Conn, error) {
 func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, mysqlstore.Connector(simpleConnector{connectorTo(t, address, "")})), newKey()
+		b := newShop(t, address, mysqlstore.Connector(simpleConnector{connectorTo(t, address, "")}))
+		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			b.deadlock(ctx, tx, lastOnes["a text"])
 			return nil
@@ -105,7 +107,8 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 		b.answersTx(k, store.Claimed)
 		b.answersTx(k, store.Done)
 		sharesSaves(t, b.s)
-		k, want := newKey(), int64(0) // MySQL cannot prepare SAVEPOINT, so the step does not start.
+		k = newKey()
+		want := int64(0) // MySQL cannot prepare SAVEPOINT, so the step does not start.
 		if !testserver.IsMySQL() {
 			want = 1
 		}
@@ -118,7 +121,8 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 
 func TestAnErrorThatAHandlerDealsWithDoesNotMatter(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			if _, err := tx.ExecContext(ctx, "INSERT INTO "+b.sales+" (nothing) VALUES (1)"); err == nil {
 				t.Error("a statement about a column that is not there: got no error")
@@ -185,10 +189,11 @@ func TestACommitThatIsNotAnsweredMayBeApplied(t *testing.T) {
 	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		ctx, cancel := context.WithCancel(context.Background())
-		b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
 			proxy.BlackHole(true)
 			cancel()
-		}))), newKey()
+		})))
+		k := newKey()
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 		_, err := b.s.Transact(ctx, r, b.sell(k))
 		fails(t, "transact", err, store.MaybeApplied)

@@ -20,11 +20,12 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
 				proxy := testserver.NewProxy(t, address)
 				var armed atomic.Bool
-				b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), text, func() {
+				b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), text, func() {
 					if armed.CompareAndSwap(true, false) {
 						proxy.SwallowReplies(1)
 					}
-				}))), newKey()
+				})))
+				k := newKey()
 				r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 				began := time.Now()
 				_, err := b.s.Transact(context.Background(), r, func(ctx context.Context, tx *sql.Tx, attempt int) error {

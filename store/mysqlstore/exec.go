@@ -124,7 +124,10 @@ func retryDeadlocks(ctx context.Context, execute func() error) error {
 	}
 }
 
-const minBackoff, maxBackoff = 2 * time.Millisecond, 250 * time.Millisecond
+const (
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 250 * time.Millisecond
+)
 
 func setErrors(calls []*call, err error) {
 	for _, c := range calls {

@@ -23,7 +23,9 @@ import (
 // eachCall has every kind of call. Each returns nil only if a server answers that has the
 // claims of held, which are two, and the done record of done.
 func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[string]func(context.Context) error {
-	one, k, token := single.Of(s), held[0].Key, held[0].Owner
+	one := single.Of(s)
+	k := held[0].Key
+	token := held[0].Owner
 	note := store.Metadata{Group: "board", Name: k.ID, Text: "text", Retention: time.Hour}
 	steps := store.NewSteps(1, "")
 	want := func(ok bool, err error) error {
@@ -93,7 +95,8 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 // withRecords makes the records that eachCall needs.
 func withRecords(t *testing.T, s *mysqlstore.Store) (held []store.Claim, done store.Key) {
 	t.Helper()
-	held, done = requests(newKeys(2)), newKey()
+	held = requests(newKeys(2))
+	done = newKey()
 	claimsAll(t, s, held)
 	completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 	return held, done
@@ -109,7 +112,8 @@ type failover struct {
 func newFailover(t *testing.T, server *testserver.SQLServer) *failover {
 	f := &failover{oldAddr: server.Addr(), user: "r" + store.NewOwner().String()[:12]}
 	f.nextAddr = testserver.SharedSQL(t)
-	f.old, f.next = pool(t, f.oldAddr, ""), pool(t, f.nextAddr, "")
+	f.old = pool(t, f.oldAddr, "")
+	f.next = pool(t, f.nextAddr, "")
 	f.table = table(t, f.next)
 	for _, db := range []*sql.DB{f.old, f.next} {
 		migrated(t, db, mysqlstore.Options{Table: f.table})
@@ -126,7 +130,10 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	primary.Store(first)
 	c := mysql.NewConfig()
 	c.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
-	c.User, c.Net, c.Addr, c.DBName = user, "tcp", "primary:3306", "dedup"
+	c.User = user
+	c.Net = "tcp"
+	c.Addr = "primary:3306"
+	c.DBName = "dedup"
 	c.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, primary.Load().(string))
 	}

@@ -45,7 +45,8 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 	if err := checkWritable(ctx, tx); err != nil {
 		return b, err
 	}
-	own, loss := s.heartbeatRow(p.Application, p.Node.String()), s.heartbeatRow(p.Application, "doubt")
+	own := s.heartbeatRow(p.Application, p.Node.String())
+	loss := s.heartbeatRow(p.Application, "doubt")
 	if p.LossSuspected {
 		if err := s.writeHeartbeat(ctx, tx, loss, p.Number, limits.SuspectedLossRetention); err != nil {
 			return b, err
@@ -95,7 +96,8 @@ func (s *Store) readHeartbeatReply(ctx context.Context, tx *sql.Tx, own, loss *c
 	if err := tx.QueryRowContext(ctx, q.String()).Scan(&micros, &id, &host, &port, &b.Before, &since); err != nil {
 		return err
 	}
-	b.Time, b.SinceLossSuspected = time.UnixMicro(micros), -1
+	b.Time = time.UnixMicro(micros)
+	b.SinceLossSuspected = -1
 	if since.Valid {
 		b.SinceLossSuspected = time.Duration(max(0, since.Int64)) * time.Millisecond
 	}

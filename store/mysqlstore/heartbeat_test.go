@@ -63,7 +63,8 @@ func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 		s := migrated(t, db, mysqlstore.Options{})
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 7, LossSuspected: true}
 		sendHeartbeat(t, s, p)
-		p.Number, p.LossSuspected = 8, false
+		p.Number = 8
+		p.LossSuspected = false
 		if b := sendHeartbeat(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
 			t.Fatalf("got %+v, want 7 before and a doubt", b)
 		}
@@ -84,7 +85,8 @@ func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
-		a, b := migrated(t, db, mysqlstore.Options{}), migrated(t, db, mysqlstore.Options{})
+		a := migrated(t, db, mysqlstore.Options{})
+		b := migrated(t, db, mysqlstore.Options{})
 		s, err := mysqlstore.NewSharded(func(store.Key) int { return 0 }, a, b)
 		if err != nil {
 			t.Fatal(err)

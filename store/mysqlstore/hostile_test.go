@@ -175,11 +175,13 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 			wantNoSecret(t, err, secret)
 		})
 		t.Run("an error repeats no steps", func(t *testing.T) {
-			s, c := migrated(t, db, mysqlstore.Options{}), request(newKey(), store.NewOwner())
+			s := migrated(t, db, mysqlstore.Options{})
+			c := request(newKey(), store.NewOwner())
 			claims(t, s, c, 1)
 			executes(t, db, "CREATE TRIGGER t%s BEFORE UPDATE ON %s FOR EACH ROW BEGIN DECLARE m VARCHAR(128) DEFAULT"+
 				" NEW.data; SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = m; END", store.NewOwner(), s.Table())
-			ctx, steps := within(t, ample), store.NewSteps(1, secret)
+			ctx := within(t, ample)
+			steps := store.NewSteps(1, secret)
 			for _, err := range []error{s.SaveSteps(ctx, c.Key, c.Owner, steps), s.TransactStep(ctx, c.Key, c.Owner, savesTx(steps))} {
 				wantMentions(t, err, "1644")
 				wantNoSecret(t, err, secret)

@@ -51,7 +51,8 @@ func (s *Store) compareKey(values []string, strict, last sqlText) string {
 	}
 	q := new(statement)
 	for i, value := range values {
-		column, value := sqlText(s.layout.keyColumns[i]), []byte(value)
+		column := sqlText(s.layout.keyColumns[i])
+		value := []byte(value)
 		if i < len(values)-1 {
 			q.add("(? ? ? OR ?=? AND ", column, strict, value, column, value)
 		} else {

@@ -82,7 +82,8 @@ func (l *layout) render(file, table string, placeholders ...string) []string {
 		if !found {
 			panic("sql/" + file + ".sql has no " + fragments)
 		}
-		parts, text = append(parts, before), after
+		parts = append(parts, before)
+		text = after
 	}
 	return append(parts, text)
 }

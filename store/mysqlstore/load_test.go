@@ -66,7 +66,8 @@ func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
 // sweeping removes expired records until the test ends.
 func sweeping(t *testing.T, s *mysqlstore.Store) (swept func() int64) {
 	var n atomic.Int64
-	stop, ended := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for after := ""; ; {
@@ -96,7 +97,10 @@ type load struct {
 }
 
 func (l *load) run(stores []*mysqlstore.Store) {
-	const callers, rounds = 64, 12
+	const (
+		callers = 64
+		rounds  = 12
+	)
 	var all sync.WaitGroup
 	for c := range callers {
 		all.Go(func() {
@@ -154,7 +158,8 @@ func (l *load) batch(s *mysqlstore.Store, random *rand.Rand) {
 		l.give(all[i].Key)
 		one := store.Settlement{Key: all[i].Key, Owner: all[i].Owner, End: store.Release, Ran: true}
 		if random.IntN(2) == 0 {
-			one.End, one.Retention = store.Complete, time.Millisecond
+			one.End = store.Complete
+			one.Retention = time.Millisecond
 		}
 		settled = append(settled, one)
 	}

@@ -163,7 +163,8 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{Retries: 1}) // Each try waits for the lock timeout.
-		k, token := newKey(), store.NewOwner()
+		k := newKey()
+		token := store.NewOwner()
 		claims(t, s, request(k, token), 1)
 		unlock := locked(t, db, s, k)
 
@@ -171,7 +172,8 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		fails(t, "complete", err, store.NotApplied)
 		fails(t, "release", single.Of(s).Release(within(t, ample), k, token, true), store.NotApplied)
 		fails(t, "renew", single.Of(s).Renew(within(t, ample), k, token), store.NotApplied)
-		other, mine := newKey(), store.NewOwner()
+		other := newKey()
+		mine := store.NewOwner()
 		claims(t, s, request(other, mine), 1)
 		settled := settleMany(within(t, ample), s, []store.Settlement{
 			{Key: k, Owner: token, End: store.Complete, Retention: time.Hour},
@@ -197,7 +199,8 @@ func TestAnExpiryThatIsLaterBecauseOfAWaitIsNotTakenForLost(t *testing.T) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		for late, lost := range map[time.Duration]bool{5 * time.Second: false, 2 * time.Hour: true} {
-			running, done := newKey(), newKey()
+			running := newKey()
+			done := newKey()
 			claims(t, s, request(running, store.NewOwner()), 1)
 			completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 			executes(t, db, "UPDATE %s SET expire_time = expire_time + %d", s.Table(), late.Milliseconds())

@@ -10,10 +10,13 @@ import (
 
 // LookUp reports which keys are done, with one SELECT on the primary for every 128 keys. It locks nothing.
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
-	calls, indexes := make([]call, len(queries)), make([]int, 0, len(queries))
+	calls := make([]call, len(queries))
+	indexes := make([]int, 0, len(queries))
 	for i := range queries {
 		q := &queries[i]
-		q.ExpiresIn, q.Fingerprint, q.Err = 0, 0, q.Validate()
+		q.ExpiresIn = 0
+		q.Fingerprint = 0
+		q.Err = q.Validate()
 		if q.Err != nil {
 			q.Err = fmt.Errorf("mysqlstore: look up: %w", q.Err)
 			continue
@@ -35,7 +38,8 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 			r, now := s.recordOf(&calls[i].row)
 			queries[i].Err = err
 			if left := r.DoneFor(now); err == nil && left > 0 {
-				queries[i].ExpiresIn, queries[i].Fingerprint = left, r.Fingerprint
+				queries[i].ExpiresIn = left
+				queries[i].Fingerprint = r.Fingerprint
 			}
 		}
 	}
@@ -44,7 +48,8 @@ func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 // LookUp tells which keys are done. It asks all shards at the same time.
 func (s *Sharded) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	for i := range queries {
-		queries[i].ExpiresIn, queries[i].Fingerprint = 0, 0
+		queries[i].ExpiresIn = 0
+		queries[i].Fingerprint = 0
 	}
 	scatter(ctx, s, queries, func(q *store.DoneQuery) (string, store.Key, *error) { return "look up", q.Key, &q.Err },
 		(*Store).LookUp)

@@ -35,7 +35,8 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s, proxy := lossy(t, address, 0)
-		k, token := newKey(), store.NewOwner()
+		k := newKey()
+		token := store.NewOwner()
 		knows(t, s)
 		proxy.CutReplies(1)
 		claims(t, s, request(k, token), 1)
@@ -64,7 +65,8 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		proxy.CutReplies(1)
 		completes(t, s, k, token, time.Hour, store.Completed)
 
-		parked, token := newKey(), store.NewOwner()
+		parked := newKey()
+		token = store.NewOwner()
 		claims(t, s, request(parked, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
@@ -112,7 +114,8 @@ func settlements(all []store.Claim) (settled []store.Settlement) {
 	for i, r := range all {
 		one := store.Settlement{Key: r.Key, Owner: r.Owner, End: store.Release, Ran: true}
 		if i%2 == 0 {
-			one.End, one.Retention = store.Complete, time.Hour
+			one.End = store.Complete
+			one.Retention = time.Hour
 		}
 		settled = append(settled, one)
 	}
@@ -131,7 +134,8 @@ func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				s, proxy := lossy(t, address, -1)
-				k, token := newKey(), store.NewOwner()
+				k := newKey()
+				token := store.NewOwner()
 				knows(t, s)
 				lose(proxy)
 				fails(t, "claim", briefly(t, patience, func(ctx context.Context) error {

@@ -19,7 +19,8 @@ const maxMetadataRows = 64
 // metadataRow returns the key of a metadata item's row, as a call. The last key column holds the
 // item's name. The others depend only on its group, so the rows of a group are neighbours.
 func (s *Store) metadataRow(group, name string) *call {
-	sum, c := sha256.Sum256([]byte(group)), &call{}
+	sum := sha256.Sum256([]byte(group))
+	c := &call{}
 	s.initCall(c, "", store.Key{Application: fmt.Sprintf("notes %x", sum[:16]), ID: name}, store.Owner{})
 	return c
 }
@@ -39,7 +40,8 @@ func (s *Store) putMetadata(ctx context.Context, items []store.Metadata) error {
 	for part := range slices.Chunk(items, maxMetadataRows) {
 		rows := make([]string, len(part))
 		for i, n := range part {
-			row, retention := newStatement("("), n.Retention.Milliseconds()
+			row := newStatement("(")
+			retention := n.Retention.Milliseconds()
 			s.addKeyValues(row, s.metadataRow(n.Group, n.Name))
 			row.add(",'METADATA',X'',?,?,?+?)", []byte(n.Text), retention, sqlText(nowIfSafeSession), retention)
 			rows[i] = row.String()
@@ -64,7 +66,8 @@ func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metad
 
 func (s *Store) getMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
 	last := len(s.layout.keyColumns) - 1
-	q, byPrefix := newStatement(s.statements.getMetadata[0]+"0"), map[string]string{}
+	q := newStatement(s.statements.getMetadata[0] + "0")
+	byPrefix := map[string]string{}
 	for _, group := range groups {
 		prefix := s.metadataRow(group, "").columns
 		byPrefix[strings.Join(prefix[:last], "")] = group

@@ -37,7 +37,9 @@ func TestAHandlerThatEndsItsTransactionGetsAClearError(t *testing.T) {
 			})
 			return err
 		}
-		committed, failed, undone := newKey(), newKey(), newKey()
+		committed := newKey()
+		failed := newKey()
+		undone := newKey()
 		err := run(committed, (*sql.Tx).Commit, nil)
 		failure := run(failed, (*sql.Tx).Commit, errHandler)
 		if !errors.Is(failure, errHandler) {
@@ -65,7 +67,8 @@ func TestAHandlerThatEndsItsTransactionGetsAClearError(t *testing.T) {
 
 func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		made := table(t, b.db)
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			if _, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB"); err != nil {
@@ -83,7 +86,8 @@ func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T
 
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		b.through.SetMaxOpenConns(4)
 		shortly := func(k store.Key) error { // more briefly than the server waits for a row
 			return briefly(t, 600*time.Millisecond, func(ctx context.Context) error {

@@ -21,7 +21,8 @@ func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 		s := migrated(t, db, mysqlstore.Options{})
 		works := func() {
 			t.Helper()
-			k, token := newKey(), store.NewOwner()
+			k := newKey()
+			token := store.NewOwner()
 			claims(t, s, request(k, token), 1)
 			sharesSaves(t, s)
 			transactsSteps(t, s)

@@ -64,7 +64,10 @@ func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 // raceFor has 16 claimers claim each key at about the same moment, some of them
 // many keys at once, and wants one of them to get it.
 func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
-	const claimers, together = 16, 10
+	const (
+		claimers = 16
+		together = 10
+	)
 	winners := make([]atomic.Int64, len(keys))
 	count := func(i int, v store.ClaimResult, err error) {
 		switch {
@@ -83,7 +86,8 @@ func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 		}
 		return claims
 	}
-	start, ended := make(chan struct{}), sync.WaitGroup{}
+	start := make(chan struct{})
+	ended := sync.WaitGroup{}
 	for c := range claimers {
 		s := stores[c%len(stores)]
 		ended.Go(func() {

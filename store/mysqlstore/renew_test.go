@@ -94,10 +94,12 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 func TestRenewalsAndCompletesDoNotWaitBehindClaims(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		s, all := migrated(t, pool(t, address, ""), mysqlstore.Options{}), requests(newKeys(2))
+		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
+		all := requests(newKeys(2))
 		claimsAll(t, s, all)
 		s.TakeClaimSlots()
-		held, done := renewals(all), settlements(all)
+		held := renewals(all)
+		done := settlements(all)
 		s.Renew(within(t, ample), held)
 		s.Settle(within(t, ample), done)
 		if err := errors.Join(held[0].Err, done[0].Err); err != nil {

@@ -49,7 +49,8 @@ func (p *splitter) serve(client net.Conn, primaryAddr, replicaAddr string) {
 		defer server.Close()
 		servers[i] = server
 	}
-	primary, replica := servers[0], servers[1]
+	primary := servers[0]
+	replica := servers[1]
 	go io.Copy(client, primary)
 	login := packet(client)
 	packet(replica) // its greeting
@@ -112,7 +113,8 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 	}
 
 	db := pool(t, proxy.addr, "")
-	s, granted := over(t, db, "records"), 0
+	s := over(t, db, "records")
+	granted := 0
 	for batch := range slices.Chunk(keys, 8) {
 		for _, k := range batch {
 			if err := s.Forget(within(t, ample), k); err != nil {

@@ -37,7 +37,8 @@ func TestABatchTakesFewStatementsWhateverItsKeysPasts(t *testing.T) {
 				t.Errorf("%s: got %v INSERTs, SELECTs and UPDATEs, want %v", what, got, want)
 			}
 		}
-		ctx, keys := within(t, ample), newKeys(40)
+		ctx := within(t, ample)
+		keys := newKeys(40)
 		claimsAll(t, s, requests(newKeys(1))) // The first claim also saves the names of the scope.
 		old := requests(keys[:30])
 		takes("new keys", 1, 0, 0, func() { claimsAll(t, s, old) })
@@ -66,7 +67,8 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 			for _, params := range []string{"clientFoundRows=false", "clientFoundRows=true"} {
 				t.Run(extra+", "+params, func(t *testing.T) {
 					db := pool(t, address, params)
-					name, log := table(t, db), table(t, db)
+					name := table(t, db)
+					log := table(t, db)
 					s := migrated(t, db, mysqlstore.Options{Table: name})
 					executes(t, db, "CREATE TABLE %s (n INT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB", log)
 					executes(t, db, "%s", strings.NewReplacer("{t}", name, "{log}", log).Replace(statement))
@@ -88,7 +90,9 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 
 // owns takes the steps that only the owner of a claim or of a pulse can take.
 func owns(t *testing.T, s *mysqlstore.Store) {
-	ctx, one, cs := within(t, ample), single.Of(s), requests(newKeys(2))
+	ctx := within(t, ample)
+	one := single.Of(s)
+	cs := requests(newKeys(2))
 	cs[1].Owner = cs[0].Owner
 	claimsAll(t, s, cs)
 	try := func(token store.Owner, want error) {
@@ -149,9 +153,11 @@ var pasts = []past{
 // meets claims a key for each past in one call, and completes them in another.
 func meets(t *testing.T, s store.Store, pasts ...past) {
 	t.Helper()
-	ctx, cs := within(t, ample), make([]store.Claim, len(pasts))
+	ctx := within(t, ample)
+	cs := make([]store.Claim, len(pasts))
 	for i, p := range pasts {
-		k, other := newKey(), store.NewOwner()
+		k := newKey()
+		other := store.NewOwner()
 		if cs[i] = request(k, store.NewOwner()); p.claimed {
 			s.Claim(ctx, []store.Claim{request(k, other)})
 		}

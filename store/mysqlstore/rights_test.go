@@ -91,7 +91,8 @@ func everyStep(t *testing.T, s *mysqlstore.Store, class store.ErrorClass, words 
 // everyStepOf is everyStep for four given claims.
 func everyStepOf(t *testing.T, s *mysqlstore.Store, held []store.Claim, class store.ErrorClass, words ...string) {
 	t.Helper()
-	k, token := held[0].Key, held[0].Owner
+	k := held[0].Key
+	token := held[0].Owner
 	_, claim := single.Of(s).Claim(within(t, ample), request(k, token))
 	_, complete := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
 	_, fence := single.Of(s).FencingToken(within(t, ample), k, token)

@@ -61,7 +61,8 @@ func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 		for name, last := range lastOnes {
 			t.Run("with "+name, func(t *testing.T) {
 				t.Parallel()
-				b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+				b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+				k := newKey()
 				v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, last)
 					if err := b.sell(k)(ctx, tx, attempt); (err != nil) != tell {
@@ -85,7 +86,8 @@ func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 // There is a record from before, and the deadlock has brought that back.
 func TestATakeOverThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
 		releases(t, b.s, k, token)
@@ -165,7 +167,8 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 func TestATransactionThatALockWaitTimeoutHasCutIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(true, connectorTo(t, address, "")))
+		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
 		if err != nil {

@@ -37,15 +37,17 @@ const expirySlack = 60_000
 
 // recordOf converts a row to the form that package rule decides on, and returns the current time for that decision.
 func (s *Store) recordOf(from *row) (r rule.Record, now int64) {
-	r, now = rule.Record{
+	r = rule.Record{
 		Status: from.state, Attempts: from.attempts, Runs: from.runs, Lease: from.lease,
 		FencingToken: from.fencingToken, Expires: from.expiry,
-	}, from.now
+	}
+	now = from.now
 	copy(r.Owner[:], from.owner)
 	if isUnfinished(r.Status) {
 		r.AttemptRetention = from.retention
 	} else {
-		r.Retention, r.Fingerprint = from.retention, store.Fingerprint(from.fingerprint)
+		r.Retention = from.retention
+		r.Fingerprint = store.Fingerprint(from.fingerprint)
 	}
 	if r.Absent(now) {
 		return r, now
@@ -80,7 +82,8 @@ func (s *Store) valuesOf(r *rule.Record) columnValues {
 		fingerprint: nullIf(int64(r.Fingerprint), 0),
 	}
 	if isUnfinished(r.Status) {
-		v.lease, v.retention = r.Lease, r.AttemptRetention
+		v.lease = r.Lease
+		v.retention = r.AttemptRetention
 	}
 	if s.compat() {
 		v.convertForJava(r, s.options.Skew.Milliseconds())
@@ -104,7 +107,8 @@ func (s *Store) readRows(ctx context.Context, calls []*call) error {
 	if len(calls) > 1 {
 		return s.readRowsUnlocked(ctx, calls, "")
 	}
-	c, fragments := calls[0], s.statements.read
+	c := calls[0]
+	fragments := s.statements.read
 	q := &statement{prepare: true}
 	q.add(fragments[0])
 	s.addKey(q, s.keyValues(c))

@@ -92,11 +92,13 @@ func (s *Store) scan(ctx context.Context, q store.Query, after []string) (page s
 func (s *Store) planPage(
 	ctx context.Context, conn *sql.Conn, q store.Query, after []string, application string,
 ) (clauses string, last []string, err error) {
-	r, statuses := keyRange{after: after}, s.layout.scanStatuses[q.Status]
+	r := keyRange{after: after}
+	statuses := s.layout.scanStatuses[q.Status]
 	if statuses == nil || q.Status == store.StatusDone { // Nearly all records are done.
 		return s.layout.useKey + " WHERE " + application + " AND " + s.rangeCondition(r), nil, nil
 	}
-	info, hint := tableInfo{indexes: map[string]*index{}}, " FORCE INDEX ("+statusIndex+")"
+	info := tableInfo{indexes: map[string]*index{}}
+	hint := " FORCE INDEX (" + statusIndex + ")"
 	err = info.readIndexes(ctx, conn, s.whereTable())
 	if err == nil && info.indexes[statusIndex] == nil {
 		hint = s.layout.useKey
@@ -153,7 +155,8 @@ func (s *Store) readEntries(ctx context.Context, conn *sql.Conn, steps, clauses 
 	targets := sqlrows.Targets(names, append(stored.targets(), &saved)...)
 	err = sqlrows.ForEach(ctx, conn, query, targets, func() {
 		record, now := s.recordOf(&stored)
-		r, absent := record.View(now), record.Absent(now)
+		r := record.View(now)
+		absent := record.Absent(now)
 		// A Java consumer that completes a key leaves its steps in the row.
 		if r.Status != store.StatusDone && r.Status != store.StatusCorrupt {
 			r.Steps = saved

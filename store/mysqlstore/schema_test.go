@@ -110,7 +110,8 @@ func TestATableOfTheOldLayoutIsRefusedAndLeftAlone(t *testing.T) {
 		db := pool(t, address, "")
 		name := table(t, db)
 		executes(t, db, "CREATE TABLE %s (key_hash BINARY(32) PRIMARY KEY, id VARBINARY(256) NOT NULL)", name)
-		s, ctx := over(t, db, name), within(t, ample)
+		s := over(t, db, name)
+		ctx := within(t, ample)
 		_, errPlan := s.Plan(ctx)
 		for _, err := range []error{errPlan, s.Migrate(ctx), s.Check(ctx)} {
 			wantMentions(t, err, "earlier version", "drop the table")

@@ -81,7 +81,8 @@ func (s *Store) saveScopes(ctx context.Context, calls []*call) error {
 		if !lacksScope(all, c) {
 			continue
 		}
-		hash, names := c.columns[0], scopeNames{c.parts.Application, c.parts.Topic}
+		hash := c.columns[0]
+		names := scopeNames{c.parts.Application, c.parts.Topic}
 		if other, taken := all[hash]; taken {
 			c.err = fmt.Errorf("mysqlstore: %w: application %q with topic %q has the same hash as application %q with"+
 				" topic %q; give it another application name or another table",

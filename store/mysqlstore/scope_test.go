@@ -59,7 +59,8 @@ func TestASecondScopeWithTheSameHashIsRefused(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
-		second, other := store.Key{Application: "a", Topic: "second", ID: "1"}, store.Key{Application: "a", Topic: "t", ID: "1"}
+		second := store.Key{Application: "a", Topic: "second", ID: "1"}
+		other := store.Key{Application: "a", Topic: "t", ID: "1"}
 		if err := s.SaveScope(within(t, ample), second, "a", "first"); err != nil {
 			t.Fatal(err)
 		}

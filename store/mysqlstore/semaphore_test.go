@@ -86,7 +86,8 @@ func TestABatchThatHangsHoldsUpNobody(t *testing.T) {
 func TestOnlyLargeWritesOfClaimsWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		s, keys := migrated(t, pool(t, address, ""), mysqlstore.Options{}), newKeys(32)
+		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
+		keys := newKeys(32)
 		claimsAll(t, s, requests(keys))
 		s.TakeWriteSlots()
 		claimsAll(t, s, requests(newKeys(8)))

@@ -97,7 +97,8 @@ func keepsItsRecords(t *testing.T, s, seen *mysqlstore.Store, between func()) {
 			t.Errorf("settle: %v", a.Err)
 		}
 	}
-	k, token := newKey(), store.NewOwner()
+	k := newKey()
+	token := store.NewOwner()
 	claims(t, s, request(k, token), 1)
 	wants(k, store.StatusRunning)
 	between()

@@ -171,7 +171,9 @@ func scatter[E any](ctx context.Context, s *Sharded, all []E, describe func(*E) 
 		})
 		return
 	}
-	parts, indexes, used := make([][]E, len(s.shards)), make([][]int, len(s.shards)), []int(nil)
+	parts := make([][]E, len(s.shards))
+	indexes := make([][]int, len(s.shards))
+	used := []int(nil)
 	for place := range all {
 		op, k, err := describe(&all[place])
 		i, failure := s.shard(op, k)
@@ -182,7 +184,8 @@ func scatter[E any](ctx context.Context, s *Sharded, all []E, describe func(*E) 
 		if parts[i] == nil {
 			used = append(used, i)
 		}
-		parts[i], indexes[i] = append(parts[i], all[place]), append(indexes[i], place)
+		parts[i] = append(parts[i], all[place])
+		indexes[i] = append(indexes[i], place)
 	}
 	inParallel(used, func(i int) {
 		send(s.shards[i], ctx, parts[i])

@@ -22,7 +22,8 @@ func (s *Sharded) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 			return store.Page{}, fmt.Errorf("mysqlstore: scan: %w: Query.After is not a Page.Next of these shards",
 				store.ErrInvalid)
 		}
-		i, q.After = n, after
+		i = n
+		q.After = after
 	}
 	page, err := s.shards[i].Scan(ctx, q)
 	switch {
@@ -79,7 +80,8 @@ func (s *Sharded) Wait(ctx context.Context) error {
 
 // forEachShard calls do for all shards in parallel, and joins their errors in the order of the shards.
 func (s *Sharded) forEachShard(do func(i int, shard *Store) error) error {
-	errs, shards := make([]error, len(s.shards)), make([]int, len(s.shards))
+	errs := make([]error, len(s.shards))
+	shards := make([]int, len(s.shards))
 	for i := range shards {
 		shards[i] = i
 	}

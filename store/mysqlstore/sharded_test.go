@@ -59,7 +59,8 @@ func TestContractOverShards(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shards, reach = append(shards, s), append(reach, hooks(db, s))
+		shards = append(shards, s)
+		reach = append(reach, hooks(db, s))
 	}
 	pick := byID(len(shards))
 	s := newSharded(t, pick, shards...)
@@ -125,7 +126,9 @@ func TestAWrongPickIsNeverAnotherShard(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			s, shards := onBoth(t, c.pick)
-			ctx, k, a := within(t, ample), store.Key{Application: "app", Topic: "t", ID: "secret"}, store.NewOwner()
+			ctx := within(t, ample)
+			k := store.Key{Application: "app", Topic: "t", ID: "secret"}
+			a := store.NewOwner()
 			for op, err := range everyCall(ctx, s, k, a) {
 				wantMentions(t, err, c.words...)
 				if !errors.Is(err, store.ErrInvalid) || strings.Contains(err.Error(), "secret") {
@@ -159,7 +162,9 @@ func everyCall(ctx context.Context, s *mysqlstore.Sharded, k store.Key, a store.
 func TestEveryKeyHasItsRecordInItsShard(t *testing.T) {
 	t.Parallel()
 	s, shards := onBoth(t, byID(2))
-	ctx, a, b := within(t, ample), store.NewOwner(), store.NewOwner()
+	ctx := within(t, ample)
+	a := store.NewOwner()
+	b := store.NewOwner()
 	var requests []store.Claim
 	for i := range 40 {
 		requests = append(requests, request(store.Key{Application: "app", Topic: "t", ID: fmt.Sprint(i)}, a))
@@ -243,8 +248,10 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 		}
 		proxy.BlackHole(true)
 
-		here, there := store.Key{Application: "app", Topic: "t", ID: "0"}, store.Key{Application: "app", Topic: "t", ID: "1"}
-		ctx, a := within(t, 3*time.Second), store.NewOwner()
+		here := store.Key{Application: "app", Topic: "t", ID: "0"}
+		there := store.Key{Application: "app", Topic: "t", ID: "1"}
+		ctx := within(t, 3*time.Second)
+		a := store.NewOwner()
 		answers := claimMany(ctx, s, []store.Claim{request(there, a), request(here, a), request(there, a)})
 		if answers[1].Err != nil || answers[1].Result.State != store.Claimed {
 			t.Errorf("the key of the shard that is up: got %+v", answers[1])

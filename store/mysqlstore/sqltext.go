@@ -76,7 +76,8 @@ func (s *Store) addForEach(q *statement, calls []*call, value func(*call) any) {
 
 // completeStatement returns sql/complete.sql for the calls.
 func (s *Store) completeStatement(calls []*call) *statement {
-	q, fragments := &statement{prepare: len(calls) == 1}, s.statements.complete
+	q := &statement{prepare: len(calls) == 1}
+	fragments := s.statements.complete
 	for _, fragment := range fragments[:2] {
 		q.add(fragment)
 		s.addForEach(q, calls, func(c *call) any { return c.settlement.Retention.Milliseconds() })
@@ -102,7 +103,8 @@ func (s *Store) writeStatement(calls []*call) *statement {
 
 // insertStatement returns sql/insert.sql for the calls.
 func (s *Store) insertStatement(calls []*call) *statement {
-	q, clock := &statement{prepare: len(calls) == 1}, sqlText(nowIfAutocommit)
+	q := &statement{prepare: len(calls) == 1}
+	clock := sqlText(nowIfAutocommit)
 	if calls[0].op == opTransact {
 		clock = nowIfSafeSession
 	}
@@ -126,7 +128,9 @@ func (s *Store) insertStatement(calls []*call) *statement {
 func (s *Store) swapStatement(calls []*call) *statement {
 	q := newStatement(s.statements.swap[0])
 	for i, c := range calls {
-		v, key, old := s.valuesOf(&c.record), &c.columns, &c.row
+		v := s.valuesOf(&c.record)
+		key := &c.columns
+		old := &c.row
 		q.separate(i, " UNION ALL ")
 		q.add("SELECT ")
 		for n, name := range s.layout.keyColumns {

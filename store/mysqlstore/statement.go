@@ -30,7 +30,8 @@ type sqlText string
 func (q *statement) add(text string, args ...any) {
 	for _, arg := range args {
 		before, after, _ := strings.Cut(text, "?")
-		q.text, text = append(q.text, before...), after
+		q.text = append(q.text, before...)
+		text = after
 		value, isBytes := arg.([]byte)
 		switch sql, isSQL := arg.(sqlText); {
 		case isSQL:
@@ -38,9 +39,11 @@ func (q *statement) add(text string, args ...any) {
 		case isBytes && len(value) == 0: // With MariaDB's sql_mode EMPTY_STRING_IS_NULL, an empty argument is NULL.
 			q.text = append(q.text, "X''"...)
 		case isBytes && q.prepare:
-			q.text, q.args = append(q.text, "UNHEX(?)"...), append(q.args, hex.EncodeToString(value))
+			q.text = append(q.text, "UNHEX(?)"...)
+			q.args = append(q.args, hex.EncodeToString(value))
 		default:
-			q.text, q.args = append(q.text, '?'), append(q.args, arg)
+			q.text = append(q.text, '?')
+			q.args = append(q.args, arg)
 		}
 	}
 	q.text = append(q.text, text...)
@@ -56,10 +59,12 @@ func (q *statement) separate(i int, separator string) {
 // String returns the text with the arguments as numbers and hex literals. These mean the same under every sql_mode,
 // character set and driver option, and cannot inject SQL.
 func (q *statement) String() string {
-	text, rest := make([]byte, 0, len(q.text)+24*len(q.args)), string(q.text)
+	text := make([]byte, 0, len(q.text)+24*len(q.args))
+	rest := string(q.text)
 	for _, arg := range q.args {
 		before, after, _ := strings.Cut(rest, "?")
-		text, rest = append(text, before...), after
+		text = append(text, before...)
+		rest = after
 		switch arg := arg.(type) {
 		case int64:
 			text = strconv.AppendInt(text, arg, 10)

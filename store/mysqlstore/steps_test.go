@@ -64,10 +64,17 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 		made := table(t, b.db)
 		var k store.Key
 		var cancel func()
-		const saved, undone, lost = "saved", "undone", "lost" // lost: the step is not repeated, and has no result
-		unlessTold, soldUnlessTold := lost, int64(1)
+		const (
+			// lost: the step is not repeated, and has no result
+			saved  = "saved"
+			undone = "undone"
+			lost   = "lost"
+		)
+		unlessTold := lost
+		soldUnlessTold := int64(1)
 		if tell {
-			unlessTold, soldUnlessTold = undone, 0
+			unlessTold = undone
+			soldUnlessTold = 0
 		}
 		for _, c := range []struct {
 			name string
@@ -116,8 +123,10 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 			}, lost, 1},
 		} {
 			t.Run(c.name, func(t *testing.T) {
-				b.t, k = t, newKey()
-				first, ended := errHandler, make(chan struct{})
+				b.t = t
+				k = newKey()
+				first := errHandler
+				ended := make(chan struct{})
 				go func() { // Goexit ends this goroutine.
 					defer close(ended)
 					_ = b.deliver(k, func(ctx context.Context) error {
@@ -149,7 +158,8 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, withConnector(true, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(true, connectorTo(t, address, "")))
+		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
 		if err != nil {
@@ -178,7 +188,8 @@ func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 			wants = map[string]uint16{"innodb_snapshot_isolation=0": 0, on: 1020, on + "&tx_isolation=%27READ-COMMITTED%27": 0}
 		}
 		for params, want := range wants {
-			b, c := newShop(t, address, connectorTo(t, address, params)), request(newKey(), store.NewOwner())
+			b := newShop(t, address, connectorTo(t, address, params))
+			c := request(newKey(), store.NewOwner())
 			claims(t, b.s, c, 1)
 			err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
 				err := errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)), b.sell(c.Key)(ctx, tx, 0))
@@ -200,7 +211,8 @@ func TestALoadWaitsForATransactionThatHasSavedSteps(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var b *shop
-		c, steps := request(newKey(), store.NewOwner()), store.NewSteps(1, "sold")
+		c := request(newKey(), store.NewOwner())
+		steps := store.NewSteps(1, "sold")
 		b = newShop(t, address, watched(t, address, "COMMIT", func() {
 			if got, err := b.s.LoadSteps(within(t, ample), c.Key, c.Owner); serverError(err) != 1205 {
 				t.Errorf("before the commit: got %q, %v, want a lock wait timeout", got, err)
@@ -236,10 +248,15 @@ func TestAStepWhoseCommitReplyIsLostBeforeATakeoverMayBeApplied(t *testing.T) {
 
 // sharesSaves sends saves of all kinds in one batch: new, repeated, delayed, and of an earlier owner.
 func sharesSaves(t *testing.T, s *mysqlstore.Store) {
-	ctx, cs := within(t, ample), requests(newKeys(2))
+	ctx := within(t, ample)
+	cs := requests(newKeys(2))
 	claimsAll(t, s, cs)
-	a, b, stale := cs[0], cs[1], request(cs[1].Key, store.NewOwner())
-	one, two, three := store.NewSteps(1, "\xff'\\"), store.NewSteps(2, "\x00"), store.NewSteps(3, "")
+	a := cs[0]
+	b := cs[1]
+	stale := request(cs[1].Key, store.NewOwner())
+	one := store.NewSteps(1, "\xff'\\")
+	two := store.NewSteps(2, "\x00")
+	three := store.NewSteps(3, "")
 	for _, batch := range []struct {
 		claims []store.Claim
 		steps  []store.Steps
@@ -276,7 +293,8 @@ func transactsSteps(t *testing.T, s *mysqlstore.Store) {
 func TestManySavesOfTheLargestSizeFitIntoPackets(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		s, cs := migrated(t, pool(t, address, ""), mysqlstore.Options{}), requests(newKeys(140))
+		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
+		cs := requests(newKeys(140))
 		claimsAll(t, s, cs)
 		steps := slices.Repeat([]store.Steps{store.NewSteps(1, strings.Repeat("\xff", store.MaxSteps-8))}, len(cs))
 		if err := errors.Join(s.SaveTogether(within(t, ample), cs, steps)...); err != nil {
@@ -289,7 +307,9 @@ func TestAKeyThatTheOriginalHasFinishedOrRecreatedHasNoSteps(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		_, db, s := shared(t, address, time.Millisecond)
-		ctx, o, cs := within(t, ample), newOriginal(db), requests(newKeys(2))
+		ctx := within(t, ample)
+		o := newOriginal(db)
+		cs := requests(newKeys(2))
 		sharesSaves(t, s)
 		transactsSteps(t, s)
 		claimsAll(t, s, cs)
@@ -348,7 +368,8 @@ func TestStepsTakeFewStatements(t *testing.T) {
 func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b, k := newShop(t, address, connectorTo(t, address, "")), newKey()
+		b := newShop(t, address, connectorTo(t, address, ""))
+		k := newKey()
 		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 		for _, failure := range []error{errors.New("no stock"), nil, nil} {
 			_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {
@@ -378,7 +399,8 @@ func TestTransactionsLeaveConnectionsForRenewals(t *testing.T) {
 				s, _ := mysqlstore.NewSharded(func(k store.Key) int { return int(k.ID[len(k.ID)-1] % 2) }, a, b)
 				claimMany(within(t, ample), s, held)
 				db.SetMaxOpenConns(size)
-				ctx, errs := within(t, ample), make(chan error)
+				ctx := within(t, ample)
+				errs := make(chan error)
 				for _, c := range held {
 					renew := func() error { return single.Of(s).Renew(ctx, c.Key, c.Owner) }
 					go func() {

@@ -65,7 +65,8 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 	s := &Store{db: db, options: o, layout: l, statements: l.statements("`" + o.Table + "`")}
 	s.rangeRows = scanRangeRows
 	s.scopes.Store(new(scopeCache))
-	s.claimSlots, s.otherSlots = make(semaphore, maxClaimBatches), make(semaphore, maxOtherBatches)
+	s.claimSlots = make(semaphore, maxClaimBatches)
+	s.otherSlots = make(semaphore, maxOtherBatches)
 	s.writeSlots = make(semaphore, maxLargeWrites)
 	s.txLimiter.Store(new(txLimiter))
 	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
@@ -117,7 +118,8 @@ func (s *Store) columnsOf(k store.Key) rowKey {
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
 	for i := range claims {
-		c, q := &calls[i], &claims[i]
+		c := &calls[i]
+		q := &claims[i]
 		s.initValidCall(c, opClaim, q.Key, q.Owner, q.Validate())
 		c.claim = *q
 	}
@@ -132,7 +134,8 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	calls := make([]call, len(settlements))
 	for i := range settlements {
-		c, t := &calls[i], &settlements[i]
+		c := &calls[i]
+		t := &settlements[i]
 		s.initValidCall(c, t.End.String(), t.Key, t.Owner, t.Validate())
 		c.settlement = *t
 		c.settlement.Result = 0

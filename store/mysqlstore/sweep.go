@@ -71,7 +71,8 @@ func (s *Store) findExpired(
 		return result, nil, err
 	}
 	var key rowKey
-	fragments, targets := s.statements.findExpired, sqlrows.Targets(key[:len(s.layout.keyColumns)])
+	fragments := s.statements.findExpired
+	targets := sqlrows.Targets(key[:len(s.layout.keyColumns)])
 	query := fragments[0] + s.rangeCondition(r) + fragments[1] + strconv.Itoa(limit) + fragments[2]
 	err = sqlrows.ForEach(ctx, conn, query, targets, func() { expired = append(expired, &call{columns: key}) })
 	if err != nil {

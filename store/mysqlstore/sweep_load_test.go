@@ -46,9 +46,11 @@ func risingKeys(from, to, step int) (keys []store.Key) {
 // TestTheSweeperKeepsUpWithWritersAtFullRate writes for three retentions. DEDUP_TEST_RETENTION, such as 1m, sets the
 // retention and leaves all options of the sweeper at their defaults.
 func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
-	retention, options := 2*time.Second, sweep.Options{Every: 300 * time.Millisecond}
+	retention := 2 * time.Second
+	options := sweep.Options{Every: 300 * time.Millisecond}
 	if d, err := time.ParseDuration(os.Getenv("DEDUP_TEST_RETENTION")); err == nil {
-		retention, options = d, sweep.Options{}
+		retention = d
+		options = sweep.Options{}
 	}
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
 	s := migrated(t, db, mysqlstore.Options{})
@@ -92,7 +94,8 @@ func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 func TestASweepLocksOnlyExpiredRowsAndSkipsLockedOnes(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db, ctx := pool(t, address, ""), within(t, ample)
+		db := pool(t, address, "")
+		ctx := within(t, ample)
 		for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 			"native": mysqlstore.New, "Java": mysqlstore.NewJavaCompatible,
 		} {
@@ -139,7 +142,8 @@ func sweepAll(t *testing.T, s store.Sweeper, limit int) (removed int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		removed, after = removed+r.Removed, r.Next
+		removed = removed + r.Removed
+		after = r.Next
 		if after == "" {
 			return removed
 		}

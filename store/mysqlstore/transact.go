@@ -115,7 +115,8 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 // transaction: the failed INSERT holds a shared lock, so two such transactions would deadlock, and reading a row that
 // was just deleted would lock its gap against new keys while the handler runs.
 func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, error) {
-	s, c := x.store, &x.record
+	s := x.store
+	c := &x.record
 	for range maxContentionRetries {
 		s.decide(c)
 		if c.err != nil || c.claim.Result.State != store.Claimed {
@@ -268,7 +269,10 @@ func (x *transaction) rollback(ctx context.Context) {
 
 // endTimeout limits a commit or rollback, and readBackTimeout limits the check after a lost commit reply. The
 // handler's context may have no deadline, so a lost reply would otherwise block until TCP gives up.
-const endTimeout, readBackTimeout = 5 * time.Second, 5 * time.Second
+const (
+	endTimeout      = 5 * time.Second
+	readBackTimeout = 5 * time.Second
+)
 
 // committed does the check of hasWritten outside the transaction. With the locking clause LOCK IN SHARE MODE it first
 // waits for the transaction to end on the server.

@@ -107,7 +107,8 @@ func (b *shop) answersTx(k store.Key, want store.State) store.ClaimResult {
 
 func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		failure := errors.New("no stock")
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			if attempt != 1 {
@@ -131,7 +132,10 @@ func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
-		held, lapsed, parked, released := newKey(), newKey(), newKey(), newKey()
+		held := newKey()
+		lapsed := newKey()
+		parked := newKey()
+		released := newKey()
 		token := store.NewOwner()
 		for _, k := range []store.Key{held, lapsed, parked, released} {
 			claims(t, b.s, request(k, token), 1)
@@ -158,7 +162,8 @@ func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 
 func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			began := time.Now()
 			b.answersTx(k, store.Busy)
@@ -179,11 +184,12 @@ func TestACommitWhoseAnswerIsLostIsReadBack(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		var armed atomic.Bool
-		b, k := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
 			if armed.CompareAndSwap(true, false) {
 				proxy.CutReplies(1)
 			}
-		}))), newKey()
+		})))
+		k := newKey()
 		armed.Store(true)
 		v, err := b.transact(k, b.sell(k))
 		if armed.Load() {
@@ -201,7 +207,10 @@ func TestACommitWhoseAnswerIsLostIsReadBack(t *testing.T) {
 func watched(t testing.TB, address, text string, sees func()) driver.Connector {
 	t.Helper()
 	config := mysql.NewConfig()
-	config.User, config.Net, config.Addr, config.DBName = "root", "tcp", address, "dedup"
+	config.User = "root"
+	config.Net = "tcp"
+	config.Addr = address
+	config.DBName = "dedup"
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
@@ -230,7 +239,8 @@ func (c watchedConn) Write(b []byte) (int, error) {
 func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, proxy.Addr(), ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, proxy.Addr(), "")))
+		k := newKey()
 		b.answersTx(newKey(), store.Claimed) // prepares
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			err := b.sell(k)(ctx, tx, attempt)
@@ -246,7 +256,8 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 
 func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		func() {
 			defer func() {
 				if recover() != "out" {
@@ -306,13 +317,16 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 
 func TestATransactionIsOneOfItsShard(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		a, b := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		a := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
 		s, err := mysqlstore.NewSharded(func(k store.Key) int { return len(k.Tag) }, a.s, b.s)
 		if err != nil {
 			t.Fatal(err)
 		}
-		here, there := newKey(), newKey()
-		here.Tag, there.Tag = "", "1"
+		here := newKey()
+		there := newKey()
+		here.Tag = ""
+		there.Tag = "1"
 		failure := &store.Error{Driver: "user's", Op: "sell", Class: store.NotApplied, Err: errors.New("no stock")}
 		for k, shop := range map[store.Key]*shop{here: a, there: b} {
 			r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
@@ -332,7 +346,8 @@ func TestATransactionIsOneOfItsShard(t *testing.T) {
 
 func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b, k := newShop(t, address, withConnector(tell, connectorTo(t, address, ""))), newKey()
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		k := newKey()
 		b.through.SetMaxOpenConns(1)
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)

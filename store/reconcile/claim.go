@@ -37,7 +37,8 @@ func (c *claim) acquire(ctx context.Context) (bool, error) {
 	}
 	// A consumer's run since the scan shows in the attempt count. Another reconciler leaves that count unchanged, but
 	// has taken a fencing token.
-	unchanged, err := false, error(nil)
+	unchanged := false
+	err = error(nil)
 	if v.Attempt == c.seen.Attempt+1 {
 		unchanged, err = c.takeFencingToken(ctx)
 	} else if v.Attempt > 1 && c.seen.AttemptRetention < c.options.Retention {

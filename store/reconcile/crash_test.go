@@ -159,7 +159,8 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 				var all sync.WaitGroup
 				for range 2 {
 					w := newWorld()
-					w.verify, w.retry = slowly, b.Retry
+					w.verify = slowly
+					w.retry = b.Retry
 					r := reconciler(t, b.store, w, reconcile.Options{Overdue: time.Minute, Every: time.Minute, RetryAgain: 100})
 					all.Go(func() {
 						if err := r.Run(ctx); err != nil {

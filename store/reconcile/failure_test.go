@@ -60,7 +60,8 @@ func (f *faulty) Claim(ctx context.Context, claims []store.Claim) {
 		f.Store.Claim(ctx, claims)
 	}
 	if fails {
-		claims[0].Result, claims[0].Err = store.ClaimResult{}, f.err
+		claims[0].Result = store.ClaimResult{}
+		claims[0].Err = f.err
 	}
 }
 
@@ -70,7 +71,8 @@ func (f *faulty) Settle(ctx context.Context, settlements []store.Settlement) {
 		f.Store.Settle(ctx, settlements)
 	}
 	if fails {
-		settlements[0].Result, settlements[0].Err = 0, f.err
+		settlements[0].Result = 0
+		settlements[0].Err = f.err
 	}
 }
 
@@ -101,7 +103,8 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f, w := c.faulty, newWorld()
+				f := c.faulty
+				w := newWorld()
 				f.Store = memory(t)
 				w.answer("A1", c.finding)
 				r := reconciler(t, &f, w, reconcile.Options{})
@@ -134,7 +137,8 @@ func TestOneKeyThatFailsDoesNotBlockTheOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				broken := &store.Error{Driver: "faulty", Op: "claim", Class: class, Err: errors.New("broken")}
-				f, w := &faulty{Store: memory(t), op: "claim", only: "A007", err: broken}, newWorld()
+				f := &faulty{Store: memory(t), op: "claim", only: "A007", err: broken}
+				w := newWorld()
 				for _, id := range ids(20) {
 					abandon(t, f.Store, id)
 					w.answer(id, store.Happened)
@@ -163,7 +167,8 @@ func TestFailuresInARowEndThePass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				down := &store.Error{Driver: "faulty", Op: c.op, Class: c.class, Err: errors.New("down")}
-				f, w := &faulty{Store: memory(t), op: c.op, err: down}, newWorld()
+				f := &faulty{Store: memory(t), op: c.op, err: down}
+				w := newWorld()
 				for _, id := range ids(20) {
 					abandon(t, f.Store, id)
 				}
@@ -180,7 +185,8 @@ func TestFailuresInARowEndThePass(t *testing.T) {
 func TestFailuresThatAreNotInARowDoNotEndThePass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := &store.Error{Driver: "faulty", Op: "claim", Class: store.NotApplied, Err: errors.New("broken")}
-		f, w := &faulty{Store: memory(t), op: "claim", only: "A000 A001 A003 A004 A006", err: broken}, newWorld()
+		f := &faulty{Store: memory(t), op: "claim", only: "A000 A001 A003 A004 A006", err: broken}
+		w := newWorld()
 		for _, id := range ids(10) {
 			abandon(t, f.Store, id)
 			w.answer(id, store.Happened)
@@ -198,7 +204,8 @@ func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
 		t.Run(op, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
-				f, w := &faulty{Store: memory(t), op: op, err: context.Canceled, failed: cancel}, newWorld()
+				f := &faulty{Store: memory(t), op: op, err: context.Canceled, failed: cancel}
+				w := newWorld()
 				abandon(t, f.Store, "A1")
 				time.Sleep(time.Hour)
 				got, err := reconciler(t, f, w, reconcile.Options{}).Pass(ctx)
@@ -215,7 +222,8 @@ func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
 
 func TestARejectedCursorRestartsTheScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, w := &faulty{Store: memory(t), op: "scan"}, newWorld()
+		f := &faulty{Store: memory(t), op: "scan"}
+		w := newWorld()
 		r := reconciler(t, f, w, reconcile.Options{Batch: 2, PerPass: 2})
 		for _, id := range ids(4) {
 			abandon(t, f.Store, id)
@@ -240,7 +248,8 @@ func TestARejectedCursorRestartsTheScan(t *testing.T) {
 func TestAFailureIsLoggedUntilItChangesAndItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down := &store.Error{Driver: "faulty", Op: "scan", Class: store.NotApplied, Err: errors.New("down")}
-		f, w := &faulty{Store: memory(t), op: "scan", err: down}, newWorld()
+		f := &faulty{Store: memory(t), op: "scan", err: down}
+		w := newWorld()
 		var log bytes.Buffer
 		r := reconciler(t, f, w, reconcile.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		denied := &store.Error{Driver: "faulty", Op: "scan", Class: store.NotRetryable, Err: errors.New("denied")}

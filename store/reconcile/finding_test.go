@@ -49,12 +49,14 @@ func TestEachFindingResolvesItsKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.verify = c.verify
 				r := reconciler(t, s, w, reconcile.Options{})
 				abandon(t, s, "A1")
 				time.Sleep(lease + defaultOverdue)
-				c.want.Passes, c.want.Found = 1, 1
+				c.want.Passes = 1
+				c.want.Found = 1
 				if got := passed(t, r); got != c.want {
 					t.Errorf("got %+v, want %+v", got, c.want)
 				}
@@ -97,7 +99,8 @@ func TestConsumersAndReconcilersHaveOneVerifier(t *testing.T) {
 
 func TestARetriedKeyIsFreeWhenRetryIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		w.answer("A1", store.NotHappened)
 		consumer := store.NewOwner()
 		w.retry = func(context.Context, store.Key) error {
@@ -118,7 +121,8 @@ func TestARetriedKeyIsFreeWhenRetryIsCalled(t *testing.T) {
 
 func TestOnlyWhatIsOverdueIsAskedAbout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{Application: "billing", Overdue: time.Minute})
 		other := store.Key{Application: "shipping", Topic: "orders", ID: "other"}
 		token := store.NewOwner()
@@ -163,7 +167,8 @@ func TestOnlyWhatIsOverdueIsAskedAbout(t *testing.T) {
 
 func TestAnUndecidedKeyIsReportedWithItsWholeAgeAndWarnedOfOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		var log bytes.Buffer
 		r := reconciler(t, s, w, reconcile.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		abandon(t, s, "A1")
@@ -185,7 +190,8 @@ func TestAnUndecidedKeyIsReportedWithItsWholeAgeAndWarnedOfOnce(t *testing.T) {
 
 func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{})
 		abandon(t, s, strings.Repeat("x", limits.MaxPart+1))
 		time.Sleep(lease + time.Hour)
@@ -201,7 +207,8 @@ func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 
 func TestRetryIsNotCalledForOneKeyForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		w.answer("A1", store.NotHappened)
 		r := reconciler(t, s, w, reconcile.Options{RetryAgain: 2})
 		abandon(t, s, "A1")
@@ -238,7 +245,8 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.answer("A1", store.NotHappened)
 				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1, Retention: time.Hour})
 				abandon(t, s, "A1")
@@ -271,7 +279,8 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.answer("A1", store.NotHappened)
 				w.retry = retry
 				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1})

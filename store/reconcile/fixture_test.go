@@ -36,7 +36,8 @@ func newWorld() *world {
 func (w *world) Verify(ctx context.Context, k store.Key) (store.Finding, error) {
 	w.mu.Lock()
 	w.asked[k.ID]++
-	answer, verify := w.answers[k.ID], w.verify
+	answer := w.answers[k.ID]
+	verify := w.verify
 	w.mu.Unlock()
 	if verify != nil {
 		return verify(ctx, k)
@@ -109,7 +110,8 @@ func take(t *testing.T, s store.Store, id string, token store.Owner) store.Claim
 // reconciler is one with the functions of w. It logs to o.Logger only.
 func reconciler(t *testing.T, s store.Store, w *world, o reconcile.Options) *reconcile.Reconciler {
 	t.Helper()
-	o.Verifier, o.Retry = w.Verify, w.Retry
+	o.Verifier = w.Verify
+	o.Retry = w.Retry
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -127,7 +129,8 @@ func passed(t *testing.T, r *reconcile.Reconciler) reconcile.Stats {
 	if err != nil {
 		t.Error(err)
 	}
-	s.LastPass, s.Oldest = time.Time{}, 0
+	s.LastPass = time.Time{}
+	s.Oldest = 0
 	return s
 }
 

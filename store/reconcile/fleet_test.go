@@ -20,7 +20,8 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 	for name, verifying := range map[string]time.Duration{"at once": 0, "with slow Verifiers": 50 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.verify = func(_ context.Context, k store.Key) (store.Finding, error) {
 					time.Sleep(verifying)
 					if k.ID[len(k.ID)-1]%2 == 0 {
@@ -106,7 +107,8 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.answer("A1", store.NotHappened)
 				once := sync.OnceFunc(func() { meanwhile(t, s) })
 				r := reconciler(t, &hasty{s, once}, w, reconcile.Options{})
@@ -131,9 +133,13 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 	for name, becomesDead := range map[string]bool{"an overdue key": false, "a key that becomes dead after the scan": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w, ctx, owner := memory(t), newWorld(), t.Context(), store.NewOwner()
+				s := memory(t)
+				w := newWorld()
+				ctx := t.Context()
+				owner := store.NewOwner()
 				w.answer("A1", store.NotHappened)
-				saved, life := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(steps.Header{Version: 1}), horizon
+				saved := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(steps.Header{Version: 1})
+				life := horizon
 				take(t, s, "A1", owner)
 				if err := s.SaveSteps(ctx, keyOf("A1"), owner, saved); err != nil {
 					t.Fatal(err)
@@ -141,7 +147,8 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 				time.Sleep(lease + time.Hour)
 				meanwhile := sync.OnceFunc(func() {
 					if becomesDead {
-						owner, life = store.NewOwner().For(7), defaultRetention
+						owner = store.NewOwner().For(7)
+						life = defaultRetention
 						take(t, s, "A1", owner)
 						_ = single.Of(s).DeadLetter(ctx, keyOf("A1"), owner, life) // A failure shows in the expiry.
 					}
@@ -157,7 +164,9 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 
 func TestTheReconcilerCompletesAKeyWithTheFingerprintOfItsSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w, owner := memory(t), newWorld(), store.NewOwner()
+		s := memory(t)
+		w := newWorld()
+		owner := store.NewOwner()
 		w.answer("A1", store.Happened)
 		take(t, s, "A1", owner)
 		saved := steps.List{{State: steps.Done, Name: "lock", Result: "1"}}.Encode(steps.Header{Version: 1, Fingerprint: 7})
@@ -184,7 +193,8 @@ func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) 
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				w.verify = func(context.Context, store.Key) (store.Finding, error) {
 					time.Sleep(defaultLease)
 					take(t, s, "A1", store.NewOwner())
@@ -193,7 +203,8 @@ func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) 
 				r := reconciler(t, s, w, reconcile.Options{})
 				abandon(t, s, "A1")
 				time.Sleep(time.Hour)
-				c.want.Passes, c.want.Found = 1, 1
+				c.want.Passes = 1
+				c.want.Found = 1
 				if got := passed(t, r); got != c.want {
 					t.Errorf("got %+v, want %+v", got, c.want)
 				}

@@ -116,7 +116,10 @@ func (b *business) die(t *testing.T, n int, lease time.Duration) {
 // killed lets 300 consumers die and reconcilers bring their keys to an end,
 // which takes no more than one scan from when the Verifier can tell.
 func killed(t *testing.T, s listed) {
-	const lease, count = 20 * time.Millisecond, 300
+	const (
+		lease = 20 * time.Millisecond
+		count = 300
+	)
 	b := &business{store: s, effects: map[string]int{}, hidden: map[string]bool{}}
 	b.die(t, count, lease)
 	time.Sleep(lease) // the records' own time
@@ -145,7 +148,8 @@ func (b *business) round(t *testing.T) (all reconcile.Stats) {
 	var mu sync.Mutex
 	for range 2 {
 		w := newWorld()
-		w.verify, w.retry = b.Verify, b.Retry
+		w.verify = b.Verify
+		w.retry = b.Retry
 		r := reconciler(t, b.store, w, reconcile.Options{Overdue: overdue, Timeout: 20 * time.Second})
 		fleet.Go(func() {
 			got, err := r.Pass(t.Context())
@@ -181,7 +185,8 @@ func (b *business) judge(t *testing.T, n int) {
 				t.Errorf("%s is left %v", r.Key.ID, r.Status)
 			}
 		}
-		found, after = found+len(page.Records), page.Next
+		found = found + len(page.Records)
+		after = page.Next
 	}
 	if found != n {
 		t.Errorf("got %d records, want %d", found, n)

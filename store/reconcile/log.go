@@ -40,7 +40,8 @@ func (r *Reconciler) logPass(ctx context.Context, before, s Stats) {
 	case s.Err == nil && before.Err != nil && ctx.Err() == nil:
 		r.options.Logger.LogAttrs(ctx, slog.LevelInfo, "reconcile: works again")
 	case s.Err != nil && (before.Err == nil || before.Err.Error() != s.Err.Error()):
-		level, class := slog.LevelWarn, store.ErrorClassOf(s.Err)
+		level := slog.LevelWarn
+		class := store.ErrorClassOf(s.Err)
 		if class == store.NotRetryable {
 			level = slog.LevelError
 		}

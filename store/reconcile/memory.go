@@ -48,7 +48,8 @@ func (m *memory) historyOf(rec *store.Record, lease time.Duration) *keyHistory {
 
 func (m *memory) put(k store.Key, n *keyHistory) {
 	if _, young := m.young[k]; !young && len(m.young) >= m.size {
-		m.young, m.old = make(map[store.Key]*keyHistory), m.young
+		m.old = m.young
+		m.young = make(map[store.Key]*keyHistory)
 	}
 	m.young[k] = n
 }

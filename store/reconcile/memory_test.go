@@ -13,7 +13,8 @@ import (
 
 func TestOnlyTheLatestKeysAreRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		for _, id := range ids(100) {
 			abandon(t, s, id)
 			w.answer(id, store.NotHappened)

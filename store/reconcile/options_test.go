@@ -49,7 +49,8 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
 	complete := func(o reconcile.Options) reconcile.Options {
-		o.Verifier, o.Retry = w.Verify, w.Retry
+		o.Verifier = w.Verify
+		o.Retry = w.Retry
 		return o
 	}
 	for _, o := range []reconcile.Options{

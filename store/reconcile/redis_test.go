@@ -52,7 +52,8 @@ func TestAPassOverRecordsOfTheOriginalInRedisFails(t *testing.T) {
 // connect returns a client as package redisstore recommends it.
 func connect(t *testing.T, o *redis.UniversalOptions) redis.UniversalClient {
 	t.Helper()
-	o.ContextTimeoutEnabled, o.ReadTimeout = true, time.Second
+	o.ContextTimeoutEnabled = true
+	o.ReadTimeout = time.Second
 	client := redis.NewUniversalClient(o)
 	t.Cleanup(func() { _ = client.Close() }) // nothing is left to lose
 	return client

@@ -18,7 +18,8 @@ import (
 
 func TestRunMakesPassesUntilItsContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
@@ -80,7 +81,8 @@ func TestUnknownKeysAreAskedAboutOncePerOverdue(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{Every: time.Second})
 		abandon(t, s, "A1")
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
@@ -99,7 +101,8 @@ func TestUnknownKeysAreAskedAboutOncePerOverdue(t *testing.T) {
 
 func TestAPassTakesNoMoreThanPerPassAndTheNextGoesOnThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{Batch: 3, PerPass: 10, Overdue: time.Minute})
 		all := ids(25)
 		for _, id := range all {
@@ -132,7 +135,8 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, w := memory(t), newWorld()
+				s := memory(t)
+				w := newWorld()
 				ctx, cancel := context.WithCancel(t.Context())
 				w.verify = func(ctx context.Context, _ store.Key) (store.Finding, error) {
 					cancel()
@@ -167,7 +171,8 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 
 func TestAnotherReconcilerRecoversFromACrashBetweenReleaseAndRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		w.answer("A1", store.NotHappened)
 		first := reconciler(t, s, w, reconcile.Options{})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -194,7 +199,8 @@ func TestAnotherReconcilerRecoversFromACrashBetweenReleaseAndRetry(t *testing.T)
 
 func TestAnotherReconcilerRecoversFromACrashDuringAClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, w := memory(t), newWorld()
+		s := memory(t)
+		w := newWorld()
 		w.answer("A1", store.Happened)
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)

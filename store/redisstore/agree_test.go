@@ -39,7 +39,8 @@ type met struct {
 func (p pair) try(t *testing.T, s opened, value string, lives time.Duration,
 	call func(opened, store.Key) string) met {
 	t.Helper()
-	k, ctx := newKey(), within(t, ample)
+	k := newKey()
+	ctx := within(t, ample)
 	defer p.client.Del(ctx, recordName(k))
 	var err error
 	switch value {
@@ -107,7 +108,8 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 				if name == "claim" && strings.HasPrefix(value, "D|") && lives == 0 {
 					continue // the fast path answers done without looking at the expiry
 				}
-				got, want := p.try(t, p.fast, value, lives, call), p.try(t, p.scripts, value, lives, call)
+				got := p.try(t, p.fast, value, lives, call)
+				want := p.try(t, p.scripts, value, lives, call)
 				if got != want {
 					t.Errorf("%s on %q that lives for %v: got %+v, want %+v", name, value, lives, got, want)
 				}
@@ -173,7 +175,8 @@ func TestTheLongerRetentionStaysWhateverComesBetween(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := shared(t)
-			s, k := open(t, client), newKey()
+			s := open(t, client)
+			k := newKey()
 			if _, err := s.Complete(within(t, ample), k, store.NewOwner(), 10*time.Hour); err != nil {
 				t.Fatal(err)
 			}
@@ -199,7 +202,9 @@ func TestFastPathAndScriptsGoTogether(t *testing.T) {
 	p := newPair(t)
 	random := rand.New(rand.NewPCG(7, 7))
 	for range 200 {
-		k, a, b := newKey(), store.NewOwner(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
+		b := store.NewOwner()
 		stores := []opened{p.fast, p.scripts}
 		pick := func() opened { return stores[random.IntN(2)] }
 		claims(t, pick(), request(k, a), 1)

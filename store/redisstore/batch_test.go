@@ -26,7 +26,8 @@ func ended(requests []store.Claim) []store.Settlement {
 	for i, r := range requests {
 		settlements[i] = store.Settlement{Key: r.Key, Owner: r.Owner, End: store.Release, Ran: true}
 		if i%2 == 0 {
-			settlements[i].End, settlements[i].Retention = store.Complete, time.Hour
+			settlements[i].End = store.Complete
+			settlements[i].Retention = time.Hour
 		}
 	}
 	return settlements

@@ -45,13 +45,16 @@ func claimsAtOnce(s opened, n int, deadline time.Duration) (ended func() []claim
 	all := make([]claimed, n)
 	var claiming sync.WaitGroup
 	for i := range all {
-		all[i].key, all[i].token = newKey(), store.NewOwner()
+		all[i].key = newKey()
+		all[i].token = store.NewOwner()
 		claiming.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), deadline)
 			defer cancel()
 			began := time.Now()
 			v, err := s.Claim(ctx, request(all[i].key, all[i].token))
-			all[i].state, all[i].err, all[i].took = v.State, err, time.Since(began)
+			all[i].state = v.State
+			all[i].err = err
+			all[i].took = time.Since(began)
 		})
 		synctest.Wait()
 	}

@@ -23,9 +23,13 @@ import (
 // time is that of the Store; x-plain is how many pairs the Store makes in the
 // time of one SETNX and one SET.
 func BenchmarkAgainstSETNXAndSET(b *testing.B) {
-	const callers, turn = 64, 1024
+	const (
+		callers = 64
+		turn    = 1024
+	)
 	client := connect(b, testserver.Shared(b, "DEDUP_TEST_REDIS"), func(o *redis.Options) { o.PoolSize = callers })
-	s, run := open(b, client), store.NewOwner().String()
+	s := open(b, client)
+	run := store.NewOwner().String()
 	var n atomic.Int64
 	key := func() store.Key {
 		return store.Key{Application: "app", Topic: "orders", Tag: "paid", ID: run + strconv.FormatInt(n.Add(1), 10)}

@@ -40,7 +40,8 @@ func (c *caller) complete(b *testing.B, k store.Key, t store.Owner, keep time.Du
 
 func BenchmarkClaimAndComplete(b *testing.B) {
 	each(b, func(b *testing.B, c *caller) {
-		k, token := newKey(), store.NewOwner()
+		k := newKey()
+		token := store.NewOwner()
 		c.claim(b, k, token, store.Claimed)
 		c.complete(b, k, token, time.Minute)
 	})
@@ -70,7 +71,8 @@ func each(b *testing.B, do func(*testing.B, *caller)) {
 		{"1 caller, default client", plain, 1}, {"64 callers, default client", plain, 64},
 		{"64 callers, compact records", compact, 64},
 	} {
-		s, callers := c.store, c.callers
+		s := c.store
+		callers := c.callers
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			var all sync.WaitGroup

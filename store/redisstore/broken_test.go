@@ -57,7 +57,8 @@ func TestNothingIsDoubledByPipelinesThatBreak(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), func(o *redis.Options) {
-		o.MinRetryBackoff, o.MaxRetryBackoff = time.Millisecond, 4*time.Millisecond
+		o.MinRetryBackoff = time.Millisecond
+		o.MaxRetryBackoff = 4 * time.Millisecond
 	})
 	s := open(t, client)
 	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
@@ -224,7 +225,8 @@ func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 	}
 	callers.Wait()
 	server.Resume()
-	resumed, held := time.Now(), 0
+	resumed := time.Now()
+	held := 0
 	for _, k := range keys {
 		for tries := 0; ; tries++ {
 			v, err := s.Claim(within(t, ample), request(k, store.NewOwner()))

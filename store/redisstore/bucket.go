@@ -40,7 +40,8 @@ func layoutFor(records int) layout {
 func (s *Store) bucketCall(c *call, script *script, l layout) (_ *call, bucket uint32) {
 	var text [bufferSize]byte
 	sum := sha256.Sum256(append(text[:0], c.name[len(s.options.Prefix):]...))
-	slot, index := slotOfName(c.name), binary.BigEndian.Uint32(sum[digestSize:])%(1<<l)
+	slot := slotOfName(c.name)
+	index := binary.BigEndian.Uint32(sum[digestSize:]) % (1 << l)
 	name := append(append(text[:0], s.options.Prefix...), "done:{"...)
 	name = append(append(name, slotNumbers()[slot]...), '}')
 	name = strconv.AppendUint(name, uint64(1<<l+index), 10) // The highest bit identifies the layout.
@@ -59,10 +60,13 @@ func (s *Store) attachReads(ctx context.Context, c *call, skip layout) {
 		read, bucket := s.bucketCall(c, getDigestScript, l)
 		cmd := newBucketCmd(ctx, read.name, read.owner)
 		if l == s.layout && c.script == claimScript {
-			cmd.headers, cmd.bucket = s.headers, bucket
+			cmd.headers = s.headers
+			cmd.bucket = bucket
 			s.headers.put(bucket, "") // If this read fails, an older header may be that of a bucket that was lost.
 		}
-		read.lookUp, read.fast, read.interpret = true, cmd, interpretDigest
+		read.lookUp = true
+		read.fast = cmd
+		read.interpret = interpretDigest
 		c.attached = append(c.attached, read)
 	}
 }
@@ -144,7 +148,8 @@ func (s *Store) putDigestCall(ctx context.Context, c *call, now time.Time) *call
 	if c.fingerprint != 0 {
 		value = binary.BigEndian.AppendUint64(value, uint64(c.fingerprint))
 	}
-	put.fast, put.interpret = newTextCmd(ctx, "hsetnx", put.name, put.owner, value), interpretPutDigest
+	put.fast = newTextCmd(ctx, "hsetnx", put.name, put.owner, value)
+	put.interpret = interpretPutDigest
 	return put
 }
 

@@ -59,7 +59,8 @@ type call struct {
 // which holds the key name followed by the value, to save allocations.
 func (c *call) setTarget(name, text []byte) (value string) {
 	all := string(text)
-	c.name, value = all[:len(name)], all[len(name):]
+	c.name = all[:len(name)]
+	value = all[len(name):]
 	c.owner = value[len("P|"):][:2*len(store.Owner{})]
 	return value
 }
@@ -72,7 +73,8 @@ func doEach[T any](
 ) {
 	buf := s.callPool.Get().(*[]call)
 	*buf = slices.Grow(*buf, len(list))
-	all, calls := (*buf)[:len(list)], make([]*call, 0, len(list))
+	all := (*buf)[:len(list)]
+	calls := make([]*call, 0, len(list))
 	for i := range all {
 		c := &all[i]
 		c.err = prepare(ctx, c, &list[i])

@@ -155,10 +155,17 @@ func (s *Store) testKeyName() string {
 
 // checkScripts runs the scripts on a test record, from claim to done, and reports the first wrong reply.
 func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
-	name, a, b := s.testKeyName(), store.NewOwner().String(), store.NewOwner().String()
-	const lease, attemptRetention, retention = 60_000, 60_000, 1_000 // milliseconds
-	var retainedSince time.Time                                      // when the short retention began
-	const positive = -1                                              // stands for any reply above 0
+	name := s.testKeyName()
+	a := store.NewOwner().String()
+	b := store.NewOwner().String()
+	const (
+		// milliseconds
+		lease            = 60_000
+		attemptRetention = 60_000
+		retention        = 1_000
+	)
+	var retainedSince time.Time // when the short retention began
+	const positive = -1         // stands for any reply above 0
 	for _, step := range []struct {
 		op     string
 		script *script

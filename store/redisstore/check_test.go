@@ -123,7 +123,8 @@ func TestAMissingCommandIsNamed(t *testing.T) {
 		} {
 			t.Run(command+" "+how, func(t *testing.T) {
 				t.Parallel()
-				ctx, s := within(t, ample), open(t, connect(t, testserver.Redis(t, args...).Addr(), nil))
+				ctx := within(t, ample)
+				s := open(t, connect(t, testserver.Redis(t, args...).Addr(), nil))
 				k := newKey()
 				_, errComplete := s.Complete(ctx, k, store.NewOwner(), time.Hour)
 				_, errGet := s.Store.GetMetadata(ctx, []string{"group"})
@@ -140,7 +141,8 @@ func TestAMissingCommandIsNamed(t *testing.T) {
 
 func TestAServerWithoutInfoNeedsASetting(t *testing.T) {
 	t.Parallel()
-	ctx, server := within(t, ample), testserver.Redis(t, "--rename-command", "INFO", "")
+	ctx := within(t, ample)
+	server := testserver.Redis(t, "--rename-command", "INFO", "")
 	client := connect(t, server.Addr(), nil)
 	if err := open(t, client).Check(ctx); err == nil || !strings.Contains(err.Error(), "Options.NoInfo") {
 		t.Errorf("got %v, want an error that names the setting", err)

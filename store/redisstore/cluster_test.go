@@ -82,7 +82,8 @@ func TestCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, err := redisstore.New(connectCluster(t, client.Options().Addrs[0], func(o *redis.ClusterOptions) {
-			o.Username, o.Password = "dedup", "password"
+			o.Username = "dedup"
+			o.Password = "password"
 		}), redisstore.Options{AllowEviction: true})
 		if err != nil {
 			t.Fatal(err)
@@ -131,7 +132,8 @@ func TestASilentMasterHoldsUpItsOwnKeysOnly(t *testing.T) {
 	t.Parallel()
 	set := testserver.Cluster(t, 2, 0)
 	client := connectCluster(t, set.Addrs()[0], func(o *redis.ClusterOptions) {
-		o.ReadTimeout, o.MaxRedirects = 9*time.Second, -1 // longer than the claims take that are answered
+		o.ReadTimeout = 9 * time.Second
+		o.MaxRedirects = -1 // longer than the claims take that are answered
 	})
 	s := open(t, client)
 	onMaster := func(k store.Key) int { return slotOf(recordName(k)) / 8192 }

@@ -11,7 +11,8 @@ import (
 
 func TestNoReplyButNilGrantsAClaim(t *testing.T) {
 	t.Parallel()
-	client, k := shared(t), newKey()
+	client := shared(t)
+	k := newKey()
 	s := open(t, client)
 	if _, err := s.Complete(within(t, ample), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)

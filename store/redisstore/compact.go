@@ -51,14 +51,18 @@ func (s *Store) attachWrites(ctx context.Context, completes []*call) (writes []*
 			c.keepFullRecord()
 			continue
 		}
-		c.attached, writes = []*call{s.putDigestCall(ctx, c, now)}, append(writes, c)
+		c.attached = []*call{s.putDigestCall(ctx, c, now)}
+		writes = append(writes, c)
 	}
 	return writes
 }
 
 // keepFullRecord makes a complete write a full record for the whole retention, and no digest.
 func (c *call) keepFullRecord() {
-	c.args[0], c.retention, c.fast, c.attached = c.retention, 0, nil, nil
+	c.args[0] = c.retention
+	c.retention = 0
+	c.fast = nil
+	c.attached = nil
 }
 
 // finishWrites makes sure that each complete that has succeeded has a digest, or else a full record for the whole
@@ -80,7 +84,9 @@ func (s *Store) finishWrites(ctx context.Context, writes []*call) {
 		switch {
 		case err != nil:
 			c.keepFullRecord()
-			c.maybeApplied, full, replies = true, append(full, c), append(replies, c.reply)
+			c.maybeApplied = true
+			full = append(full, c)
+			replies = append(replies, c.reply)
 		case answer[0] > 0 && c.foundNoDone():
 			c.reply = replyCompletedByOther
 		}
@@ -140,9 +146,11 @@ func (s *Store) finishReads(ctx context.Context, calls []*call) {
 	again := batcher.Filter(calls, stale)
 	written := make([]layout, len(again)) // A complete must not find the digest that it has just written.
 	for i, c := range again {
-		written[i], c.attached = noLayout, nil
+		written[i] = noLayout
+		c.attached = nil
 		if c.retention > 0 {
-			written[i], c.retention = s.layout, 0
+			written[i] = s.layout
+			c.retention = 0
 		}
 	}
 	failed := s.loadMarkers(ctx, again, func(c *call) bool { return c.marker.fresh(now) })
@@ -181,19 +189,23 @@ func (c *call) applyDigests() bool {
 			digest = answer
 		}
 	}
-	left, fingerprint := digest[0], fingerprintOf(digest[1:])
+	left := digest[0]
+	fingerprint := fingerprintOf(digest[1:])
 	switch {
 	case left == 0:
 		return false
 	case c.script == claimScript:
-		c.reply, c.err = withFingerprint(replyDone, fingerprint), nil
+		c.reply = withFingerprint(replyDone, fingerprint)
+		c.err = nil
 	case c.script == completeScript:
 		c.reply = replyCompletedByOther
 	case len(c.reply) < getReplyLen || c.reply[0] != int64(store.StatusDone):
-		c.reply, c.steps = withFingerprint(replyDoneFor(left, left), fingerprint), ""
+		c.reply = withFingerprint(replyDoneFor(left, left), fingerprint)
+		c.steps = ""
 	case left > c.reply[getExpiresIn]: // The full record has the owner, but only the digest has the real expiry.
 		c.reply = slices.Clone(c.reply)
-		c.reply[getRetention], c.reply[getExpiresIn] = 0, left
+		c.reply[getRetention] = 0
+		c.reply[getExpiresIn] = left
 	}
 	return true
 }
@@ -202,7 +214,9 @@ func (c *call) applyDigests() bool {
 // has already written its record.
 func (c *call) failWith(read *call) {
 	if c.script != completeScript && c.err == nil {
-		c.err, c.sent, c.maybeApplied = read.err, read.sent, c.script == claimScript
+		c.err = read.err
+		c.sent = read.sent
+		c.maybeApplied = c.script == claimScript
 	}
 }
 

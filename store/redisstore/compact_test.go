@@ -23,7 +23,10 @@ import (
 )
 
 // These values of Options.Compact give different layouts.
-const fewKeys, manyKeys = 1000, 5_000_000
+const (
+	fewKeys  = 1000
+	manyKeys = 5_000_000
+)
 
 // compactFleet makes Stores with a prefix of their own, so that other tests do not see their marker.
 type compactFleet struct {
@@ -58,7 +61,8 @@ func (f *compactFleet) pack(k store.Key) {
 
 // runOnce claims k, and completes it if the claim is granted. That must happen once only.
 func (f *compactFleet) runOnce(s opened, k store.Key) {
-	ctx, owner := within(f.t, ample), store.NewOwner()
+	ctx := within(f.t, ample)
+	owner := store.NewOwner()
 	v, err := s.Claim(ctx, request(k, owner))
 	if err != nil {
 		f.t.Errorf("claim: %v", err)
@@ -154,7 +158,8 @@ func TestAMixedFleetRepeatsNothing(t *testing.T) {
 	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		return answer("OOM command not allowed"), strings.HasPrefix(cmd.Name(), "h") && rand.IntN(5) == 0
 	}})
-	f, keys := newCompactFleet(t, client), newKeys(400)
+	f := newCompactFleet(t, client)
+	keys := newKeys(400)
 	stores := []opened{f.open(0), f.open(0), f.open(0)}
 	for round, compact := range []int{0, fewKeys, fewKeys, manyKeys, 0, manyKeys, 0, 0} {
 		stores[round%len(stores)] = f.open(compact)
@@ -175,7 +180,8 @@ func TestAMixedFleetRepeatsNothing(t *testing.T) {
 			s.AgeMarkers()
 		}
 	}
-	packed, tool := 0, f.open(0)
+	packed := 0
+	tool := f.open(0)
 	for _, k := range keys {
 		if r, err := tool.Get(within(t, ample), k); r.Status != store.StatusDone || r.ExpiresIn < 50*time.Minute {
 			t.Errorf("get: got %+v, %v, want done for an hour", r, err)
@@ -193,7 +199,8 @@ func TestAMixedFleetRepeatsNothing(t *testing.T) {
 
 func TestAClaimThatWasPausedFindsALayoutThatIsNew(t *testing.T) {
 	t.Parallel()
-	f, k := newCompactFleet(t, shared(t)), newKey()
+	f := newCompactFleet(t, shared(t))
+	k := newKey()
 	paused := &compactFleet{t: t, client: shared(t), prefix: f.prefix}
 	s := paused.open(0)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
@@ -210,8 +217,10 @@ func TestAClaimThatWasPausedFindsALayoutThatIsNew(t *testing.T) {
 
 func TestADigestLivesForItsRetentionAndThenLeavesItsBucket(t *testing.T) {
 	t.Parallel()
-	f, ctx := newCompactFleet(t, shared(t)), within(t, ample)
-	s, keys := f.open(fewKeys), keysInOneBucket(f, 3)
+	f := newCompactFleet(t, shared(t))
+	ctx := within(t, ample)
+	s := f.open(fewKeys)
+	keys := keysInOneBucket(f, 3)
 	s.SetRecentLife(time.Millisecond)
 	const short = 500 * time.Millisecond
 	began := time.Now()
@@ -243,7 +252,9 @@ func TestADigestLivesForItsRetentionAndThenLeavesItsBucket(t *testing.T) {
 }
 
 func keysInOneBucket(f *compactFleet, n int) (keys []store.Key) {
-	s, k, byBucket := f.open(fewKeys), newKey(), map[string][]store.Key{}
+	s := f.open(fewKeys)
+	k := newKey()
+	byBucket := map[string][]store.Key{}
 	for i := 0; len(keys) < n; i++ {
 		k.ID = strconv.Itoa(i)
 		keys = append(byBucket[s.BucketOf(k)], k)
@@ -254,9 +265,14 @@ func keysInOneBucket(f *compactFleet, n int) (keys []store.Key) {
 
 func TestCompactRecordsOnAServerThatFails(t *testing.T) {
 	t.Parallel()
-	client, ctx := private(t), within(t, 2*ample)
-	f, r, refuse := newCompactFleet(t, client), &recorder{}, new(atomic.Bool)
-	s, keys, owner := f.open(fewKeys), keysInOneBucket(f, 5), store.NewOwner()
+	client := private(t)
+	ctx := within(t, 2*ample)
+	f := newCompactFleet(t, client)
+	r := &recorder{}
+	refuse := new(atomic.Bool)
+	s := f.open(fewKeys)
+	keys := keysInOneBucket(f, 5)
+	owner := store.NewOwner()
 	must := func(cmd redis.Cmder) {
 		t.Helper()
 		if err := cmd.Err(); err != nil {
@@ -308,8 +324,11 @@ func TestCompactRecordsOnAServerThatFails(t *testing.T) {
 // The server has lost a bucket, and the next HMGET fails, as during a restart.
 func TestAHeaderFromBeforeALossLeavesNoBucketWithoutExpiry(t *testing.T) {
 	t.Parallel()
-	f, ctx, down := newCompactFleet(t, shared(t)), within(t, ample), new(atomic.Bool)
-	s, keys := f.open(fewKeys), keysInOneBucket(f, 3)
+	f := newCompactFleet(t, shared(t))
+	ctx := within(t, ample)
+	down := new(atomic.Bool)
+	s := f.open(fewKeys)
+	keys := keysInOneBucket(f, 3)
 	f.client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
 		return io.EOF, down.Load() && cmd.Name() == "hmget"
 	}})
@@ -326,7 +345,8 @@ func TestAHeaderFromBeforeALossLeavesNoBucketWithoutExpiry(t *testing.T) {
 // The claim would outlive the digest, and then look like that of a consumer that has crashed.
 func TestADuplicateThatIsCancelledLeavesNoClaim(t *testing.T) {
 	t.Parallel()
-	f, k := newCompactFleet(t, shared(t)), newKey()
+	f := newCompactFleet(t, shared(t))
+	k := newKey()
 	s := f.open(fewKeys)
 	f.runOnce(s, k)
 	f.pack(k)
@@ -346,7 +366,8 @@ func TestADuplicateThatIsCancelledLeavesNoClaim(t *testing.T) {
 
 func TestAServerThatRefusesWritesReportsPackedKeysAsDone(t *testing.T) {
 	t.Parallel()
-	client, k := private(t), newKey()
+	client := private(t)
+	k := newKey()
 	f := newCompactFleet(t, client)
 	f.runOnce(f.open(fewKeys), k)
 	f.pack(k)
@@ -370,8 +391,12 @@ func TestTheRightsForCompactRecordsAreCheckedAndEnough(t *testing.T) {
 		}
 	}
 	grant(recommendedRights)
-	user := connect(t, root.Options().Addr, func(o *redis.Options) { o.Username, o.Password = "dedup", "password" })
-	f, k := &compactFleet{t: t, client: user, prefix: "dedup:"}, newKey()
+	user := connect(t, root.Options().Addr, func(o *redis.Options) {
+		o.Username = "dedup"
+		o.Password = "password"
+	})
+	f := &compactFleet{t: t, client: user, prefix: "dedup:"}
+	k := newKey()
 	s := f.open(fewKeys)
 	if err := s.Check(within(t, ample)); err == nil || !strings.Contains(strings.ToUpper(err.Error()), "HMGET") {
 		t.Errorf("check: got %v, want an error that names HMGET", err)
@@ -402,12 +427,14 @@ func TestWrongValuesOfCompactAreRefused(t *testing.T) {
 
 func TestCompactRecordsAreFoundAfterACopyToAnotherKindOfServer(t *testing.T) {
 	t.Parallel()
-	server, cluster := shared(t), connectCluster(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), nil)
+	server := shared(t)
+	cluster := connectCluster(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), nil)
 	for name, c := range map[string]struct{ from, to redis.UniversalClient }{
 		"into a cluster": {server, cluster}, "out of a cluster": {cluster, server},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, keys := newCompactFleet(t, c.from), newKeys(30)
+			f := newCompactFleet(t, c.from)
+			keys := newKeys(30)
 			s := f.open(fewKeys)
 			for _, k := range keys {
 				f.runOnce(s, k)

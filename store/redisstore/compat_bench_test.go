@@ -43,7 +43,8 @@ func completeNew(b testing.TB, s opened, n, callers int) {
 	for range callers {
 		all.Go(func() {
 			for begun.Add(1) <= int64(n) {
-				k, token := newKey(), store.NewOwner()
+				k := newKey()
+				token := store.NewOwner()
 				if v, err := s.Claim(b.Context(), request(k, token)); err != nil || v.State != store.Claimed {
 					b.Errorf("claim: got %v, %v", v, err)
 				}

@@ -32,7 +32,8 @@ var wholeSeconds = []string{
 func TestContractOfJavaCompatible(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, h := openCompat(t, client), compatHooks(client)
+	s := openCompat(t, client)
+	h := compatHooks(client)
 	h.Silent = func(t testing.TB) store.Store {
 		hole := testserver.NewProxy(t, client.Options().Addr)
 		hole.BlackHole(true)

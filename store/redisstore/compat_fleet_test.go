@@ -65,8 +65,12 @@ var encounters = []string{
 func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, all := openCompat(t, client), &tally{counts: map[string]int{}}
-	const enough, atOnce = 100, 25
+	s := openCompat(t, client)
+	all := &tally{counts: map[string]int{}}
+	const (
+		enough = 100
+		atOnce = 25
+	)
 	seed := uint64(0)
 	for began := time.Now(); seed < enough || all.missing() != nil && time.Since(began) < ample; {
 		var fleets sync.WaitGroup

@@ -38,7 +38,8 @@ var golden = []struct {
 func TestOurDeliveriesLookLikeTheOriginals(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, ours := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	ours := openCompat(t, client)
 	for _, g := range golden {
 		t.Run(g.what, func(t *testing.T) {
 			ctx := within(t, ample)
@@ -105,10 +106,12 @@ func wantSame(t *testing.T, client *redis.Client, theirs, recorded map[string]re
 func TestEachSideTakesTheOthersRecordForWhatItIs(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, ours := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	ours := openCompat(t, client)
 	ctx := within(t, ample)
 	k := store.Key{Application: "order-consumer", Topic: "TopicOrder", Tag: "TagA", ID: "A1001"}
-	name, a := compatName(k), store.NewOwner()
+	name := compatName(k)
+	a := store.NewOwner()
 
 	t.Run("G9 our claim", func(t *testing.T) {
 		claims(t, ours, request(k, a), 1)
@@ -190,8 +193,10 @@ func TestEachSideTakesTheOthersRecordForWhatItIs(t *testing.T) {
 func TestSettingsThatTheOriginalSwallowsAreRefused(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	ours, ctx := openCompat(t, client), within(t, ample)
-	k, a := newKey(), store.NewOwner()
+	ours := openCompat(t, client)
+	ctx := within(t, ample)
+	k := newKey()
+	a := store.NewOwner()
 	if _, err := (original{client: client}).claim(ctx, compatName(k)); err == nil {
 		t.Error("the original claims for 0 ms: got no error, but the server refuses it")
 	}

@@ -21,9 +21,11 @@ func TestSharedClaimsSurviveTheMoveOfTheirSlot(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 2, 0)
 	client := connectCluster(t, c.Addrs()[0], nil)
-	s, m := openCompat(t, client), newMover(t, c)
+	s := openCompat(t, client)
+	m := newMover(t, c)
 	for survived := 0; survived < 5; {
-		k, a := newKey(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		slot := slotOf(companionName(k))
 		from := 0

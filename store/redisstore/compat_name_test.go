@@ -68,7 +68,9 @@ func TestCompanionsOfHostileNamesAreInTheSlotOfTheirMainKeys(t *testing.T) {
 	client := private(t, "--cluster-enabled", "yes").WithTimeout(ample) // for all of it at once
 	r := rand.New(rand.NewPCG(2024, 11))
 	const names = 20_000
-	seen, owners, kinds := map[string]bool{}, map[string]string{}, map[string]int{}
+	seen := map[string]bool{}
+	owners := map[string]string{}
+	kinds := map[string]int{}
 	slotsOf := map[string][2]*redis.IntCmd{}
 	_, err := client.Pipelined(within(t, ample), func(p redis.Pipeliner) error {
 		for len(seen) < names {
@@ -134,7 +136,8 @@ func FuzzCompanion(f *testing.F) {
 		if got := mainOf(companion); got != name {
 			t.Errorf("companion %q of %q reads back as %q", companion, name, got)
 		}
-		a, b := client.ClusterKeySlot(t.Context(), name).Val(), client.ClusterKeySlot(t.Context(), companion).Val()
+		a := client.ClusterKeySlot(t.Context(), name).Val()
+		b := client.ClusterKeySlot(t.Context(), companion).Val()
 		if a != b {
 			t.Errorf("%q is in slot %d, its companion %q in %d", name, a, companion, b)
 		}

@@ -45,12 +45,15 @@ func (n *theirNode) claims(f *fleet) {
 		f.happened("their take-over")
 	}
 	f.happened("their claim")
-	n.state, n.until = "running", sent.Add(n.expire)
-	b.theirs, b.theirsEnd = n.until, f.client.PExpireTime(f.t.Context(), f.name).Val()
+	n.state = "running"
+	n.until = sent.Add(n.expire)
+	b.theirs = n.until
+	b.theirsEnd = f.client.PExpireTime(f.t.Context(), f.name).Val()
 }
 
 func (n *theirNode) looks(f *fleet) {
-	n.state, n.until = "", time.Time{}
+	n.state = ""
+	n.until = time.Time{}
 	word, err := n.look(f.t.Context(), f.name)
 	switch {
 	case err != nil:
@@ -68,7 +71,8 @@ func (n *theirNode) looks(f *fleet) {
 
 func (n *theirNode) ends(f *fleet) {
 	n.state = ""
-	late, b := "", &f.book
+	late := ""
+	b := &f.book
 	if !live(n.until) || n.until != b.theirs {
 		late = "late "
 	}
@@ -77,14 +81,18 @@ func (n *theirNode) ends(f *fleet) {
 		if err := n.succeeded(f.t.Context(), f.name); err != nil {
 			f.errorf("%v", err)
 		}
-		b.done, b.exposed, b.ours, b.theirs = true, false, time.Time{}, time.Time{}
+		b.done = true
+		b.exposed = false
+		b.ours = time.Time{}
+		b.theirs = time.Time{}
 		return
 	}
 	f.happened("their " + late + "failure")
 	if err := n.failed(f.t.Context(), f.name); err != nil {
 		f.errorf("%v", err)
 	}
-	b.exposed, b.theirs = true, time.Time{}
+	b.exposed = true
+	b.theirs = time.Time{}
 	b.done = b.done && b.doneByUs
 }
 
@@ -121,7 +129,9 @@ func (n *ourNode) turn(f *fleet) {
 			err := f.store.DeadLetter(ctx, f.key, n.token, time.Minute)
 			if err == nil {
 				f.happened("our park")
-				f.book.parked, f.book.exposed, f.book.ours = true, false, time.Time{}
+				f.book.parked = true
+				f.book.exposed = false
+				f.book.ours = time.Time{}
 			}
 			return err
 		})
@@ -151,7 +161,8 @@ func (n *ourNode) claims(f *fleet) {
 		if live(b.ours) || live(b.theirs) || b.done || b.parked {
 			f.errorf("we were granted the key although %+v", *b)
 		}
-		b.ours, b.exposed = sent.Add(fleetLease), false
+		b.ours = sent.Add(fleetLease)
+		b.exposed = false
 	case v.State == store.Busy:
 		f.happened("our busy")
 	case v.State == store.Done:
@@ -169,7 +180,8 @@ func (n *ourNode) renews(f *fleet) {
 		err := f.store.Renew(f.t.Context(), f.key, n.token)
 		if err == nil {
 			f.happened("our renewal")
-			f.book.ours, f.book.exposed = sent.Add(fleetLease), false
+			f.book.ours = sent.Add(fleetLease)
+			f.book.exposed = false
 			return nil
 		}
 		n.running = false

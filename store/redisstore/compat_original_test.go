@@ -36,7 +36,8 @@ var steps = map[string]func(*testing.T, opened, store.Key, store.Owner) error{
 func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	theirs.expire = 3 * time.Minute
 	for what, lose := range map[string]func(*testing.T, store.Key){
 		"our claim lapsed": func(t *testing.T, k store.Key) { lapse(t, client, k) },
@@ -47,7 +48,8 @@ func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			k, a := newKey(), store.NewOwner()
+			k := newKey()
+			a := store.NewOwner()
 			claims(t, s, store.Claim{Key: k, Owner: a, Lease: 5 * time.Minute, AttemptRetention: time.Hour}, 1)
 			lose(t, k)
 			if got := theirs.meets(t, compatName(k)); got != runs {
@@ -81,9 +83,11 @@ func TestTheOriginalsClaimIsNeverTakenForOurs(t *testing.T) {
 func TestCompletingWhileTheOriginalHoldsTheKeyIsLate(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	for _, keep := range []time.Duration{time.Minute, time.Hour} {
-		k, a := newKey(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := theirs.failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)
@@ -119,9 +123,11 @@ func lapse(t *testing.T, client *redis.Client, k store.Key) {
 func TestOurClaimSurvivesTheOriginalsDelete(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	for name, step := range steps {
-		k, a := newKey(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := theirs.failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)
@@ -147,9 +153,11 @@ func TestOurClaimSurvivesTheOriginalsDelete(t *testing.T) {
 func TestTheOriginalsCompletionEndsOurClaim(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	theirs.retention = 7 * 24 * time.Hour
-	k, a := newKey(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	if err := theirs.succeeded(t.Context(), compatName(k)); err != nil {
 		t.Fatal(err)
@@ -169,9 +177,11 @@ func TestTheOriginalsCompletionEndsOurClaim(t *testing.T) {
 func TestTheOriginalsDeleteOfDone(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	theirs.retention = time.Minute
-	k, a := newKey(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
 	completes(t, s, k, a, store.Recreated)
 	if err := theirs.succeeded(t.Context(), compatName(k)); err != nil {
 		t.Fatal(err)
@@ -205,8 +215,10 @@ func TestTheOriginalsDeleteOfDone(t *testing.T) {
 func TestADeadKeyStaysDeadWhenTheOriginalDeletesIt(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
-	k, a := newKey(), store.NewOwner()
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
+	k := newKey()
+	a := store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	err := errors.Join(s.DeadLetter(within(t, ample), k, a, time.Hour), theirs.failed(t.Context(), compatName(k)))
 	if err != nil {
@@ -237,11 +249,13 @@ func TestADeadKeyStaysDeadWhenTheOriginalDeletesIt(t *testing.T) {
 func TestTheOriginalsClaimIsNotOursInItsLastMilliseconds(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	theirs.expire = 8 * time.Millisecond
 	judged := 0
 	for range 100 {
-		k, a := newKey(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		lapse(t, client, k)
 		began := time.Now()
@@ -283,10 +297,12 @@ func TestAttemptsAreCountedInTheLastMillisecondOfALease(t *testing.T) {
 func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	theirs, s := newOriginal(client), openCompat(t, client)
+	theirs := newOriginal(client)
+	s := openCompat(t, client)
 	for _, before := range []string{"free", "released", "lapsed"} {
 		for range 10 {
-			k, a := newKey(), store.NewOwner()
+			k := newKey()
+			a := store.NewOwner()
 			if before != "free" {
 				claims(t, s, request(k, a), 1)
 			}

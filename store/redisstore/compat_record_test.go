@@ -14,11 +14,15 @@ import (
 func TestSharedRecordsAreAsDocumented(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, ctx := openCompat(t, client), within(t, ample)
-	k, a, b := newKey(), store.NewOwner(), store.NewOwner()
+	s := openCompat(t, client)
+	ctx := within(t, ample)
+	k := newKey()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	r := store.Claim{Key: k, Owner: a, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second}
 
-	running, shown := fmt.Sprintf("P|%s|1|0|20000|30000|", a), record{"CONSUMING", 20 * time.Second}
+	running := fmt.Sprintf("P|%s|1|0|20000|30000|", a)
+	shown := record{"CONSUMING", 20 * time.Second}
 	claims(t, s, r, 1)
 	wantPair(t, client, k, shown, record{running + "0", 50 * time.Second})
 	fence, err := s.FencingToken(ctx, k, a)
@@ -50,9 +54,14 @@ func TestAnExpiryThatAMainKeyLostIsGivenBack(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s := openCompat(t, client)
-	claim, released := "P|"+someToken+"|1|0|20000|30000|0", "R|"+someToken+"|1|0|30000|0"
-	done, parked := "D|"+someToken+"|3600000", "X|"+someToken+"|1|60000"
-	const second, minute = time.Second, time.Minute
+	claim := "P|" + someToken + "|1|0|20000|30000|0"
+	released := "R|" + someToken + "|1|0|30000|0"
+	done := "D|" + someToken + "|3600000"
+	parked := "X|" + someToken + "|1|60000"
+	const (
+		second = time.Second
+		minute = time.Minute
+	)
 	for _, c := range []struct {
 		word, value string
 		life        time.Duration // of the companion
@@ -100,7 +109,8 @@ func TestAClaimIsKnownAfterItsSlotHasMoved(t *testing.T) {
 		-time.Second: store.ErrNotOwner, time.Second: store.ErrNotOwner,
 	} {
 		for name, step := range steps {
-			k, a := newKey(), store.NewOwner()
+			k := newKey()
+			a := store.NewOwner()
 			claims(t, s, request(k, a), 1)
 			ends := client.PExpireTime(t.Context(), compatName(k)).Val() + shift
 			if err := client.PExpireAt(t.Context(), compatName(k), time.UnixMilli(ends.Milliseconds())).Err(); err != nil {
@@ -116,12 +126,14 @@ func TestAClaimIsKnownAfterItsSlotHasMoved(t *testing.T) {
 func TestASpoiledCompanionIsCorruptUnlessTheKeyIsDone(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, ctx := openCompat(t, client), within(t, ample)
+	s := openCompat(t, client)
+	ctx := within(t, ample)
 	for _, value := range malformed {
 		for word, want := range map[string]store.State{
 			"": store.Corrupt, "CONSUMING": store.Corrupt, "CONSUMED": store.Done, "GARBAGE": store.Corrupt,
 		} {
-			k, a := newKey(), store.NewOwner()
+			k := newKey()
+			a := store.NewOwner()
 			if err := client.Set(ctx, companionName(k), value, time.Minute).Err(); err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +148,8 @@ func TestASpoiledCompanionIsCorruptUnlessTheKeyIsDone(t *testing.T) {
 			wantPair(t, client, k, record{word, time.Minute}, record{value, time.Minute})
 		}
 	}
-	k, a := newKey(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	if err := client.Set(ctx, companionName(k), "GARBAGE", time.Minute).Err(); err != nil {
 		t.Fatal(err)

@@ -32,9 +32,13 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsOwnerID(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, private(t).Options().Addr)
 	s := openCompat(t, connect(t, p.Addr(), func(o *redis.Options) {
-		o.ReadTimeout, o.PoolSize = 300*time.Millisecond, 1
+		o.ReadTimeout = 300 * time.Millisecond
+		o.PoolSize = 1
 	}))
-	ctx, k, a, b := within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
+	ctx := within(t, ample)
+	k := newKey()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
 
 	p.SwallowReplies(1)
@@ -57,8 +61,13 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsOwnerID(t *testing.T) {
 func TestAServerWithoutMemoryRefusesSharedClaimsAndTakesCompletes(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, ctx, a := openCompat(t, client), within(t, ample), store.NewOwner()
-	ran, failed, poison, deleted := newKey(), newKey(), newKey(), newKey()
+	s := openCompat(t, client)
+	ctx := within(t, ample)
+	a := store.NewOwner()
+	ran := newKey()
+	failed := newKey()
+	poison := newKey()
+	deleted := newKey()
 	for _, k := range []store.Key{ran, failed, poison, deleted} {
 		claims(t, s, request(k, a), 1)
 	}
@@ -136,14 +145,18 @@ func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {
 	if err := admin.Do(t.Context(), setUser(compatRights)...).Err(); err != nil {
 		t.Fatal(err)
 	}
-	client := connect(t, admin.Options().Addr, func(o *redis.Options) { o.Username, o.Password = "dedup", "password" })
+	client := connect(t, admin.Options().Addr, func(o *redis.Options) {
+		o.Username = "dedup"
+		o.Password = "password"
+	})
 	s := openCompat(t, client)
 	if err := s.Check(within(t, ample)); err != nil { // runs every script
 		t.Errorf("check: %v", err)
 	}
 	sendLossHeartbeat(t, s)
 	for _, id := range []string{"1", "{", "{1}", "}", "{}", "}{1}"} {
-		k, a := store.Key{Application: "app", Topic: "orders", ID: id}, store.NewOwner()
+		k := store.Key{Application: "app", Topic: "orders", ID: id}
+		a := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		if err := newOriginal(admin).failed(t.Context(), compatName(k)); err != nil {
 			t.Fatal(err)

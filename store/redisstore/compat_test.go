@@ -110,7 +110,8 @@ type record struct {
 func dump(t testing.TB, client *redis.Client) (mains, companions map[string]record) {
 	t.Helper()
 	ctx := within(t, ample)
-	mains, companions = map[string]record{}, map[string]record{}
+	mains = map[string]record{}
+	companions = map[string]record{}
 	for _, name := range client.Keys(ctx, "*").Val() {
 		value, err := client.Get(ctx, name).Result()
 		if err != nil {

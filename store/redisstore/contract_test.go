@@ -55,7 +55,8 @@ func TestContractUnderSentinels(t *testing.T) {
 // client of another address.
 func contract(t *testing.T, client redis.UniversalClient, connect func(testing.TB, string) redis.UniversalClient) {
 	t.Helper()
-	s, h := open(t, client).Store, hooks(client)
+	s := open(t, client).Store
+	h := hooks(client)
 	if findings, err := s.Inspect(within(t, ample)); err != nil || len(findings) != 0 {
 		t.Errorf("inspect: got %v, %v, want nothing", findings, err)
 	}

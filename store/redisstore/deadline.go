@@ -48,7 +48,8 @@ func (s *Store) sendInBackground(ctx context.Context, client processor, cmds []r
 	}
 	try, cancel := context.WithDeadline(context.WithoutCancel(ctx), until)
 	defer cancel()
-	wrappers, wrapped := make([]expiringCmd, len(cmds)), make([]redis.Cmder, len(cmds))
+	wrappers := make([]expiringCmd, len(cmds))
+	wrapped := make([]redis.Cmder, len(cmds))
 	for i, cmd := range cmds {
 		wrappers[i] = expiringCmd{cmd, try.Done()}
 		wrapped[i] = &wrappers[i]

@@ -19,8 +19,10 @@ import (
 // The old master still has a done record that the new one has not. It keeps its connections open.
 func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 	t.Parallel()
-	old, next := testserver.Redis(t), testserver.Shared(t, "DEDUP_TEST_REDIS")
-	admin, k := connect(t, old.Addr(), nil), newKey()
+	old := testserver.Redis(t)
+	next := testserver.Shared(t, "DEDUP_TEST_REDIS")
+	admin := connect(t, old.Addr(), nil)
+	k := newKey()
 	k.Application = prefix // the names of the Java original have no prefix
 	stores := func(client *redis.Client) []opened {
 		java, err := redisstore.NewJavaCompatible(client, redisstore.Options{})
@@ -60,7 +62,8 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		var master atomic.Value
 		master.Store(proxy.Addr())
 		client := connect(t, "master:6379", func(o *redis.Options) {
-			o.PoolSize, o.MaxRetries = 16, -1
+			o.PoolSize = 16
+			o.MaxRetries = -1
 			o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, network, master.Load().(string))
 			}
@@ -131,7 +134,8 @@ func connectRewording(t *testing.T, template, first, next string) *redis.Client 
 
 func TestAProxyMayRewordErrors(t *testing.T) {
 	t.Parallel()
-	old, next := testserver.Redis(t), testserver.Shared(t, "DEDUP_TEST_REDIS")
+	old := testserver.Redis(t)
+	next := testserver.Shared(t, "DEDUP_TEST_REDIS")
 	admin := connect(t, old.Addr(), nil)
 	prefixed := []string{"ERR $1", "(error) $1", "ERR backend 10.0.0.1:6379: -$1"}
 	for _, template := range prefixed {

@@ -39,7 +39,9 @@ type damage struct {
 func runFailureScenario(t *testing.T, d failureScenario) damage {
 	t.Helper()
 	l := newLoad(t, d.client, newKeys(1500))
-	third, half, rest := l.after(500), l.after(750), l.after(900)
+	third := l.after(500)
+	half := l.after(750)
+	rest := l.after(900)
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
@@ -78,7 +80,9 @@ func runFailureScenario(t *testing.T, d failureScenario) damage {
 func (l *load) judge(t *testing.T, d failureScenario, left map[string]string, found *damage) {
 	t.Helper()
 	for n, k := range l.keys {
-		name, dones, claims := recordName(k), 0, 0
+		name := recordName(k)
+		dones := 0
+		claims := 0
 		if d.had == nil || d.had(slotOf(name)) {
 			dones, claims = l.lost(k, left[name], found.outage)
 		}
@@ -101,7 +105,8 @@ func recordsOf(t *testing.T, s *testserver.Server) map[string]string {
 	defer conn.Close()
 	ctx := within(t, ample)
 	_ = conn.ReadOnly(ctx) // only the replica of a cluster needs it, others refuse it
-	last, same := readAll(t, ctx, conn), 0
+	last := readAll(t, ctx, conn)
+	same := 0
 	for same < 10 { // a busy machine can leave what has arrived unread for a while
 		time.Sleep(20 * time.Millisecond)
 		now := readAll(t, ctx, conn)
@@ -138,7 +143,8 @@ func readAll(t *testing.T, ctx context.Context, conn *redis.Conn) map[string]str
 // are not what its heir has: left. A claim that may have lapsed during the
 // outage is as good as lost.
 func (l *load) lost(k store.Key, left string, outage time.Duration) (dones, claims int) {
-	grants, ends := l.grants[k], l.ends[k]
+	grants := l.grants[k]
+	ends := l.ends[k]
 	promised := len(ends) > 0 && !ends[0].late
 	switch {
 	case promised && strings.HasPrefix(left, "D|"):

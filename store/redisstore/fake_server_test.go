@@ -55,7 +55,8 @@ func (p *fakeServer) client(t *testing.T) *redis.Client {
 func (p *fakeServer) dial(ctx context.Context) (net.Conn, error) {
 	p.mu.Lock()
 	p.dials++
-	away, thawed := p.away, p.thawed
+	away := p.away
+	thawed := p.thawed
 	p.mu.Unlock()
 	if away {
 		select {
@@ -88,7 +89,8 @@ func (p *fakeServer) freeze(n int) {
 func (p *fakeServer) thaw() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.freezes, p.away = 0, false
+	p.freezes = 0
+	p.away = false
 	close(p.thawed)
 	p.thawed = make(chan struct{})
 }

@@ -139,8 +139,14 @@ func (s *Store) selectPath(ctx context.Context, calls []*call) {
 // probeFastPath tests on a temporary key whether the server supports SET with NX and GET, and remembers the answer.
 // It returns an error if the test is inconclusive, for example while the server is loading its data.
 func (s *Store) probeFastPath(ctx context.Context) error {
-	const lease, attemptRetention, retention = 60_000, 60_000, 1_000 // milliseconds
-	name, t := s.testKeyName(), store.NewOwner()
+	const (
+		// milliseconds
+		lease            = 60_000
+		attemptRetention = 60_000
+		retention        = 1_000
+	)
+	name := s.testKeyName()
+	t := store.NewOwner()
 	first := string(appendClaim(nil, t, lease, attemptRetention))
 	second := string(appendClaim(nil, store.NewOwner(), lease, attemptRetention))
 	done := string(appendDone(nil, t, retention, 0))

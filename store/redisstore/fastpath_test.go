@@ -21,7 +21,9 @@ func TestTheFastPathRunsNoScript(t *testing.T) {
 	}
 	r := &recorder{}
 	client.AddHook(r.hook())
-	k, a, b := newKey(), store.NewOwner(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
+	b := store.NewOwner()
 
 	claims(t, s, request(k, a), 1)
 	wantCommands(t, r, "a claim on a free key", "set")
@@ -83,7 +85,9 @@ func TestAServerThatRefusesTheFastPathGetsScripts(t *testing.T) {
 			t.Parallel()
 			client := shared(t)
 			client.AddHook(hook)
-			s, r, k := open(t, client), &recorder{}, newKey()
+			s := open(t, client)
+			r := &recorder{}
+			k := newKey()
 			claims(t, s, request(k, store.NewOwner()), 1)
 			client.AddHook(r.hook())
 			answers(t, s, k, store.Busy)
@@ -101,7 +105,9 @@ func TestAServerThatRefusesTheFastPathGetsScripts(t *testing.T) {
 func TestANodeThatRefusesTheFastPathLaterGetsScripts(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
-	s, r, k := open(t, client), &recorder{}, newKey()
+	s := open(t, client)
+	r := &recorder{}
+	k := newKey()
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	client.AddHook(r.hook())
 	beforeSeven(client) // a fail-over to an older server

@@ -70,7 +70,10 @@ func TestABusyServerIsNotApplied(t *testing.T) {
 	s := open(t, connect(t, server.Addr(), nil))
 	admin := connect(t, server.Addr(), nil)
 	loop := make(chan error, 1)
-	once := connect(t, server.Addr(), func(o *redis.Options) { o.MaxRetries, o.ReadTimeout = -1, -1 })
+	once := connect(t, server.Addr(), func(o *redis.Options) {
+		o.MaxRetries = -1
+		o.ReadTimeout = -1
+	})
 	go func() { loop <- once.Eval(t.Context(), "while true do end", nil).Err() }()
 	for admin.Ping(t.Context()).Err() == nil {
 		time.Sleep(time.Millisecond)
@@ -90,8 +93,11 @@ func TestAServerWithoutMemoryRefusesClaimsAndTakesCompletes(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
 	client := connect(t, server.Addr(), nil)
-	s, ctx := open(t, client), within(t, ample)
-	ran, failed, poison := newKey(), newKey(), newKey()
+	s := open(t, client)
+	ctx := within(t, ample)
+	ran := newKey()
+	failed := newKey()
+	poison := newKey()
 	a := store.NewOwner()
 	for _, k := range []store.Key{ran, failed, poison} {
 		claims(t, s, request(k, a), 1)
@@ -119,7 +125,8 @@ func TestRecordsSurviveAKillWithAppendonly(t *testing.T) {
 	// By default the server also keeps back what it writes while a flush is on its way.
 	server := testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "no")
 	s := open(t, connect(t, server.Addr(), fewRetries))
-	done, running := newKey(), newKey()
+	done := newKey()
+	running := newKey()
 	a := store.NewOwner()
 	claims(t, s, request(done, a), 1)
 	completes(t, s, done, a, store.Completed)
@@ -140,7 +147,8 @@ func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
 	s := open(t, connect(t, server.Addr(), nil))
-	k, a := newKey(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
 	server.Pause()
 	_, err := s.Claim(within(t, 100*time.Millisecond), request(k, a))
@@ -151,7 +159,10 @@ func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 
 func TestAWrongPasswordIsNotRetryableAndNeverShown(t *testing.T) {
 	t.Parallel()
-	const secret, guess = "correct-horse", "battery-staple"
+	const (
+		secret = "correct-horse"
+		guess  = "battery-staple"
+	)
 	server := testserver.Redis(t, "--requirepass", secret)
 	mute := testserver.Redis(t, "--requirepass", secret, "--rename-command", "HELLO", "", "--rename-command", "AUTH", "")
 	for name, c := range map[string]struct {
@@ -164,7 +175,10 @@ func TestAWrongPasswordIsNotRetryableAndNeverShown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := open(t, connect(t, c.addr, func(o *redis.Options) { o.Username, o.Password = c.user, c.password }))
+			s := open(t, connect(t, c.addr, func(o *redis.Options) {
+				o.Username = c.user
+				o.Password = c.password
+			}))
 			_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, store.NotRetryable, c.text)
 			for _, text := range []string{err.Error(), s.Check(within(t, ample)).Error()} {
@@ -181,7 +195,8 @@ func TestAWrongPasswordIsNotRetryableAndNeverShown(t *testing.T) {
 func TestTLSFailsClosed(t *testing.T) {
 	t.Parallel()
 	ca := testserver.NewCA(t)
-	tomorrow, yesterday := time.Now().Add(24*time.Hour), time.Now().Add(-24*time.Hour)
+	tomorrow := time.Now().Add(24 * time.Hour)
+	yesterday := time.Now().Add(-24 * time.Hour)
 	good := testserver.Redis(t, ca.Issue(t, "127.0.0.1", tomorrow).RedisArgs(ca)...)
 	for _, c := range []struct {
 		name   string
@@ -203,7 +218,8 @@ func TestTLSFailsClosed(t *testing.T) {
 			t.Parallel()
 			s := open(t, connect(t, c.server.Addr(), func(o *redis.Options) {
 				fewRetries(o)
-				o.TLSConfig, o.DialTimeout = c.tls, time.Second
+				o.TLSConfig = c.tls
+				o.DialTimeout = time.Second
 			}))
 			_, err := s.Claim(within(t, 5*time.Second), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, c.class, c.text)

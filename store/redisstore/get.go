@@ -89,7 +89,9 @@ func parseRecord(answer []int64, err error) (store.Record, error) {
 		binary.BigEndian.PutUint32(r.Owner[4*i:], uint32(n))
 	}
 	if r.Status != store.StatusRunning && r.Status != store.StatusRetrying {
-		r.Retention, r.Lease, r.AttemptRetention = r.Lease, 0, 0
+		r.Retention = r.Lease
+		r.Lease = 0
+		r.AttemptRetention = 0
 	}
 	return r, nil
 }

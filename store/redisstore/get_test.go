@@ -108,7 +108,8 @@ func TestRecordsOfTheOriginalAreShown(t *testing.T) {
 	t.Parallel()
 	client := private(t)
 	s := openCompat(t, client)
-	claimed, done := newKey(), newKey()
+	claimed := newKey()
+	done := newKey()
 	for k, value := range map[store.Key]string{claimed: "CONSUMING", done: "CONSUMED"} {
 		if err := client.Set(t.Context(), compatName(k), value, time.Minute).Err(); err != nil {
 			t.Fatal(err)
@@ -140,7 +141,8 @@ func TestAForgetThatHadToBeRepeatedIsNoMistake(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), nil)
-	s, keys := open(t, client), newKeys(2)
+	s := open(t, client)
+	keys := newKeys(2)
 	finish(t, s, keys)
 	if err := s.Forget(within(t, ample), keys[1]); err != nil { // so that the lost reply is not NOSCRIPT
 		t.Fatal(err)

@@ -30,7 +30,8 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 		return nil, storeError("heartbeat", neterr.NotSent(err))
 	}
 	shards, err := s.shards(ctx)
-	replies, errs := make([][]store.HeartbeatReply, len(shards)), make([]error, len(shards))
+	replies := make([][]store.HeartbeatReply, len(shards))
+	errs := make([]error, len(shards))
 	var wg backport.WaitGroup
 	for i, part := range shards {
 		wg.Go(func() { replies[i], errs[i] = s.heartbeat(ctx, part, p) })
@@ -149,7 +150,8 @@ func (q heartbeatCmds) all() []redis.Cmder {
 func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 	before, err := q.sequence.Int64()
 	if err == redis.Nil {
-		before, err = 0, nil
+		before = 0
+		err = nil
 	}
 	for _, cmd := range q.all() {
 		if cmd != redis.Cmder(q.sequence) {

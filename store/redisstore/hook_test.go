@@ -110,10 +110,13 @@ func (b breaker) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 
 func TestWhatAHookHasNotSentIsNotRecorded(t *testing.T) {
 	t.Parallel()
-	client, broken := shared(t), new(atomic.Bool)
+	client := shared(t)
+	broken := new(atomic.Bool)
 	client.AddHook(breaker{afterHook{func(error) {}}, broken})
 	s := open(t, client)
-	ctx, a, keys := within(t, ample), store.NewOwner(), newKeys(2)
+	ctx := within(t, ample)
+	a := store.NewOwner()
+	keys := newKeys(2)
 	settlements := make([]store.Settlement, len(keys))
 	for i, k := range keys {
 		claims(t, s, request(k, a), 1)

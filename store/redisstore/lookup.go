@@ -14,7 +14,9 @@ import (
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	doEach(ctx, s, queries, s.prepareLookUp, func(q *store.DoneQuery, c *call) {
 		r, err := parseRecord(c.result())
-		q.ExpiresIn, q.Fingerprint, q.Err = 0, r.Fingerprint, err
+		q.ExpiresIn = 0
+		q.Fingerprint = r.Fingerprint
+		q.Err = err
 		if r.Status == store.StatusDone {
 			q.ExpiresIn = r.ExpiresIn
 		}
@@ -26,8 +28,12 @@ func (s *Store) prepareLookUp(ctx context.Context, c *call, q *store.DoneQuery) 
 	if err := q.Validate(); err != nil {
 		return fmt.Errorf("redisstore: look up: %w", err)
 	}
-	c.op, c.script, c.name = "look up", getScript, s.name(q.Key)
-	c.lookUp, c.fast, c.interpret = true, newGetWithTTL(ctx, c.name), interpretLookUp
+	c.op = "look up"
+	c.script = getScript
+	c.name = s.name(q.Key)
+	c.lookUp = true
+	c.fast = newGetWithTTL(ctx, c.name)
+	c.interpret = interpretLookUp
 	if s.compat {
 		c.interpret = interpretJavaLookUp
 	}
@@ -79,6 +85,7 @@ func replyDoneFor(left, retention int64) []int64 {
 	if left < 0 || left > retention {
 		left = retention
 	}
-	answer[0], answer[getExpiresIn] = int64(store.StatusDone), left
+	answer[0] = int64(store.StatusDone)
+	answer[getExpiresIn] = left
 	return answer
 }

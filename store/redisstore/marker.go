@@ -55,7 +55,8 @@ func (s *Store) markerFor(name string) (cached *atomic.Pointer[marker], firstSlo
 // marker. It returns the failed reads, by the call that needed them.
 func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*call) bool) (failed map[*call]*call) {
 	var reads []*call
-	bySlot, byCall := map[int]*call{}, map[*call]*call{}
+	bySlot := map[int]*call{}
+	byCall := map[*call]*call{}
 	for _, c := range calls {
 		cached, firstSlot := s.markerFor(c.name)
 		c.marker = cached.Load()
@@ -69,7 +70,8 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 		read := bySlot[firstSlot]
 		byCall[c] = read
 		if c.retention > 0 {
-			read.script, read.args[1] = markerScript, max(read.args[1], c.retention+markerSlack.Milliseconds())
+			read.script = markerScript
+			read.args[1] = max(read.args[1], c.retention+markerSlack.Milliseconds())
 		}
 	}
 	if len(reads) == 0 {
@@ -96,7 +98,8 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 // are then still found after the data has been copied into or out of a cluster. It works in the background, because a
 // complete must not wait for another master. After a failure, the next write of a marker tries again.
 func (s *Store) copyMarker(m *marker) {
-	copied, until := s.copiedUntil.Load(), m.until+markerSlack.Milliseconds()
+	copied := s.copiedUntil.Load()
+	until := m.until + markerSlack.Milliseconds()
 	if copied >= m.until || !s.copiedUntil.CompareAndSwap(copied, until) {
 		return
 	}
@@ -143,7 +146,9 @@ func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
 	c := &call{op: "read marker", script: markerScript.plain, name: s.markerName(s.settings.cluster, firstSlot)}
 	c.args[0] = int64(s.layout)
 	if s.layout == noLayout {
-		c.lookUp, c.fast, c.interpret = true, newTextCmd(ctx, "get", c.name), interpretMarker
+		c.lookUp = true
+		c.fast = newTextCmd(ctx, "get", c.name)
+		c.interpret = interpretMarker
 	}
 	return c
 }

@@ -11,7 +11,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var putMetadataLua, getMetadataLua = lua("put_metadata"), lua("get_metadata")
+var (
+	putMetadataLua = lua("put_metadata")
+	getMetadataLua = lua("get_metadata")
+)
 
 // PutMetadata saves the items in one round trip. The Redis user needs the right to HSET.
 func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {

@@ -52,7 +52,9 @@ func TestNothingIsLostOrGrantedTwiceWhileSlotsMove(t *testing.T) {
 func (l *load) wantOneRunEach(t *testing.T) {
 	t.Helper()
 	for n, k := range l.keys {
-		runs, grants, ends := l.runs[n].Load(), l.grants[k], l.ends[k]
+		runs := l.runs[n].Load()
+		grants := l.grants[k]
+		ends := l.ends[k]
 		if runs != 1 || len(grants) != 1 || len(ends) != 1 || ends[0].completion != store.Completed {
 			t.Errorf("message %d ran %d times, granted %+v, ended %+v", n, runs, grants, ends)
 		}
@@ -134,7 +136,8 @@ func newMover(t *testing.T, c *testserver.RedisCluster) *mover {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.nodes, m.ids = append(m.nodes, node), append(m.ids, id)
+		m.nodes = append(m.nodes, node)
+		m.ids = append(m.ids, id)
 	}
 	return m
 }
@@ -201,7 +204,8 @@ func (m *mover) moveKeys(from, to, slot int) bool {
 // moveCompactRecords uses new and packed keys of a slot at each stage of its move.
 func (m *mover) moveCompactRecords(client redis.UniversalClient) {
 	f := newCompactFleet(m.t, client)
-	s, keys := f.open(manyKeys), keysBelow(1, 12)
+	s := f.open(manyKeys)
+	keys := keysBelow(1, 12)
 	next := 0
 	use := func() {
 		next = min(next+3, len(keys))

@@ -134,13 +134,15 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 // fit into a third of the lease, so that the lease does not expire because of one dead connection. If the client's
 // options do not ensure that, or if the client ignores deadlines, the Store enforces the timeout itself.
 func (l clientSettings) fitted(minLease time.Duration) clientSettings {
-	l.timeout, l.background = l.read, !l.contextTimeout
+	l.timeout = l.read
+	l.background = !l.contextTimeout
 	if l.read > 0 && l.read < minLease/3 && l.read*time.Duration(l.retries+1) < minLease/3 {
 		return l
 	}
 	const maxRetries = 3 // more tries would leave too little time for each
 	l.retries = min(l.retries, maxRetries)
-	l.timeout, l.background = minLease/3/time.Duration(l.retries+2), true // One share is left for the backoff.
+	l.timeout = minLease / 3 / time.Duration(l.retries+2)
+	l.background = true // One share is left for the backoff.
 	if l.read > 0 {
 		l.timeout = min(l.timeout, l.read)
 	}

@@ -17,9 +17,12 @@ import (
 func TestRecordsAreAsDocumented(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
-	s, ctx := open(t, client), within(t, ample)
-	k, parked := newKey(), newKey()
-	a, b := store.NewOwner(), store.NewOwner()
+	s := open(t, client)
+	ctx := within(t, ample)
+	k := newKey()
+	parked := newKey()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	r := store.Claim{Key: k, Owner: a, Lease: 20 * time.Second, AttemptRetention: 30 * time.Second}
 
 	claims(t, s, r, 1)
@@ -74,7 +77,8 @@ func TestAnExpiryThatIsTooLateIsCorrected(t *testing.T) {
 	client := shared(t)
 	older := shared(t)
 	beforeSeven(older)
-	s, scripts := open(t, client), open(t, older)
+	s := open(t, client)
+	scripts := open(t, older)
 	for _, c := range []struct {
 		value string
 		want  store.ClaimResult
@@ -98,7 +102,8 @@ func TestAnExpiryThatIsTooLateIsCorrected(t *testing.T) {
 		}
 		stored(t, client, k, c.value, c.life)
 		again := c.want
-		again.ExpiryRestored, again.LeaseLeft = false, 0
+		again.ExpiryRestored = false
+		again.LeaseLeft = 0
 		got, err := s.Claim(within(t, ample), request(k, store.NewOwner()))
 		if got.LeaseLeft = 0; got != again || err != nil {
 			t.Errorf("second claim on %q: got %+v, %v, want %+v", c.value, got, err, again)
@@ -109,7 +114,8 @@ func TestAnExpiryThatIsTooLateIsCorrected(t *testing.T) {
 func TestTheOwnersRepeatGivesAnExpiryBack(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
-	s, ctx := open(t, client), within(t, ample)
+	s := open(t, client)
+	ctx := within(t, ample)
 	owner, err := store.ParseOwner(someToken)
 	if err != nil {
 		t.Fatal(err)

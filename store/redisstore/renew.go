@@ -17,7 +17,10 @@ func (s *Store) prepareRenew(_ context.Context, c *call, r *store.Renewal) error
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: renew: %w", err)
 	}
-	c.op, c.script, c.name, c.owner = "renew", renewScript, s.name(r.Key), r.Owner.String()
+	c.op = "renew"
+	c.script = renewScript
+	c.name = s.name(r.Key)
+	c.owner = r.Owner.String()
 	return nil
 }
 

@@ -81,7 +81,10 @@ func TestALostReplyIsRepeatedAndRecognisedByItsOwnerID(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, s, tries := behindProxy(t, nil)
-			ctx, k, a, b := within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
+			ctx := within(t, ample)
+			k := newKey()
+			a := store.NewOwner()
+			b := store.NewOwner()
 
 			lose(p)
 			claims(t, s, request(k, a), 1)
@@ -108,8 +111,12 @@ func TestALostReplyIsRepeatedAndRecognisedByItsOwnerID(t *testing.T) {
 
 func TestALostReplyWithoutRetriesMayBeApplied(t *testing.T) {
 	t.Parallel()
-	p, s, tries := behindProxy(t, func(o *redis.Options) { o.MaxRetries, o.ReadTimeout = -1, 3*time.Second })
-	k, a := newKey(), store.NewOwner()
+	p, s, tries := behindProxy(t, func(o *redis.Options) {
+		o.MaxRetries = -1
+		o.ReadTimeout = 3 * time.Second
+	})
+	k := newKey()
+	a := store.NewOwner()
 	p.SwallowReplies(1)
 	v, err := s.Claim(within(t, ample), request(k, a))
 	if v.State != 0 || store.ErrorClassOf(err) != store.MaybeApplied || tries.Load() != 1 {
@@ -185,7 +192,8 @@ func TestAContextThatHasEndedCostsNoIO(t *testing.T) {
 	cancel()
 	overdue, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 	defer cancel()
-	k, a := newKey(), store.NewOwner()
+	k := newKey()
+	a := store.NewOwner()
 	for _, ctx := range []context.Context{cancelled, overdue} {
 		errs := []error{}
 		_, err := s.Claim(ctx, request(k, a))
@@ -245,10 +253,16 @@ func TestEveryCallOfManyIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 	})
 }
 
-const deadline, blackHole = 200 * time.Millisecond, 3 * time.Second
+const (
+	deadline  = 200 * time.Millisecond
+	blackHole = 3 * time.Second
+)
 
 // longReadTimeout has a client wait for an answer much longer than the deadline of its calls.
-func longReadTimeout(o *redis.Options) { o.ReadTimeout, o.MaxRetries = blackHole, 1 }
+func longReadTimeout(o *redis.Options) {
+	o.ReadTimeout = blackHole
+	o.MaxRetries = 1
+}
 
 // overrun claims a key and returns how much longer than its deadline that took,
 // or 0 if the claim was granted.

@@ -27,7 +27,8 @@ const (
 // the rights.
 func needsRights(t *testing.T, s opened, grant func() error) {
 	t.Helper()
-	k, ctx := newKey(), within(t, ample)
+	k := newKey()
+	ctx := within(t, ample)
 	finish(t, s, []store.Key{k})
 	if r, err := s.Get(ctx, k); err != nil || r.Status != store.StatusDone {
 		t.Errorf("get: got %+v, %v, want it done", r, err)
@@ -88,7 +89,10 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 	if err := connect(t, server.Addr(), nil).Do(t.Context(), setUser(recommendedRights)...).Err(); err != nil {
 		t.Fatal(err)
 	}
-	client := connect(t, server.Addr(), func(o *redis.Options) { o.Username, o.Password = "dedup", "password" })
+	client := connect(t, server.Addr(), func(o *redis.Options) {
+		o.Username = "dedup"
+		o.Password = "password"
+	})
 	s, err := redisstore.New(client, redisstore.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -96,7 +96,11 @@ func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
 
 // giveUp marks the current try as failed because its reply did not arrive in time. A retry uses the Lua script, because
 // only the script handles a value that this try may have written.
-func (c *call) giveUp(err error) { c.err, c.fast, c.needsScript = err, nil, false }
+func (c *call) giveUp(err error) {
+	c.err = err
+	c.fast = nil
+	c.needsScript = false
+}
 
 // readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
 // the Lua script, because only the script handles a value that the first try may have written.
@@ -123,12 +127,15 @@ func (s *Store) readReply(c *call, cmd redis.Cmder) {
 	c.fast = nil
 	switch {
 	case err == nil, err == redis.Nil:
-		c.reply, c.err = c.interpret(c, previous, err == nil), nil
+		c.reply = c.interpret(c, previous, err == nil)
+		c.err = nil
 		c.needsScript = c.reply == nil
 	case isServerError(err) && errorCode(err) != "WRONGTYPE":
 		// A server that is out of memory or cannot save refuses every SET, but the script
 		// can still report that a key is done.
-		c.reply, c.err, c.needsScript = nil, nil, true
+		c.reply = nil
+		c.err = nil
+		c.needsScript = true
 		if strings.HasPrefix(err.Error(), "ERR syntax error") {
 			s.fastPath.Store(fastPathUnsupported)
 		}

@@ -81,7 +81,8 @@ func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limi
 	for _, name := range p.names {
 		seen[name] = true
 	}
-	read, found := 0, 0
+	read := 0
+	found := 0
 	for round := 0; round < maxRounds && len(p.names) < limit && !p.end; round++ {
 		read += p.step
 		names, err := more(ctx, p, prefix)
@@ -108,7 +109,8 @@ func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) [
 	for i, name := range names {
 		calls[i] = &call{op: "scan", script: getScript, name: name}
 		if q.Status != 0 {
-			calls[i].fast, calls[i].interpret = newTextCmd(ctx, "get", name), filterByStatus(q.Status)
+			calls[i].fast = newTextCmd(ctx, "get", name)
+			calls[i].interpret = filterByStatus(q.Status)
 		}
 	}
 	s.do(ctx, calls)

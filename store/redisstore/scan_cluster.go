@@ -27,7 +27,8 @@ func (s *Store) scanSlots(ctx context.Context, p *cursor, prefix string) ([]stri
 		return nil, scanUnsupported(fmt.Errorf("%w: the client has no method MasterForKey; use a *redis.ClusterClient",
 			errors.ErrUnsupported))
 	}
-	first, end := int(p.position), min(int(p.position)+p.step, slotCount)
+	first := int(p.position)
+	end := min(int(p.position)+p.step, slotCount)
 	reads := make([]*slotRead, 0, end-first)
 	for at := first; at < end; at++ {
 		tag := s.options.Prefix + "{" + slotNumbers()[at] + "}"
@@ -36,7 +37,8 @@ func (s *Store) scanSlots(ctx context.Context, p *cursor, prefix string) ([]stri
 	if err := s.readSlots(ctx, cluster, slices.Clone(reads)); err != nil {
 		return nil, err
 	}
-	p.position, p.end = uint64(end), end == slotCount
+	p.position = uint64(end)
+	p.end = end == slotCount
 	var names []string
 	for _, r := range reads {
 		names = append(names, r.names...)
@@ -109,7 +111,8 @@ func (s *Store) readFrom(ctx context.Context, master *redis.Client, reads []*slo
 	}
 	err := s.send(ctx, master, cmds...)
 	for i, r := range reads {
-		r.names, r.err = nil, err
+		r.names = nil
+		r.err = err
 		if err == nil {
 			r.names, r.err = cmds[i].(noRetry).Cmder.(*redis.StringSliceCmd).Result()
 		}

@@ -22,17 +22,20 @@ func TestAScanMissesNothingWhileSlotsMove(t *testing.T) {
 	client := connectCluster(t, c.Addrs()[0], nil)
 	seen := new(redirections)
 	client.OnNewNode(func(node *redis.Client) { node.AddHook(seen) })
-	s, m := open(t, client), newMover(t, c)
+	s := open(t, client)
+	m := newMover(t, c)
 	keys := append(keysBelow(moving, 400), newKeys(200)...)
 	finish(t, s, keys)
 	for _, way := range [][2]int{{0, 1}, {1, 0}} {
-		from, to := way[0], way[1]
+		from := way[0]
+		to := way[1]
 		asked := seen.asked.Load()
 		for slot := range moving {
 			m.begin(from, to, slot)
 			m.moveKeys(from, to, slot)
 		}
-		w, slot := newWalk(7), 0
+		w := newWalk(7)
+		slot := 0
 		for w.step(t, s) {
 			if w.pages%2 == 0 && slot < moving {
 				m.end(from, to, slot)
@@ -57,7 +60,8 @@ func TestAScanMissesNothingInSlotsThatHaveMoved(t *testing.T) {
 	client := connectCluster(t, c.Addrs()[0], nil)
 	seen := new(redirections)
 	client.OnNewNode(func(node *redis.Client) { node.AddHook(seen) })
-	s, m := open(t, client), newMover(t, c)
+	s := open(t, client)
+	m := newMover(t, c)
 	keys := keysBelow(moving, 200)
 	finish(t, s, keys)
 	for slot := range moving {
@@ -78,7 +82,8 @@ func TestAScanDoesNotHoldUpAMasterForACrowdedSlot(t *testing.T) {
 	c := testserver.Cluster(t, 2, 0, "--enable-debug-command", "yes")
 	// One command handles all 100,000 names, which takes a busy machine more than the usual second.
 	s := open(t, connectCluster(t, c.Addrs()[0], func(o *redis.ClusterOptions) { o.ReadTimeout = 2 * time.Second }))
-	owner, m := connect(t, c.Addrs()[0], func(o *redis.Options) { o.ReadTimeout = ample }), newMover(t, c)
+	owner := connect(t, c.Addrs()[0], func(o *redis.Options) { o.ReadTimeout = ample })
+	m := newMover(t, c)
 	crowded := slotOf("{b}")
 	if err := owner.Do(t.Context(), "debug", "populate", 100_001, "{b}").Err(); err != nil {
 		t.Fatal(err)
@@ -137,7 +142,8 @@ func replicated(t *testing.T, master *testserver.Server, n int) {
 func TestAScanMissesNothingInAFailover(t *testing.T) {
 	t.Parallel()
 	set, client := underSentinels(t)
-	s, keys := open(t, client), newKeys(300)
+	s := open(t, client)
+	keys := newKeys(300)
 	finish(t, s, keys)
 	replicated(t, set.Master, 1)
 	survived(t, s, keys, false, func() { set.Watch(); set.Master.Kill() })
@@ -146,7 +152,8 @@ func TestAScanMissesNothingInAFailover(t *testing.T) {
 func TestAScanMissesNothingInAFailoverOfACluster(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 3, 1)
-	s, keys := open(t, connectCluster(t, c.Addrs()[0], nil)), newKeys(600)
+	s := open(t, connectCluster(t, c.Addrs()[0], nil))
+	keys := newKeys(600)
 	finish(t, s, keys)
 	replicated(t, c.Masters[0], 1)
 	survived(t, s, keys, true, func() { c.Watch(); c.Masters[0].Kill() })

@@ -31,7 +31,9 @@ func (s *Store) scanServer(ctx context.Context, p *cursor, prefix string) ([]str
 	if err != nil {
 		return nil, err
 	}
-	p.runID, p.position, p.end = run, next, next == 0
+	p.runID = run
+	p.position = next
+	p.end = next == 0
 	return names, nil
 }
 

@@ -66,7 +66,8 @@ func (w *walk) took(page store.Page) bool {
 // wants keys shown, once each if exactly is true, else at least once.
 func (w *walk) wants(t *testing.T, keys []store.Key, exactly bool) {
 	t.Helper()
-	missed, repeated := 0, 0
+	missed := 0
+	repeated := 0
 	for _, k := range keys {
 		switch n := w.shown[k]; {
 		case n == 0:
@@ -149,7 +150,8 @@ func TestAScanForAStatusFindsWhatGetShows(t *testing.T) {
 func TestAScanMissesNothingWhenTheTableGrowsOrShrinks(t *testing.T) {
 	t.Parallel()
 	client := private(t, "--enable-debug-command", "yes")
-	s, other := open(t, client), open(t, client)
+	s := open(t, client)
+	other := open(t, client)
 	admin := connect(t, client.Options().Addr, func(o *redis.Options) { o.ReadTimeout = ample }) // of many keys at once
 	keys := newKeys(500)
 	finish(t, s, keys)
@@ -238,7 +240,8 @@ func TestAPageAsksForABoundedNumberOfNames(t *testing.T) {
 // Behind a proxy that spreads calls over several servers no cursor means anything.
 func TestAScanThatNeverGetsOnIsRefused(t *testing.T) {
 	t.Parallel()
-	a, b := private(t, "--enable-debug-command", "yes"), private(t, "--enable-debug-command", "yes")
+	a := private(t, "--enable-debug-command", "yes")
+	b := private(t, "--enable-debug-command", "yes")
 	populate(t, a, 100_000)
 	populate(t, b, 100_000)
 	spread := connect(t, a.Options().Addr, func(o *redis.Options) {

@@ -18,14 +18,16 @@ import (
 func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
-	s, ctx := open(t, client), within(t, ample)
+	s := open(t, client)
+	ctx := within(t, ample)
 	flush := func() {
 		t.Helper()
 		if err := client.ScriptFlush(ctx).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	a, b := store.NewOwner(), store.NewOwner()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	keys := []store.Key{newKey(), newKey(), newKey(), newKey()}
 	var renewals []store.Renewal
 	for _, k := range keys {
@@ -75,7 +77,8 @@ func (flusher) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Process
 func TestAFlushWithinAPipelineLosesNothing(t *testing.T) {
 	t.Parallel()
 	client := connect(t, testserver.Redis(t).Addr(), nil)
-	s, a := open(t, client), store.NewOwner()
+	s := open(t, client)
+	a := store.NewOwner()
 	var renewals []store.Renewal
 	for range 5 {
 		k := newKey()
@@ -118,7 +121,8 @@ func TestAServerWithoutScriptFlagsGetsPlainScripts(t *testing.T) {
 	client := connect(t, testserver.Redis(t).Addr(), nil)
 	o := &redis6Hook{afterHook: afterHook{func(error) {}}}
 	client.AddHook(o)
-	s, a := open(t, client), store.NewOwner()
+	s := open(t, client)
+	a := store.NewOwner()
 
 	keys := make([]store.Key, 20)
 	var all sync.WaitGroup

@@ -76,7 +76,8 @@ func (o *simOwner) begin() {
 	if o.s.rules.newToken {
 		o.token = store.NewOwner()
 	}
-	o.phase, o.sent = simClaiming, o.s.now
+	o.phase = simClaiming
+	o.sent = o.s.now
 	o.goOn()
 }
 
@@ -108,7 +109,8 @@ func (o *simOwner) sendClaim(fast bool) {
 }
 
 func (o *simOwner) complete() {
-	o.phase, o.longer = simCompleting, 0
+	o.phase = simCompleting
+	o.longer = 0
 	if o.fast {
 		o.send("fast complete", redisstore.FastComplete(o.s.name, o.token, o.keep.Milliseconds()))
 		return
@@ -170,7 +172,8 @@ func (o *simOwner) verdict(m *simMessage, state int64) {
 	switch state {
 	case 1:
 		o.s.granted++
-		o.phase, o.until = simRunning, o.sent+o.lease
+		o.phase = simRunning
+		o.until = o.sent + o.lease
 		o.s.note("%d is told that it holds the key until %.2fh", o.id, o.until.Hours())
 		if m.leaseEnd+tolerance < o.until {
 			o.s.fail("%d believes in a lease until %.2fh, which ends at %.2fh", o.id, o.until.Hours(), m.leaseEnd.Hours())

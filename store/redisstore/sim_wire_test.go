@@ -93,7 +93,8 @@ func (s *sim) leave() {
 		return
 	}
 	m.left = true
-	m.o.phase, m.o.sent = simClaiming, s.now
+	m.o.phase = simClaiming
+	m.o.sent = s.now
 	if s.random.IntN(2) == 0 {
 		m.o.phase = simReleasing
 	}
@@ -112,7 +113,8 @@ func (s *sim) arrive() {
 	if err != nil && err != redis.Nil && !strings.Contains(err.Error(), "user_script") {
 		s.t.Fatalf("%s: %v", m.what, err)
 	}
-	m.arrived, m.before = true, before
+	m.arrived = true
+	m.before = before
 	m.met, m.found = reply.(string)
 	if numbers, ok := reply.([]any); ok && len(numbers) > 0 {
 		m.answer, _ = numbers[0].(int64)

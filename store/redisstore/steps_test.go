@@ -40,7 +40,11 @@ func loads(t *testing.T, s opened, k store.Key, owner store.Owner, want store.St
 func TestStepsFollowTheRecordAndLeaveItsExpiry(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
-	s, ctx, k, a, b := open(t, client), within(t, ample), newKey(), store.NewOwner(), store.NewOwner()
+	s := open(t, client)
+	ctx := within(t, ample)
+	k := newKey()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	expires := time.Now().Add(50 * time.Minute).Truncate(time.Millisecond)
 	if err := client.PExpireAt(ctx, recordName(k), expires).Err(); err != nil {
@@ -84,7 +88,9 @@ func TestStepsAreSavedAndLoadedOnAServerInTrouble(t *testing.T) {
 				t.Parallel()
 				direct := private(t)
 				p := testserver.NewProxy(t, direct.Options().Addr)
-				s, k, a := open(t, connect(t, p.Addr(), nil)), newKey(), store.NewOwner()
+				s := open(t, connect(t, p.Addr(), nil))
+				k := newKey()
+				a := store.NewOwner()
 				claims(t, s, request(k, a), 1)
 				saves(t, s, k, a, store.NewSteps(1, "first"))
 				loads(t, s, k, a, store.NewSteps(1, "first"))
@@ -104,8 +110,10 @@ func TestStepsAreSavedAndLoadedOnAServerInTrouble(t *testing.T) {
 func TestStepsMoveWithTheirSlot(t *testing.T) {
 	t.Parallel()
 	c := testserver.Cluster(t, 2, 0)
-	s, m := open(t, connectCluster(t, c.Addrs()[0], nil)), newMover(t, c)
-	k, a := keysBelow(8192, 1)[0], store.NewOwner()
+	s := open(t, connectCluster(t, c.Addrs()[0], nil))
+	m := newMover(t, c)
+	k := keysBelow(8192, 1)[0]
+	a := store.NewOwner()
 	claims(t, s, request(k, a), 1)
 	saves(t, s, k, a, store.NewSteps(1, ""))
 	for i, move := range []func(){
@@ -122,7 +130,9 @@ func TestStepsMoveWithTheirSlot(t *testing.T) {
 func TestStepsWaitForTheOriginalToEndItsClaim(t *testing.T) {
 	t.Parallel()
 	client := private(t)
-	s, java, ctx := openCompat(t, client), newOriginal(client), within(t, ample)
+	s := openCompat(t, client)
+	java := newOriginal(client)
+	ctx := within(t, ample)
 	shows := func(k store.Key, status store.Status, steps store.Steps) {
 		t.Helper()
 		if r, err := s.Get(ctx, k); r.Status != status || r.Steps != steps || err != nil {
@@ -130,7 +140,9 @@ func TestStepsWaitForTheOriginalToEndItsClaim(t *testing.T) {
 		}
 	}
 	for _, released := range []bool{false, true} {
-		k, a, b := newKey(), store.NewOwner(), store.NewOwner()
+		k := newKey()
+		a := store.NewOwner()
+		b := store.NewOwner()
 		claims(t, s, request(k, a), 1)
 		saves(t, s, k, a, largestSteps)
 		wantMain(t, client, compatName(k), "CONSUMING", time.Minute)
@@ -184,7 +196,8 @@ func TestThreeStepsTakeFiveRoundTrips(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	roundTrips, commands := trips(client), new(recorder)
+	roundTrips := trips(client)
+	commands := new(recorder)
 	client.AddHook(commands.hook())
 	deliver := func(steps int) {
 		r := guard.Deliver(t.Context(), dedup.Delivery{Key: newKey()}, func(ctx context.Context) error {
@@ -208,7 +221,10 @@ func TestThreeStepsTakeFiveRoundTrips(t *testing.T) {
 		}
 	}
 
-	const workers, each = 16, 50
+	const (
+		workers = 16
+		each    = 50
+	)
 	var all sync.WaitGroup
 	for range workers {
 		all.Go(func() {

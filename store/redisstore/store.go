@@ -63,12 +63,14 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 		return nil, fmt.Errorf("redisstore: %w", err)
 	}
 	s := &Store{client: client, options: o, settings: l.fitted(o.MinLease)}
-	s.layout, s.recent = layoutFor(o.Compact), recentLife
+	s.layout = layoutFor(o.Compact)
+	s.recent = recentLife
 	if s.layout != noLayout {
 		s.headers = new(headerCache)
 	}
 	s.callPool.New = func() any { return new([]call) }
-	s.batchers.fallback, s.batchers.byServer = s.newBatcher(), map[string]*cmdBatcher{}
+	s.batchers.fallback = s.newBatcher()
+	s.batchers.byServer = map[string]*cmdBatcher{}
 	return s, nil
 }
 
@@ -96,11 +98,14 @@ func (s *Store) prepareClaim(ctx context.Context, c *call, r *store.Claim) error
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("redisstore: claim: %w", err)
 	}
-	lease, attemptRetention := r.Lease.Milliseconds(), r.AttemptRetention.Milliseconds()
+	lease := r.Lease.Milliseconds()
+	attemptRetention := r.AttemptRetention.Milliseconds()
 	var text [bufferSize]byte
 	name := s.appendName(text[:0], r.Key)
 	value := c.setTarget(name, appendClaim(name, r.Owner, lease, attemptRetention))
-	c.op, c.script, c.linger = "claim", claimScript, r.Linger
+	c.op = "claim"
+	c.script = claimScript
+	c.linger = r.Linger
 	c.args = [3]int64{lease, attemptRetention}
 	if r.NoTakeOver {
 		c.args[2] = 1
@@ -108,7 +113,8 @@ func (s *Store) prepareClaim(ctx context.Context, c *call, r *store.Claim) error
 	if r.SameMessageOnly {
 		c.args[2] += 2
 	}
-	c.fast, c.interpret = fastClaim(ctx, c.name, value, lease, attemptRetention), interpretClaim
+	c.fast = fastClaim(ctx, c.name, value, lease, attemptRetention)
+	c.interpret = interpretClaim
 	return nil
 }
 
@@ -126,7 +132,9 @@ func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
 	v := store.ClaimResult{State: elementOrZero(claimStates[:], answer[0]), ExpiryRestored: answer[2] == 1}
 	switch v.State {
 	case store.Claimed:
-		v.Attempt, v.Runs, v.ExpiryRestored = int(answer[1]), int(answer[2]), false
+		v.Attempt = int(answer[1])
+		v.Runs = int(answer[2])
+		v.ExpiryRestored = false
 	case store.Busy:
 		v.LeaseLeft = time.Duration(answer[1]) * time.Millisecond
 	case store.Done:
@@ -146,7 +154,8 @@ var completeResults = [...]store.CompleteResult{
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	doEach(ctx, s, settlements, s.prepareSettle, func(t *store.Settlement, c *call) {
 		answer, err := c.result()
-		t.Result, t.Err = 0, err
+		t.Result = 0
+		t.Err = err
 		if t.End != store.Complete {
 			t.Err = ownerError(answer, err)
 		} else if err == nil {
@@ -167,23 +176,28 @@ func (s *Store) prepareSettle(ctx context.Context, c *call, t *store.Settlement)
 		}
 		ms := t.Retention.Milliseconds()
 		if s.layout != noLayout && t.Retention > s.recent && t.Retention <= maxCompactRetention {
-			c.retention, ms = ms, s.recent.Milliseconds()
+			c.retention = ms
+			ms = s.recent.Milliseconds()
 		}
 		var text [bufferSize]byte
 		name := s.appendName(text[:0], t.Key)
 		value := c.setTarget(name, appendDone(name, t.Owner, ms, c.fingerprint))
-		c.script, c.args[0] = completeScript, ms
-		c.fast, c.interpret = fastComplete(ctx, c.name, value, ms), interpretComplete
+		c.script = completeScript
+		c.args[0] = ms
+		c.fast = fastComplete(ctx, c.name, value, ms)
+		c.interpret = interpretComplete
 		return nil
 	case store.DeadLetter:
-		c.script, c.args[0] = deadLetterScript, t.Retention.Milliseconds()
+		c.script = deadLetterScript
+		c.args[0] = t.Retention.Milliseconds()
 	case store.Release:
 		c.script = releaseScript
 		if t.Ran {
 			c.args[0] = 1
 		}
 	}
-	c.name, c.owner = s.name(t.Key), t.Owner.String()
+	c.name = s.name(t.Key)
+	c.owner = t.Owner.String()
 	return nil
 }
 

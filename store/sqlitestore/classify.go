@@ -81,7 +81,8 @@ var remedies = map[int]string{
 // startError builds the error of Open and New. An error that comes from neither SQLite nor the context means a wrong
 // table or database, and is not retryable.
 func startError(op string, err error) error {
-	class, code := classify(err), resultCode(err)
+	class := classify(err)
+	code := resultCode(err)
 	if code == 0 && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		class = store.NotRetryable
 	}

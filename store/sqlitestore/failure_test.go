@@ -85,7 +85,8 @@ func TestCheckFindsNothingAndLeavesNothing(t *testing.T) {
 func TestCheckFindsWhatWasDoneToTheTable(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
+	s := open(t, path, sqlitestore.Options{})
+	db := connect(t, path)
 	for statement, want := range map[string]string{
 		`CREATE TRIGGER x BEFORE INSERT ON dedup_record BEGIN SELECT RAISE(IGNORE); END`:           "look for triggers",
 		`CREATE TRIGGER x BEFORE INSERT ON dedup_record BEGIN SELECT RAISE(ABORT, 'not now'); END`: "not now",

@@ -31,7 +31,9 @@ func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	for i := range queries {
 		q := &queries[i]
-		q.ExpiresIn, q.Fingerprint, q.Err = 0, 0, wrapInvalid("look up", q.Validate())
+		q.ExpiresIn = 0
+		q.Fingerprint = 0
+		q.Err = wrapInvalid("look up", q.Validate())
 		if q.Err != nil {
 			continue
 		}

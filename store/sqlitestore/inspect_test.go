@@ -21,7 +21,8 @@ func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 	}
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
+	s := open(t, path, sqlitestore.Options{})
+	db := connect(t, path)
 	total := 110
 	var batch []store.Claim
 	for i := range total {
@@ -60,7 +61,8 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 	want := map[store.Status][]string{}
 	for i := range 60 {
 		r := request(strconv.Itoa(i))
-		r.Key.Application, r.Lease = []string{"billing", "~shipping"}[i/30], keepTime
+		r.Key.Application = []string{"billing", "~shipping"}[i/30]
+		r.Lease = keepTime
 		status := []store.Status{store.StatusRunning, store.StatusRetrying, store.StatusDone, store.StatusDead}[i%4]
 		if status == store.StatusRetrying && i%3 == 0 {
 			r.Lease = time.Millisecond

@@ -40,7 +40,8 @@ func (q *writeQueue) do(ctx context.Context, c *call) error {
 	if err := ctx.Err(); err != nil {
 		return storeError(c.op, store.NotApplied, err)
 	}
-	c.result, c.queuedAt = make(chan error, 1), time.Now()
+	c.result = make(chan error, 1)
+	c.queuedAt = time.Now()
 	q.mu.Lock()
 	if q.closed {
 		q.mu.Unlock()
@@ -75,7 +76,8 @@ func (q *writeQueue) close() bool {
 // send executes a batch of calls in as few transactions as possible.
 func (q *writeQueue) send(_ context.Context, calls []*call) {
 	for len(calls) > 0 {
-		n, size := 1, len(calls[0].changes)
+		n := 1
+		size := len(calls[0].changes)
 		for n < len(calls) && calls[0].alone == nil && calls[n].alone == nil && size+len(calls[n].changes) <= maxChanges {
 			size += len(calls[n].changes)
 			n++

@@ -56,7 +56,8 @@ func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 
 func TestACallCancelledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	entered, goOn := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	goOn := make(chan struct{})
 	sqlite.MustRegisterScalarFunction("wait_for_the_test", 0,
 		func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {
 			close(entered)

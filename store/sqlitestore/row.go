@@ -18,7 +18,10 @@ const rowColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms
 type values [11]any
 
 // The positions of two columns in values.
-const fingerprintColumn, stepsColumn = 9, 10
+const (
+	fingerprintColumn = 9
+	stepsColumn       = 10
+)
 
 // row converts the scanned columns to a record. If a value is of the wrong type or out of range, the record gets an
 // empty status, which means corrupt. A record without a valid expiry never expires.
@@ -47,7 +50,8 @@ func (v *values) row() rule.Record {
 	fingerprint, isNumber := v[fingerprintColumn].(int64)
 	r.Fingerprint = store.Fingerprint(fingerprint)
 	steps, _ := v[stepsColumn].([]byte) // The query casts the column to BLOB, so this fails only for NULL.
-	r.Status, r.Steps = status, store.Steps(steps)
+	r.Status = status
+	r.Steps = store.Steps(steps)
 	if !ok || !isNumber || !r.Valid() {
 		r.Status = ""
 	}

@@ -16,7 +16,8 @@ import (
 func TestARowOfWrongValuesIsCorruptAndIsRepairedByAComplete(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, db := open(t, path, sqlitestore.Options{}), connect(t, path)
+	s := open(t, path, sqlitestore.Options{})
+	db := connect(t, path)
 	for _, set := range []string{
 		"status = 'consumed'", "status = x'00'", "status = 7", "status = ''", "owner = 'text'", "owner = x'00'",
 		"attempts = -1", "attempts = 'many'", "attempts = 1.5", "attempts = 9223372036854775807", "runs = -1", "lease_ms = 0",

@@ -40,7 +40,8 @@ func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	var k store.Key
 	var v values
 	targets := append(keyTargets(&k), sqlrows.Targets(v[:stepsColumn])...)
-	now, read := time.Now().UnixMilli(), 0
+	now := time.Now().UnixMilli()
+	read := 0
 	err = sqlrows.ForEach(ctx, s.db, scanQuery(s.options.Table, q.Status), targets, func() {
 		read++
 		row := v.row()

@@ -145,7 +145,9 @@ func TestConcurrentStepsThatReadFirstAreAllCommitted(t *testing.T) {
 
 func TestATakeoverWaitsForAStepThatOutlastsItsLeaseAndGetsIt(t *testing.T) {
 	t.Parallel()
-	b, first, second := newShop(t), request("1"), request("1")
+	b := newShop(t)
+	first := request("1")
+	second := request("1")
 	first.Lease = time.Millisecond
 	if _, err := single.Of(b.s).Claim(t.Context(), first); err != nil {
 		t.Fatal(err)
@@ -172,7 +174,8 @@ func TestATakeoverWaitsForAStepThatOutlastsItsLeaseAndGetsIt(t *testing.T) {
 // The step's own transaction keeps the guard from renewing the lease.
 func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t), request("1").Key
+	b := newShop(t)
+	k := request("1").Key
 	g, err := dedup.New(b.s, dedup.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +201,8 @@ func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 
 func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t), store.Key{Application: "shop", Topic: "orders", ID: "1"}
+	b := newShop(t)
+	k := store.Key{Application: "shop", Topic: "orders", ID: "1"}
 	g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	for _, failure := range []error{errors.New("no stock"), nil, nil} {
 		_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {

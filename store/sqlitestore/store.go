@@ -61,7 +61,8 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 func writeAll[E any](ctx context.Context, q *writeQueue, requests []E,
 	describe func(*E) (op string, k store.Key, err *error),
 	validate func(*E) error, decide func(*rule.Record, *E, int64) (changed bool)) {
-	c, copies := &call{changes: make([]change, 0, len(requests))}, slices.Clone(requests)
+	c := &call{changes: make([]change, 0, len(requests))}
+	copies := slices.Clone(requests)
 	for i := range requests {
 		op, k, err := describe(&requests[i])
 		*err = wrapInvalid(op, validate(&requests[i]))

@@ -37,7 +37,8 @@ func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.Sweep
 
 // sweep deletes the expired rows among the limit rows that follow a key.
 func (w *writer) sweep(table string, after store.Key, limit int, now int64) (store.SweepResult, error) {
-	ctx, last := context.Background(), afterAllKeys
+	ctx := context.Background()
+	last := afterAllKeys
 	rest := appendKeys(nil, after, last)
 	err := w.conn.QueryRowContext(ctx, withTable(nthKeyQuery, table), append(rest, limit-1)...).Scan(keyTargets(&last)...)
 	result := store.SweepResult{Examined: limit, Next: formatPosition(last)}

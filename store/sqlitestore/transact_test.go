@@ -71,7 +71,9 @@ func (b *shop) answers(k store.Key, want store.State) store.ClaimResult {
 
 func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 	t.Parallel()
-	b, k, failure := newShop(t), store.Key{Application: "a", Topic: "t", ID: "1"}, errors.New("no stock")
+	b := newShop(t)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
+	failure := errors.New("no stock")
 	v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		return errors.Join(b.sell(k)(ctx, tx, attempt), failure)
 	})
@@ -88,7 +90,8 @@ func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 
 func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t), store.Key{Application: "a", Topic: "t", ID: "1"}
+	b := newShop(t)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
 	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		// What SQLite does itself when the disk is full, and a callback that takes no notice.
 		if _, err := tx.ExecContext(ctx, `ROLLBACK`); err != nil {
@@ -107,7 +110,8 @@ func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 
 func TestAWriteAfterAHiddenRollbackIsReportedAsCommitted(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t), store.Key{Application: "a", Topic: "t", ID: "1"}
+	b := newShop(t)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
 	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 		_, _ = tx.ExecContext(ctx, `INSERT OR ROLLBACK INTO sale VALUES (NULL)`) // The handler hides this error.
 		return b.sell(k)(ctx, tx, attempt)
@@ -139,7 +143,8 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 
 func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 	t.Parallel()
-	b, k := newShop(t), store.Key{Application: "a", Topic: "t", ID: "1"}
+	b := newShop(t)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
 	func() {
 		defer func() {
 			if recover() != "out" {

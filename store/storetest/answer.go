@@ -12,7 +12,8 @@ var answerCases = []Case{{
 	Rule: 9,
 	Why:  "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",
 	run: func(x *tester) {
-		k, a := x.key("reused"), store.NewOwner()
+		k := x.key("reused")
+		a := store.NewOwner()
 		claims := []store.Claim{x.request(k, a)}
 		x.wantAnswers(x.claimAll(claims...), store.Claimed)
 		claims[0].Owner = store.Owner{}
@@ -43,15 +44,22 @@ var answerCases = []Case{{
 // clears their request slices and checks that the store does not write to them later.
 func (x *tester) noLateAnswer() {
 	const calls = 20
-	claims, ends, renewals := make([]store.Claim, calls), make([]store.Settlement, calls), make([]store.Renewal, calls)
+	claims := make([]store.Claim, calls)
+	ends := make([]store.Settlement, calls)
+	renewals := make([]store.Renewal, calls)
 	for i := range calls {
-		k, t := x.numbered(i), store.NewOwner()
-		claims[i], ends[i], renewals[i] = x.request(k, t), x.completion(k.ID, t), store.Renewal{Key: k, Owner: t}
+		k := x.numbered(i)
+		t := store.NewOwner()
+		claims[i] = x.request(k, t)
+		ends[i] = x.completion(k.ID, t)
+		renewals[i] = store.Renewal{Key: k, Owner: t}
 		ctx, cancel := context.WithTimeout(x.ctx, time.Duration(i)*x.h.Unit/1000)
 		x.store.Claim(ctx, claims[i:i+1])
 		x.store.Renew(ctx, renewals[i:i+1])
 		x.store.Settle(ctx, ends[i:i+1])
-		claims[i], ends[i], renewals[i] = store.Claim{}, store.Settlement{}, store.Renewal{}
+		claims[i] = store.Claim{}
+		ends[i] = store.Settlement{}
+		renewals[i] = store.Renewal{}
 		cancel()
 	}
 	x.wantClaimed(x.request(x.key("meanwhile"), store.NewOwner()))

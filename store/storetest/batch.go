@@ -10,7 +10,9 @@ var batchCases = []Case{{
 	Rule: 1,
 	Why:  "a message would run, or be skipped, because of another message's answer",
 	run: func(x *tester) {
-		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
+		a := store.NewOwner()
+		b := store.NewOwner()
+		c := store.NewOwner()
 		x.wantClaimed(x.request(x.key("busy"), a))
 		x.wantClaimed(x.request(x.key("done"), a))
 		x.complete(x.key("done"), a, long, store.Completed)
@@ -31,7 +33,9 @@ var batchCases = []Case{{
 	Rule: 1,
 	Why:  "two duplicates in one batch would run at the same time",
 	run: func(x *tester) {
-		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
+		k := x.key("twice")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantAnswers(x.claimAll(x.request(k, a), x.request(k, b)), store.Claimed, store.Busy)
 		x.complete(k, a, long, store.Completed)
 	},
@@ -51,7 +55,9 @@ var batchCases = []Case{{
 	Rule: 1,
 	Why:  "a message that always fails would run for ever as long as it comes in batches",
 	run: func(x *tester) {
-		failed, silent, a := x.key("failed"), x.key("silent"), store.NewOwner()
+		failed := x.key("failed")
+		silent := x.key("silent")
+		a := store.NewOwner()
 		x.wantClaimed(x.request(failed, a))
 		x.release(failed, a, true, nil)
 		x.wantClaimed(x.shortClaim(silent, a))
@@ -82,7 +88,8 @@ var batchCases = []Case{{
 	Rule: 5,
 	Why:  "a finished message would be taken for one that failed, and the other way round",
 	run: func(x *tester) {
-		a, b := store.NewOwner(), store.NewOwner()
+		a := store.NewOwner()
+		b := store.NewOwner()
 		for _, id := range []string{"ran", "failed", "held", "finished"} {
 			x.wantClaimed(x.request(x.key(id), a))
 		}

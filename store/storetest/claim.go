@@ -23,7 +23,8 @@ var claimCases = []Case{{
 	Rule: 3,
 	Why:  "if it is early, two handlers overlap; if it is late, a message can run out of retries after a crash",
 	run: func(x *tester) {
-		k, from := x.key("wait"), time.Now()
+		k := x.key("wait")
+		from := time.Now()
 		x.wantClaimed(x.shortClaim(k, store.NewOwner()))
 		x.takeOver(x.request(k, store.NewOwner()))
 		x.wantElapsed(from, x.h.Unit)
@@ -51,7 +52,8 @@ var claimCases = []Case{{
 			r.SameMessageOnly = true
 			return r
 		}
-		dead, released := request(x.key("dead"), 1), request(x.key("released"), 1)
+		dead := request(x.key("dead"), 1)
+		released := request(x.key("released"), 1)
 		x.claimAndDeadLetter(dead.Key, dead.Owner, long)
 		x.wantClaimed(released)
 		x.release(released.Key, released.Owner, true, nil)
@@ -82,7 +84,9 @@ var claimCases = []Case{{
 	Rule: 2,
 	Why:  "a claim is repeated if its reply was lost; if that were refused, the message would wait for its own lease",
 	run: func(x *tester) {
-		k, a, b := x.key("again"), store.NewOwner(), store.NewOwner()
+		k := x.key("again")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantAttempt(x.request(k, a), 1)
 		x.wantAttempt(x.request(k, a), 1)
 		x.release(k, a, true, nil)

@@ -31,7 +31,9 @@ var completeCases = []Case{{
 	Rule: 4,
 	Why:  "a producer that sends duplicates would block its key for longer, or free it too early",
 	run: func(x *tester) {
-		k, a, retention := x.key("duplicates"), store.NewOwner(), 2*x.h.Unit
+		k := x.key("duplicates")
+		a := store.NewOwner()
+		retention := 2 * x.h.Unit
 		x.wantClaimed(x.request(k, a))
 		from := time.Now()
 		x.complete(k, a, retention, store.Completed)
@@ -68,7 +70,9 @@ var completeCases = []Case{{
 	Rule: 6,
 	Why:  "the work is done; without its record it would run again",
 	run: func(x *tester) {
-		k, a, b := x.key("late"), store.NewOwner(), store.NewOwner()
+		k := x.key("late")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.complete(k, a, long, store.Late)
@@ -91,7 +95,8 @@ var completeCases = []Case{{
 	Rule: 6,
 	Why:  "a message that succeeded in the end must not stay dead-lettered",
 	run: func(x *tester) {
-		k, a := x.key("dead-lettered"), store.NewOwner()
+		k := x.key("dead-lettered")
+		a := store.NewOwner()
 		x.claimAndDeadLetter(k, a, long)
 		x.complete(k, a, long, store.Late)
 		x.wantState(x.request(k, store.NewOwner()), store.Done)
@@ -118,7 +123,9 @@ var completeCases = []Case{{
 	Rule: 6,
 	Why:  "the original erased finished records this way, and the message ran a third time",
 	run: func(x *tester) {
-		k, a, b := x.key("stale"), store.NewOwner(), store.NewOwner()
+		k := x.key("stale")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.complete(k, b, long, store.Completed)

@@ -21,7 +21,9 @@ var deadLetterCases = []Case{{
 	Name: "a key that its owner dead-lettered is free again when its retention ends",
 	Why:  "without an end, dead-lettered records fill the store and block keys whose problem is solved",
 	run: func(x *tester) {
-		k, a, retention := x.key("dead letter ends"), store.NewOwner(), 2*x.h.Unit
+		k := x.key("dead letter ends")
+		a := store.NewOwner()
+		retention := 2 * x.h.Unit
 		x.wantClaimed(x.request(k, a))
 		from := time.Now()
 		x.deadLetter(k, a, retention, nil)
@@ -33,7 +35,9 @@ var deadLetterCases = []Case{{
 	Rule: 5,
 	Why:  "an earlier owner would stop the key that another one is processing",
 	run: func(x *tester) {
-		k, a, b := x.key("dead letter refused"), store.NewOwner(), store.NewOwner()
+		k := x.key("dead letter refused")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.deadLetter(k, a, long, store.ErrNotOwner)
 		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
@@ -58,7 +62,8 @@ var deadLetterCases = []Case{{
 		"with no run on record",
 	Why: "a dead letter that somebody sends again after fixing the problem would never run",
 	run: func(x *tester) {
-		k, a := x.key("sent again"), store.NewOwner().For(1)
+		k := x.key("sent again")
+		a := store.NewOwner().For(1)
 		x.wantClaimed(x.request(k, a))
 		x.release(k, a, true, nil)
 		b := store.NewOwner().For(1)

@@ -27,7 +27,8 @@ var failureCases = []Case{{
 	Why:   "a server that never answers would block every worker of the consumer",
 	needs: needSilent,
 	run: func(x *tester) {
-		s, began := x.h.Silent(x.t), time.Now()
+		s := x.h.Silent(x.t)
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(x.ctx, 4*x.h.Unit)
 		defer cancel()
 		x.everyCallFails(ctx, s, x.key("silent"), store.NewOwner())

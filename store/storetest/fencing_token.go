@@ -22,7 +22,10 @@ var fencingTokenCases = []Case{{
 	Name: "fencing tokens rise over a release and over a take-over",
 	Why:  "a database would accept the writes of an earlier owner",
 	run: func(x *tester) {
-		k, a, b, c := x.key("owners"), store.NewOwner(), store.NewOwner(), store.NewOwner()
+		k := x.key("owners")
+		a := store.NewOwner()
+		b := store.NewOwner()
+		c := store.NewOwner()
 		x.wantClaimed(x.request(k, a))
 		last := x.wantHigherToken(k, a, 0)
 		last = x.wantHigherToken(k, a, last)
@@ -36,7 +39,9 @@ var fencingTokenCases = []Case{{
 	Name: "fencing tokens rise although the record was forgotten",
 	Why:  "a database would refuse the writes of the only owner",
 	run: func(x *tester) {
-		k, a, b := x.key("forgotten"), store.NewOwner(), store.NewOwner()
+		k := x.key("forgotten")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		r := x.request(k, a)
 		r.AttemptRetention = x.h.Unit
 		x.wantClaimed(r)
@@ -51,7 +56,9 @@ var fencingTokenCases = []Case{{
 	Rule: 5,
 	Why:  "an earlier owner would get a higher number than the current one",
 	run: func(x *tester) {
-		k, a, b := x.key("owner only"), store.NewOwner(), store.NewOwner()
+		k := x.key("owner only")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantNoFencingToken(k, a)
 		x.wantClaimed(x.request(k, a))
 		x.wantNoFencingToken(k, b)
@@ -66,7 +73,8 @@ var fencingTokenCases = []Case{{
 	Name: "getting a fencing token does not move the lease",
 	Why:  "a handler that hangs but asks for numbers would never lose its claim",
 	run: func(x *tester) {
-		k, a := x.key("lease"), store.NewOwner()
+		k := x.key("lease")
+		a := store.NewOwner()
 		from := time.Now()
 		x.wantClaimed(x.request(k, a))
 		to := time.Now()

@@ -57,7 +57,8 @@ var fingerprintCases = []Case{{
 	run: func(x *tester) {
 		k := x.key("done")
 		want := store.Record{Key: k, Status: store.StatusDone, Retention: long, ExpiresIn: long, Fingerprint: 1 << 63}
-		want.Owner, want.Attempt = store.NewOwner(), 1
+		want.Owner = store.NewOwner()
+		want.Attempt = 1
 		x.wantClaimed(x.request(k, want.Owner))
 		done := x.timeWrite(want, func() { x.completeWith(k, want.Owner, long, want.Fingerprint) })
 		x.wantScan(store.Query{Application: x.app, Limit: store.MaxScan}, done)
@@ -85,9 +86,13 @@ var fingerprintCases = []Case{{
 	Why:   whyFingerprints,
 	needs: needFingerprints,
 	run: func(x *tester) {
-		const first, second = 0x1111_1111_1111_1111, 0x2222_2222_2222_2222
+		const (
+			first  = 0x1111_1111_1111_1111
+			second = 0x2222_2222_2222_2222
+		)
 		held, _ := x.claimKey("held")
-		released, dead := x.makeReleased(x.key("released"), true), x.makeDead(x.key("dead-lettered"))
+		released := x.makeReleased(x.key("released"), true)
+		dead := x.makeDead(x.key("dead-lettered"))
 		for _, k := range []store.Key{x.key("absent"), held, released.Key, dead.Key} {
 			a := store.NewOwner()
 			for range 2 { // with the repeat after a lost reply
@@ -123,7 +128,8 @@ var fingerprintCases = []Case{{
 	Why:   "a key that is used again would be compared with its earlier message",
 	needs: needFingerprints | needInspector,
 	run: func(x *tester) {
-		expired, forgotten := x.key("expired"), x.key("forgotten")
+		expired := x.key("expired")
+		forgotten := x.key("forgotten")
 		x.completeWith(expired, store.NewOwner(), x.h.Unit, 7)
 		x.completeWith(forgotten, store.NewOwner(), long, 7)
 		x.forget(forgotten, nil)

@@ -23,7 +23,8 @@ func (y *flaky) Unwrap() store.Store { return y.Store }
 func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {
 	if fault := y.f.call(ctx, Claim, func() { y.Store.Claim(ctx, claims) }); fault != nil {
 		for i := range claims {
-			claims[i].Result, claims[i].Err = store.ClaimResult{}, fault
+			claims[i].Result = store.ClaimResult{}
+			claims[i].Err = fault
 		}
 	}
 }
@@ -31,7 +32,8 @@ func (y *flaky) Claim(ctx context.Context, claims []store.Claim) {
 func (y *flaky) Settle(ctx context.Context, settlements []store.Settlement) {
 	if fault := y.f.call(ctx, settleOp(settlements), func() { y.Store.Settle(ctx, settlements) }); fault != nil {
 		for i := range settlements {
-			settlements[i].Result, settlements[i].Err = 0, fault
+			settlements[i].Result = 0
+			settlements[i].Err = fault
 		}
 	}
 }

@@ -24,7 +24,8 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults := &storetest.Faults{}
 	s := single.Of(faults.Wrap(newReference()))
 	faults.Next(storetest.Claim, storetest.CutBefore)
-	first, second := request(), request()
+	first := request()
+	second := request()
 	v, err := s.Claim(t.Context(), first)
 	if v.State != 0 || !errors.Is(err, storetest.ErrInjected) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v; want no state and a cut of class not applied", v, err)
@@ -79,7 +80,8 @@ func TestALostReplyIsApplied(t *testing.T) {
 func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	faults := &storetest.Faults{}
 	s := faults.Wrap(newReference())
-	a, b := request(), request()
+	a := request()
+	b := request()
 	b.Key.ID = "2"
 	faults.Next(storetest.Claim, storetest.CutBefore, storetest.CutAfter)
 	faults.Next("settle", storetest.CutAfter)

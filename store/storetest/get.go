@@ -126,8 +126,10 @@ func (x *tester) makeExpired() []store.Key {
 	x.complete(done, a, x.h.Unit, store.Completed)
 	dead := x.key("was dead-lettered")
 	x.claimAndDeadLetter(dead, store.NewOwner(), x.h.Unit)
-	released, expiring := x.request(x.key("was released"), a), x.shortClaim(x.key("was expired"), a)
-	released.AttemptRetention, expiring.AttemptRetention = x.h.Unit, x.h.Unit
+	released := x.request(x.key("was released"), a)
+	expiring := x.shortClaim(x.key("was expired"), a)
+	released.AttemptRetention = x.h.Unit
+	expiring.AttemptRetention = x.h.Unit
 	x.wantClaimed(released)
 	x.release(released.Key, a, true, nil)
 	x.wantClaimed(expiring)

@@ -12,7 +12,8 @@ var heartbeatCases = []Case{{
 	Why:   "records that a failover lost would go unnoticed, or every start would look like a loss",
 	needs: needHeartbeats,
 	run: func(x *tester) {
-		a, b := store.NewOwner(), store.NewOwner()
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.heartbeat(x.app, a, 100, 0)
 		x.heartbeat(x.app, b, 1, 0)
 		x.heartbeat(x.app+":", a, 50, 0)
@@ -54,7 +55,8 @@ var heartbeatCases = []Case{{
 	Why:   "if the server's clock is set forward, records end early, and nobody would notice",
 	needs: needHeartbeats,
 	run: func(x *tester) {
-		node, from := store.NewOwner(), time.Now()
+		node := store.NewOwner()
+		from := time.Now()
 		first := x.heartbeat(x.app, node, 1, 0)
 		answered := time.Now()
 		x.wait(2 * x.h.Unit)
@@ -72,16 +74,19 @@ var heartbeatCases = []Case{{
 	needs: needHeartbeats,
 	run: func(x *tester) {
 		a := store.Heartbeat{Application: x.app, Node: store.NewOwner(), Number: 1}
-		other, stranger := a, a
+		other := a
+		stranger := a
 		other.Node = store.NewOwner()
 		stranger.Application += ":"
 		x.wantSuspectedLoss(a, time.Time{}, time.Time{})
 		from := time.Now()
-		a.Number, a.LossSuspected = 2, true
+		a.Number = 2
+		a.LossSuspected = true
 		x.sendHeartbeat(a)
 		to := time.Now()
 		x.wait(2 * x.h.Unit)
-		a.Number, a.LossSuspected = 3, false
+		a.Number = 3
+		a.LossSuspected = false
 		x.wantSuspectedLoss(a, from, to)
 		x.wantSuspectedLoss(other, from, to)
 		x.wantSuspectedLoss(stranger, time.Time{}, time.Time{})
@@ -97,7 +102,8 @@ var heartbeatCases = []Case{{
 		from := time.Now()
 		p.Number = 2
 		x.sendHeartbeat(p)
-		p.Number, p.LossSuspected = 3, false
+		p.Number = 3
+		p.LossSuspected = false
 		x.wantSuspectedLoss(p, from, time.Now())
 	},
 }, {
@@ -133,10 +139,13 @@ func (x *tester) heartbeat(application string, node store.Owner, number, before 
 // wantSuspectedLoss sends a heartbeat and expects every shard to answer that data loss was last suspected between
 // the times from and to, or never if these are zero.
 func (x *tester) wantSuspectedLoss(p store.Heartbeat, from, to time.Time) {
-	sent, least, most := time.Now(), time.Duration(-1), time.Duration(-1)
+	sent := time.Now()
+	least := time.Duration(-1)
+	most := time.Duration(-1)
 	replies := x.sendHeartbeat(p)
 	if !from.IsZero() {
-		least, most = max(0, sent.Sub(to)-x.tolerance()), time.Since(from)+x.tolerance()
+		least = max(0, sent.Sub(to)-x.tolerance())
+		most = time.Since(from) + x.tolerance()
 	}
 	for part, b := range replies {
 		if b.SinceLossSuspected < least || b.SinceLossSuspected > most {

@@ -126,7 +126,8 @@ func (h *history) do(client int, in call, send func(store.Key) (answer, error)) 
 	case errors.Is(err, ErrInjected):
 		// A call whose reply was lost may take effect at any later time, so it gets no end. To the model, taking
 		// effect last is the same as never.
-		out, ended = answer{lost: true}, 1<<62
+		out = answer{lost: true}
+		ended = 1 << 62
 	case h.err == nil:
 		h.err = fmt.Errorf("%v: unexpected error %w", in, err)
 	}

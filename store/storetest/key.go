@@ -88,9 +88,11 @@ var keyCases = []Case{{
 	Rule: 10,
 	Why:  "the second consumer group of a topic would skip everything the first one has done",
 	run: func(x *tester) {
-		mine, other := x.key("shared"), x.key("shared")
+		mine := x.key("shared")
+		other := x.key("shared")
 		other.Application = x.app + "2"
-		a, b := store.NewOwner(), store.NewOwner()
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantClaimed(x.request(mine, a))
 		x.wantClaimed(x.request(other, b))
 		x.release(other, a, true, store.ErrNotOwner)

@@ -14,7 +14,9 @@ var metadataCases = []Case{{
 	Why:   "counts would be missing or added twice, or a key would show the error of another",
 	needs: needMonitor,
 	run: func(x *tester) {
-		a, b, odd := x.app+"a", x.app+"A", x.app+"a\x00\xff'{}"+strings.Repeat("x", 2000)
+		a := x.app + "a"
+		b := x.app + "A"
+		odd := x.app + "a\x00\xff'{}" + strings.Repeat("x", 2000)
 		longest := strings.Repeat("\x00|\n\xff'", limits.MaxMetadata/5)
 		x.putMetadata(a, "one", "old", long)
 		x.putMetadata(a, "two", "", long)

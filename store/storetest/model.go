@@ -82,7 +82,8 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 		if !owned {
 			m.attempt++
 		}
-		m.state, m.owner = "in flight", c.owner
+		m.state = "in flight"
+		m.owner = c.owner
 		return m, exactly(answer{state: store.Claimed, attempt: m.attempt})
 	case c.op == Release && owned:
 		m.state = "released"
@@ -102,10 +103,13 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 }
 
 func (m modelState) complete(owner int, owned bool) (modelState, func(answer) bool) {
-	before, bit := m, uint64(1)<<owner
-	m.state, m.done = "done", m.done|bit
+	before := m
+	bit := uint64(1) << owner
+	m.state = "done"
+	m.done = m.done | bit
 	return m, func(got answer) bool {
-		mine, others := before.done&bit != 0, before.done&^bit != 0
+		mine := before.done&bit != 0
+		others := before.done&^bit != 0
 		switch got.completion {
 		case store.Completed:
 			return owned || mine

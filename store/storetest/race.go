@@ -40,7 +40,8 @@ var raceCases = []Case{{
 	Why:  "duplicates may be waiting when a failed handler releases its key",
 	run: func(x *tester) {
 		for i := range raceKeys {
-			k, a := x.numbered(i), store.NewOwner()
+			k := x.numbered(i)
+			a := store.NewOwner()
 			x.wantClaimed(x.request(k, a))
 			x.release(k, a, true, nil)
 			x.race(k)

@@ -12,7 +12,8 @@ var recordCases = []Case{{
 	Rule: 7,
 	Why:  "while new settings are rolled out, two consumers would run one key at the same time",
 	run: func(x *tester) {
-		k, from := x.key("live"), time.Now()
+		k := x.key("live")
+		from := time.Now()
 		x.wantClaimed(x.request(k, store.NewOwner()))
 		to := time.Now()
 		for _, other := range []time.Duration{limits.MinDuration, x.h.Unit, 5 * long} {
@@ -38,7 +39,8 @@ var recordCases = []Case{{
 	Rule: 7,
 	Why:  "a key that failed long ago would be dead-lettered at its first failure today, and the record never removed",
 	run: func(x *tester) {
-		k, r := x.key("expired"), x.shortClaim(x.key("expired"), store.NewOwner())
+		k := x.key("expired")
+		r := x.shortClaim(x.key("expired"), store.NewOwner())
 		r.AttemptRetention = x.h.Unit
 		x.wantClaimed(r)
 		x.wait(3 * x.h.Unit)
@@ -49,7 +51,8 @@ var recordCases = []Case{{
 	Rule: 7,
 	Why:  "a key that failed long ago would be dead-lettered at its first failure today, and the record never removed",
 	run: func(x *tester) {
-		k, a := x.key("released"), store.NewOwner()
+		k := x.key("released")
+		a := store.NewOwner()
 		r := x.request(k, a)
 		r.AttemptRetention = x.h.Unit
 		x.wantClaimed(r)

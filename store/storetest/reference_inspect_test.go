@@ -24,7 +24,8 @@ func (s *reference) Get(ctx context.Context, k store.Key) (r store.Record, err e
 
 func (s *reference) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	s.knowAll(queries, func(q *store.DoneQuery) {
-		q.ExpiresIn, q.Fingerprint = 0, 0
+		q.ExpiresIn = 0
+		q.Fingerprint = 0
 		if q.Err = s.check(ctx, q.Validate()); q.Err != nil {
 			return
 		}
@@ -90,9 +91,12 @@ func show(rec *record) store.Record {
 		if rec.state == inFlight && !rec.lapsed() {
 			r.Status = store.StatusRunning
 		}
-		r.Lease, r.AttemptRetention, r.LeaseLeft = rec.lease, rec.horizon, time.Until(rec.until)
+		r.Lease = rec.lease
+		r.AttemptRetention = rec.horizon
+		r.LeaseLeft = time.Until(rec.until)
 	case done:
-		r.Status, r.Fingerprint = store.StatusDone, rec.fingerprint
+		r.Status = store.StatusDone
+		r.Fingerprint = rec.fingerprint
 	case parked:
 		r.Status = store.StatusDead
 	default:

@@ -86,14 +86,18 @@ func grant(rec *record, r store.Claim, attempt int) store.ClaimResult {
 		}
 		r.AttemptRetention = max(r.AttemptRetention, left)
 	}
-	rec.state, rec.token, rec.attempt = inFlight, r.Owner, attempt
-	rec.lease, rec.horizon = r.Lease, r.AttemptRetention
+	rec.state = inFlight
+	rec.token = r.Owner
+	rec.attempt = attempt
+	rec.lease = r.Lease
+	rec.horizon = r.AttemptRetention
 	rec.arm()
 	return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: rec.runs}
 }
 
 func (rec *record) become(state string, retention time.Duration) {
-	rec.state, rec.retention = state, retention
+	rec.state = state
+	rec.retention = retention
 	rec.arm()
 }
 
@@ -114,7 +118,8 @@ func complete(rec *record, t store.Owner, retention time.Duration) (store.Comple
 	if rec.state == done {
 		retention = max(retention, rec.retention)
 	}
-	rec.token, rec.steps = t, ""
+	rec.token = t
+	rec.steps = ""
 	rec.become(done, retention)
 	return found, nil
 }

@@ -7,7 +7,9 @@ var releaseCases = []Case{{
 	Rule: 2,
 	Why:  "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",
 	run: func(x *tester) {
-		k, a, b := x.key("twice"), store.NewOwner(), store.NewOwner()
+		k := x.key("twice")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantClaimed(x.request(k, a))
 		x.release(k, a, true, nil)
 		x.wantClaimed(x.request(k, b))
@@ -20,7 +22,9 @@ var releaseCases = []Case{{
 	Rule: 5,
 	Why:  "the original deleted the next owner's claim this way: three handlers for one key",
 	run: func(x *tester) {
-		k, a, b := x.key("earlier owner"), store.NewOwner(), store.NewOwner()
+		k := x.key("earlier owner")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantClaimed(x.shortClaim(k, a))
 		x.takeOver(x.request(k, b))
 		x.release(k, a, true, store.ErrNotOwner)

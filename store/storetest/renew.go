@@ -22,7 +22,9 @@ var renewCases = []Case{{
 	Rule: 5,
 	Why:  "one lost claim among many would cancel another message's handler",
 	run: func(x *tester) {
-		a, b, c := store.NewOwner(), store.NewOwner(), store.NewOwner()
+		a := store.NewOwner()
+		b := store.NewOwner()
+		c := store.NewOwner()
 		x.wantClaimed(x.request(x.key("1"), a))
 		x.wantClaimed(x.request(x.key("2"), b))
 		x.release(x.key("2"), b, true, nil)
@@ -48,7 +50,8 @@ var renewCases = []Case{{
 	Rule: 5,
 	Why:  "the first handler would go on beside the second without being told",
 	run: func(x *tester) {
-		k, a := x.key("taken over"), store.NewOwner()
+		k := x.key("taken over")
+		a := store.NewOwner()
 		x.wantClaimed(x.shortClaim(k, a))
 		from := time.Now()
 		x.takeOver(x.request(k, store.NewOwner()))

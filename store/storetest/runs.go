@@ -6,7 +6,9 @@ var runCases = []Case{{
 	Name: "a run is on record when its claim is released after it",
 	Why:  "a message that always fails would run for ever",
 	run: func(x *tester) {
-		k, a, b := x.key("released"), store.NewOwner(), store.NewOwner()
+		k := x.key("released")
+		a := store.NewOwner()
+		b := store.NewOwner()
 		x.wantAttemptAndRuns(x.request(k, a), 1, 0)
 		x.release(k, a, true, nil)
 		x.release(k, a, true, nil)

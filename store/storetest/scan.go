@@ -133,7 +133,8 @@ func (x *tester) listed(all []wantRecord) []wantRecord {
 func (x *tester) wantScanIncludes(q store.Query, between func(page int), want []wantRecord) int {
 	sent := time.Now()
 	got := x.scan(q, between)
-	times, records := make(map[store.Key]int), make(map[store.Key]store.Record)
+	times := make(map[store.Key]int)
+	records := make(map[store.Key]store.Record)
 	for _, r := range got {
 		times[r.Key]++
 		records[r.Key] = r

@@ -13,7 +13,10 @@ import (
 
 // These steps have the versions 1 and 2. Their data begin with the digits 99 and 1, so a store that reads more than
 // eight digits as the version puts them in the wrong order.
-const firstSteps, secondSteps store.Steps = "0000000199 first", "000000021 second"
+const (
+	firstSteps  store.Steps = "0000000199 first"
+	secondSteps store.Steps = "000000021 second"
+)
 
 var stepCases = []Case{{
 	Name: "the owner loads the steps that it saved last, byte for byte, and may repeat a save",
@@ -142,7 +145,8 @@ var stepCases = []Case{{
 	needs: needInspector,
 	run: func(x *tester) {
 		want := x.makeRunning(x.key("shown"))
-		want.FencingToken, want.Steps = x.fencingToken(want.Key, want.Owner), firstSteps
+		want.FencingToken = x.fencingToken(want.Key, want.Owner)
+		want.Steps = firstSteps
 		x.wait(x.h.Unit)
 		x.saveSteps(want.Key, want.Owner, firstSteps, nil)
 		x.wantGet(want)
@@ -182,7 +186,10 @@ var stepCases = []Case{{
 	Why:   "a step would be skipped although its data was rolled back, or two owners would both commit it",
 	needs: needStepTransactor,
 	run: func(x *tester) {
-		k, a, failure, from := x.key("order"), store.NewOwner(), errors.New("no stock"), time.Now()
+		k := x.key("order")
+		a := store.NewOwner()
+		failure := errors.New("no stock")
+		from := time.Now()
 		x.wantClaimed(x.request(k, a))
 		to := time.Now()
 		x.wait(x.h.Unit)

@@ -138,14 +138,16 @@ func (x *tester) wantClaimedAfter(while store.State, r store.Claim) {
 
 // claimKey claims a key of the case for a new owner, with a lease that outlasts the case.
 func (x *tester) claimKey(id string) (store.Key, store.Owner) {
-	k, a := x.key(id), store.NewOwner()
+	k := x.key(id)
+	a := store.NewOwner()
 	x.wantClaimed(x.request(k, a))
 	return k, a
 }
 
 // claimAndExpire claims a key of the case for a new owner, and waits until the lease has expired.
 func (x *tester) claimAndExpire(id string) (store.Key, store.Owner) {
-	k, a := x.key(id), store.NewOwner()
+	k := x.key(id)
+	a := store.NewOwner()
 	x.wantClaimed(x.shortClaim(k, a))
 	x.wait(2 * x.h.Unit)
 	return k, a

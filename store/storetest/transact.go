@@ -29,7 +29,8 @@ var transactCases = []Case{{
 	Why:   "the message would not run again, or the user's code could not tell why it failed",
 	needs: needTransactor,
 	run: func(x *tester) {
-		k, failure := x.key("order"), errors.New("no stock")
+		k := x.key("order")
+		failure := errors.New("no stock")
 		_, err := x.transact(k, func(context.Context, *sql.Tx, int) error { return failure })
 		if x.err == nil && err != failure {
 			x.failf("transact: got error %v, want that of the function", err)
@@ -41,7 +42,8 @@ var transactCases = []Case{{
 	Why:   "two consumers would work on one message",
 	needs: needTransactor,
 	run: func(x *tester) {
-		held, dead := x.key("held"), x.makeDead(x.key("dead-lettered")).Key
+		held := x.key("held")
+		dead := x.makeDead(x.key("dead-lettered")).Key
 		x.wantClaimed(x.request(held, store.NewOwner()))
 		if v := x.wantTransact(held, store.Busy); v.LeaseLeft <= 0 || v.LeaseLeft > long {
 			x.failf("transact: got %v left of the claim, want up to %v", v.LeaseLeft, long)
@@ -53,7 +55,8 @@ var transactCases = []Case{{
 	Why:   "a message that failed without a transaction would wait until its record has expired",
 	needs: needTransactor,
 	run: func(x *tester) {
-		expiring, released := x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)
+		expiring := x.makeExpiring(x.key("expired"))
+		released := x.makeReleased(x.key("released"), true)
 		x.wait(2 * x.h.Unit)
 		for _, s := range []wantRecord{expiring, released} {
 			if v := x.wantTransact(s.Key, store.Claimed); v.Attempt != 2 {

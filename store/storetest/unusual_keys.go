@@ -25,12 +25,14 @@ func (x *tester) unusualKeys() []store.Key {
 
 // displayedKey returns a key as Get and Scan must show it: with each part that is too long replaced by its digest.
 func (x *tester) displayedKey(k store.Key) (seen store.Key, hashed bool) {
-	seen, bounded := k, k.Bounded()
+	seen = k
+	bounded := k.Bounded()
 	for part, digest := range map[*string]string{
 		&seen.Application: bounded.Application, &seen.Topic: bounded.Topic, &seen.Tag: bounded.Tag, &seen.ID: bounded.ID,
 	} {
 		if len(*part) > x.h.MaxPart {
-			*part, hashed = digest, true
+			*part = digest
+			hashed = true
 		}
 	}
 	return seen, hashed
@@ -39,7 +41,9 @@ func (x *tester) displayedKey(k store.Key) (seen store.Key, hashed bool) {
 // similarKeys returns keys that differ from k in one part only, or that would match k as a pattern.
 func similarKeys(k store.Key) []store.Key {
 	keys := []store.Key{k, k, k}
-	keys[0].Application, keys[1].Topic, keys[2].Tag = k.Application+"2", "refunds", ""
+	keys[0].Application = k.Application + "2"
+	keys[1].Topic = "refunds"
+	keys[2].Tag = ""
 	for _, id := range []string{strings.ToUpper(k.ID), k.ID + " ", k.ID + ":", k.ID + "b", "%", "*"} {
 		keys = append(keys, store.Key{Application: k.Application, Topic: k.Topic, Tag: k.Tag, ID: id})
 	}

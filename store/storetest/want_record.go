@@ -23,7 +23,8 @@ func (x *tester) timeWrite(r store.Record, step func()) wantRecord {
 
 // makeRunning creates a record whose second attempt is running.
 func (x *tester) makeRunning(k store.Key) wantRecord {
-	a, b := store.NewOwner(), store.NewOwner()
+	a := store.NewOwner()
+	b := store.NewOwner()
 	x.wantClaimed(x.request(k, a))
 	x.release(k, a, true, nil)
 	r := store.Claim{Key: k, Owner: b, Lease: long, AttemptRetention: 2 * long}
@@ -44,7 +45,8 @@ func (x *tester) makeExpiring(k store.Key) wantRecord {
 
 // makeReleased creates a record whose owner has released the claim.
 func (x *tester) makeReleased(k store.Key, ran bool) wantRecord {
-	a, attempts := store.NewOwner(), 0
+	a := store.NewOwner()
+	attempts := 0
 	if ran {
 		attempts = 1 // also the expected number of runs
 	}
@@ -133,9 +135,11 @@ func (x *tester) compareRecord(step string, got store.Record, want wantRecord, s
 // wantRemaining checks the remaining time of a lease or retention, allowing for the time between the write and the
 // read.
 func (x *tester) wantRemaining(what string, got, term time.Duration, want wantRecord, sent time.Time) {
-	least, most := term-time.Since(want.from)-x.tolerance(), term-sent.Sub(want.to)+x.tolerance()
+	least := term - time.Since(want.from) - x.tolerance()
+	most := term - sent.Sub(want.to) + x.tolerance()
 	if want.Status == store.StatusDone {
-		least, most = least-x.doneTolerance(), most+x.doneTolerance()
+		least = least - x.doneTolerance()
+		most = most + x.doneTolerance()
 	}
 	if got < least || got > most {
 		x.failf("%s: got %v, want %v to %v", what, got, least, most)

@@ -44,7 +44,8 @@ var wrongBatches = []wrong{{
 	change: claimingMany(func(_ *reference, claims []store.Claim, claim claimOne) {
 		each(claims, claim)
 		for i, j := 0, len(claims)-1; i < j; i, j = i+1, j-1 {
-			a, b := &claims[i], &claims[j]
+			a := &claims[i]
+			b := &claims[j]
 			a.Result, a.Err, b.Result, b.Err = b.Result, b.Err, a.Result, a.Err
 		}
 	}),
@@ -58,7 +59,10 @@ var wrongBatches = []wrong{{
 	change: claimingMany(func(_ *reference, claims []store.Claim, claim claimOne) {
 		for _, c := range claims {
 			if err := c.Validate(); err != nil {
-				each(claims, func(c *store.Claim) { c.Result, c.Err = store.ClaimResult{}, err })
+				each(claims, func(c *store.Claim) {
+					c.Result = store.ClaimResult{}
+					c.Err = err
+				})
 				return
 			}
 		}
@@ -73,7 +77,8 @@ var wrongBatches = []wrong{{
 		first := make(map[store.Key]*store.Claim)
 		each(claims, func(c *store.Claim) {
 			if before, again := first[c.Key]; again {
-				c.Result, c.Err = before.Result, before.Err
+				c.Result = before.Result
+				c.Err = before.Err
 				return
 			}
 			claim(c)
@@ -109,7 +114,8 @@ var wrongBatches = []wrong{{
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		each(settlements, settle)
 		for i, j := 0, len(settlements)-1; i < j; i, j = i+1, j-1 {
-			a, b := &settlements[i], &settlements[j]
+			a := &settlements[i]
+			b := &settlements[j]
 			a.Result, a.Err, b.Result, b.Err = b.Result, b.Err, a.Result, a.Err
 		}
 	}),
@@ -136,7 +142,8 @@ var wrongBatches = []wrong{{
 	change: settlingMany(func(settlements []store.Settlement, settle settleOne) {
 		each(settlements, func(t *store.Settlement) {
 			if t.End == store.Release {
-				t.End, t.Retention = store.Complete, time.Hour
+				t.End = store.Complete
+				t.Retention = time.Hour
 			}
 			settle(t)
 		})

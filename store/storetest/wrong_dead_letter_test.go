@@ -126,7 +126,8 @@ var wrongParks = []wrong{{
 			before := rec.runs
 			v, err := claim(rec, r)
 			if v.State == store.Claimed {
-				rec.runs, v.Runs = max(before, rec.runs), max(before, v.Runs)
+				rec.runs = max(before, rec.runs)
+				v.Runs = max(before, v.Runs)
 			}
 			return v, err
 		}

@@ -54,7 +54,8 @@ var wrongFingerprints = []wrong{{
 	change: func(s *reference) {
 		s.knowAll = func(queries []store.DoneQuery, answer func(*store.DoneQuery)) {
 			for i := range queries {
-				q, before := &queries[i], queries[i].Fingerprint
+				q := &queries[i]
+				before := queries[i].Fingerprint
 				answer(q)
 				if q.ExpiresIn == 0 {
 					q.Fingerprint = before

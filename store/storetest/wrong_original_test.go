@@ -41,7 +41,10 @@ func (o *original) setNX(k store.Key, v value) bool {
 }
 
 func (o *original) Claim(_ context.Context, claims []store.Claim) {
-	each(claims, func(c *store.Claim) { c.Result, c.Err = o.claim(c), nil })
+	each(claims, func(c *store.Claim) {
+		c.Result = o.claim(c)
+		c.Err = nil
+	})
 }
 
 // SaveSteps saves nothing: the original has no steps, so a retry starts from the beginning.
@@ -69,7 +72,8 @@ func (o *original) Settle(_ context.Context, settlements []store.Settlement) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	each(settlements, func(t *store.Settlement) {
-		t.Result, t.Err = 0, nil
+		t.Result = 0
+		t.Err = nil
 		if t.End == store.Complete {
 			t.Result = store.Completed
 			o.values[t.Key] = value{"CONSUMED", time.Now().Add(t.Retention)}

@@ -108,7 +108,8 @@ var wrongRecords = []wrong{{
 			lost := rec.expires.IsZero() && rec.state != ""
 			v, err := claim(rec, r)
 			if lost && v.State != store.Claimed {
-				rec.expires, v.ExpiryRestored = time.Time{}, false
+				rec.expires = time.Time{}
+				v.ExpiryRestored = false
 			}
 			return v, err
 		}

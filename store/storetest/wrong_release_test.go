@@ -167,7 +167,9 @@ var wrongReleases = []wrong{{
 	change: func(s *reference) {
 		s.release = func(rec *record, t store.Owner, ran bool) error {
 			if rec.state == "" {
-				rec.token, rec.attempt, rec.horizon = t, 1, 1<<60
+				rec.token = t
+				rec.attempt = 1
+				rec.horizon = 1 << 60
 				rec.become(givenBack, 0)
 				return store.ErrNotOwner
 			}

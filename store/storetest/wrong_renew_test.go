@@ -112,7 +112,11 @@ var wrongRenewals = []wrong{{
 	change: func(s *reference) {
 		s.renew = func(rec *record, t store.Owner) error {
 			if rec.state == "" {
-				rec.state, rec.token, rec.attempt, rec.lease, rec.horizon = inFlight, t, 1, 1<<50, 1<<50
+				rec.state = inFlight
+				rec.token = t
+				rec.attempt = 1
+				rec.lease = 1 << 50
+				rec.horizon = 1 << 50
 			}
 			return renew(rec, t)
 		}

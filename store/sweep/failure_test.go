@@ -23,7 +23,8 @@ func logTo(log *bytes.Buffer) sweep.Options {
 func TestFailuresAreRepeatedMoreAndMoreSeldomAndDoNotEndTheLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		b, down := newTable(t, 1, time.Minute, false), errors.New("connection refused")
+		b := newTable(t, 1, time.Minute, false)
+		down := errors.New("connection refused")
 		b.err = down
 		l, stop := start(t, b, logTo(&log))
 		time.Sleep(5 * time.Minute)

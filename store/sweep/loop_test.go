@@ -52,7 +52,9 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 // each record only a few times, and the loop must not report a lag.
 func wantKeptUp(t *testing.T, b *table, rate float64, wait func(time.Duration) *sweep.Loop) {
 	t.Helper()
-	records, mostLeft, lag := rate*b.retention.Seconds(), 0, time.Duration(0)
+	records := rate * b.retention.Seconds()
+	mostLeft := 0
+	lag := time.Duration(0)
 	before, _, _ := b.counts()
 	for range 60 {
 		lag = max(lag, wait(b.retention/60).Stats().Lag)
@@ -60,7 +62,8 @@ func wantKeptUp(t *testing.T, b *table, rate float64, wait func(time.Duration) *
 		mostLeft = max(mostLeft, left)
 	}
 	examined, _, _ := b.counts()
-	extra, reads := float64(mostLeft)/records, float64(examined-before)/records
+	extra := float64(mostLeft) / records
+	reads := float64(examined-before) / records
 	t.Logf("at most %.2f extra records, %.1f reads for a record, lag up to %v", extra, reads, lag)
 	if extra > 0.25 || reads > 10 || lag > settings.SweepLagAlarm/3 {
 		t.Error("want at most 0.25 extra records, 10 reads, and no lag near the alert")
@@ -108,7 +111,11 @@ func TestAHealthyLargeTableHasNoLag(t *testing.T) {
 func TestAQuietNightDoesNotSlowDownTheMorning(t *testing.T) {
 	for _, random := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			const rate, shift = 1000, time.Hour // a short day and a short night
+			const (
+				// a short day and a short night
+				rate  = 1000
+				shift = time.Hour
+			)
 			b := newTable(t, 0, 2*shift, random)
 			b.written = func(since time.Duration) float64 {
 				return rate * (since/(2*shift)*shift + min(since%(2*shift), shift)).Seconds()

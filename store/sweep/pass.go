@@ -77,7 +77,8 @@ func (p *pass) foundBacklog() bool {
 // next plans the pass that follows this one. Added records count like removed ones, because they show the rate of a
 // store that is still filling.
 func (p *pass) next(o Options) pass {
-	took, kept := time.Since(p.began), float64(p.Done.kept())
+	took := time.Since(p.began)
+	kept := float64(p.Done.kept())
 	period := float64(max(2*took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
 		length := float64(max(took, p.Period, o.Every))

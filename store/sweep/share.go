@@ -42,7 +42,8 @@ func (l *Loop) sync(ctx context.Context) {
 		l.options.Logger.LogAttrs(ctx, slog.LevelWarn, "sweep: the progress is not saved, so every process sweeps",
 			slog.Any("error", err))
 	}
-	l.syncedAt, l.syncErr = time.Now(), err
+	l.syncedAt = time.Now()
+	l.syncErr = err
 }
 
 // load adopts the progress that another loop has saved.

@@ -18,9 +18,11 @@ func (l *Loop) record(ctx context.Context, removed int, err error) int {
 	was := l.stats
 	l.stats.Removed += int64(removed)
 	if err == nil {
-		l.stats.Err, l.stats.Failures = nil, 0
+		l.stats.Err = nil
+		l.stats.Failures = 0
 	} else if ctx.Err() == nil { // If the loop is stopping, the error is not the store's fault.
-		l.stats.Err, l.stats.Failures = err, was.Failures+1
+		l.stats.Err = err
+		l.stats.Failures = was.Failures + 1
 	}
 	now := l.stats
 	l.mu.Unlock()
@@ -30,7 +32,8 @@ func (l *Loop) record(ctx context.Context, removed int, err error) int {
 
 // logLagChange logs a warning when the lag rises above the threshold of the alert.
 func (l *Loop) logLagChange(ctx context.Context) {
-	lag, was := l.Stats().Lag, l.behind
+	lag := l.Stats().Lag
+	was := l.behind
 	l.behind = lag > settings.SweepLagAlarm
 	if l.behind && !was {
 		l.options.Logger.LogAttrs(ctx, slog.LevelWarn, "sweep: expired records are removed too slowly and take up"+
@@ -45,7 +48,8 @@ func (l *Loop) logErrorChange(ctx context.Context, was, now Stats) {
 		l.options.Logger.LogAttrs(ctx, slog.LevelInfo, "sweep: expired records are removed again",
 			slog.Int("failures", was.Failures))
 	case now.Err != nil && (was.Err == nil || was.Err.Error() != now.Err.Error()):
-		level, class := slog.LevelWarn, store.ErrorClassOf(now.Err)
+		level := slog.LevelWarn
+		class := store.ErrorClassOf(now.Err)
 		if class == store.NotRetryable {
 			level = slog.LevelError
 		}

@@ -27,7 +27,8 @@ func Shared(
 		Sweep: sweep.Options{Every: c.Store.Sweep.Every, Batch: c.Store.Sweep.Batch},
 	}
 	// Each topic gets a complete policy, in which 0 turns these two off. The default policy must not fill them in.
-	o.Policy.MaxAttempts, o.Policy.BusyWait = 0, 0
+	o.Policy.MaxAttempts = 0
+	o.Policy.BusyWait = 0
 	var errs []error
 	for _, t := range c.Topics {
 		f, errKey := key.Parse(c.KeyOf(t), defaultKey)

@@ -104,7 +104,8 @@ func fill(t *testing.T, s store.Store, r sizing.Record, keys []store.Key, batch 
 		fingerprint = 0xf123456789abcdef
 	}
 	for part := range slices.Chunk(keys, batch) {
-		claims, completes := make([]store.Claim, len(part)), make([]store.Settlement, len(part))
+		claims := make([]store.Claim, len(part))
+		completes := make([]store.Settlement, len(part))
 		for i, k := range part {
 			claims[i] = store.Claim{Key: k, Owner: store.NewOwner(), Lease: 30 * time.Second, AttemptRetention: day}
 			completes[i] = store.Settlement{
@@ -123,7 +124,8 @@ func fill(t *testing.T, s store.Store, r sizing.Record, keys []store.Key, batch 
 // wantEstimate compares the bytes that n new records have taken with the sum of the parts.
 func wantEstimate(t *testing.T, parts []sizing.Part, bytes float64, n int) {
 	t.Helper()
-	estimate, measured := 0.0, bytes/float64(n)
+	estimate := 0.0
+	measured := bytes / float64(n)
 	for _, p := range parts {
 		estimate += p.Bytes
 	}

@@ -13,7 +13,8 @@ import (
 // configured, the test is skipped, or fails with DEDUP_TEST_STRICT=1.
 func Command(t testing.TB, arguments ...string) *exec.Cmd {
 	t.Helper()
-	java, jars := os.Getenv("DEDUP_TEST_JAVA"), os.Getenv("DEDUP_TEST_JAVA_JARS")
+	java := os.Getenv("DEDUP_TEST_JAVA")
+	jars := os.Getenv("DEDUP_TEST_JAVA_JARS")
 	if java == "" || jars == "" {
 		const remedy = "set DEDUP_TEST_JAVA to a JDK's java and DEDUP_TEST_JAVA_JARS to a folder with the Java client, " +
 			"or run scripts/test.sh, which does"

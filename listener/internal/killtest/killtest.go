@@ -56,7 +56,9 @@ func Run(t *testing.T, c Case) {
 		t.Fatalf("DEDUP_TEST_KILLS is %q, want a number above 0", os.Getenv("DEDUP_TEST_KILLS"))
 	}
 	h := history{Case: c, t: t, ran: map[string]bool{}, acknowledged: map[string]bool{}, newest: map[int]int64{}}
-	sent, kills, underLoad := 0, 0, 0
+	sent := 0
+	kills := 0
+	underLoad := 0
 	for ; underLoad < want; kills++ {
 		if kills > 5*want+20 {
 			t.Fatalf("only %d of %d kills interrupted a run", underLoad, kills)
@@ -90,7 +92,8 @@ type history struct {
 // checks that each acknowledged message has a record, and reports whether the kill interrupted a handler.
 func (h *history) consume(goal int) (interrupted bool) {
 	process := exec.Command(os.Args[0])
-	process.Env, process.Stderr = append(os.Environ(), h.Env), os.Stderr
+	process.Env = append(os.Environ(), h.Env)
+	process.Stderr = os.Stderr
 	out, err := process.StdoutPipe()
 	if err == nil {
 		_, err = process.StdinPipe() // the consumer exits when its standard input closes, so keep it open
@@ -104,7 +107,8 @@ func (h *history) consume(goal int) (interrupted bool) {
 	kill := time.AfterFunc(waitTimeout, func() { _ = process.Process.Kill() })
 	defer kill.Stop()
 	var fresh []string
-	running, begun := map[string]bool{}, map[int]bool{}
+	running := map[string]bool{}
+	begun := map[int]bool{}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var what, id string
 		var partition int
@@ -115,14 +119,16 @@ func (h *history) consume(goal int) (interrupted bool) {
 		}
 		if what == "run" {
 			h.noteRun(id, partition, offset, !begun[partition])
-			running[id], begun[partition] = true, true
+			running[id] = true
+			begun[partition] = true
 			continue
 		}
 		delete(running, id)
 		if h.acknowledged[id] {
 			continue
 		}
-		h.acknowledged[id], fresh = true, append(fresh, id)
+		h.acknowledged[id] = true
+		fresh = append(fresh, id)
 		if len(h.acknowledged) < goal {
 			kill.Reset(waitTimeout)
 		} else if len(h.acknowledged) == goal {
@@ -165,5 +171,6 @@ func (h *history) noteRun(id string, partition int, offset int64, first bool) {
 		h.t.Errorf("%s ran again at offset %d; acknowledged before: %t, newest offset of its partition: %d",
 			id, offset, h.acknowledged[id], newest)
 	}
-	h.ran[id], h.newest[partition] = true, max(newest, offset)
+	h.ran[id] = true
+	h.newest[partition] = max(newest, offset)
 }

@@ -70,7 +70,8 @@ func Read(r io.Reader) (*Command, error) {
 }
 
 func decode(frame []byte) (*Command, error) {
-	encoding, headerLength := frame[0], binary.BigEndian.Uint32(frame)&0xFFFFFF
+	encoding := frame[0]
+	headerLength := binary.BigEndian.Uint32(frame) & 0xFFFFFF
 	body := frame[4:]
 	if encoding != 0 {
 		return nil, fmt.Errorf("remoting: header encoding %d, want 0 (JSON)", encoding)

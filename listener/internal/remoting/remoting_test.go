@@ -124,7 +124,8 @@ func serve(t *testing.T, answers ...*remoting.Command) (string, <-chan *remoting
 	if err != nil {
 		t.Fatal(err)
 	}
-	requests, done := make(chan *remoting.Command, 1), make(chan struct{})
+	requests := make(chan *remoting.Command, 1)
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		conn, err := l.Accept()
@@ -210,7 +211,8 @@ func TestAPoolReusesItsConnectionAndReplacesABrokenOne(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	caller, got := remoting.Caller{Pool: new(remoting.Pool)}, ""
+	caller := remoting.Caller{Pool: new(remoting.Pool)}
+	got := ""
 	defer caller.Pool.Close()
 	for range 3 {
 		body, err := caller.Call(t.Context(), l.Addr().String(), 105, nil)

@@ -44,7 +44,8 @@ func (c Client) Route(ctx context.Context, topic string) (remoting.Route, error)
 // AskNameServer sends a request to one name server after another, and returns the first successful response.
 func (c Client) AskNameServer(ctx context.Context, code int, fields map[string]string) ([]byte, error) {
 	var errs []error
-	nameServers, first := c.nameServers(), int(c.preferred.Load())
+	nameServers := c.nameServers()
+	first := int(c.preferred.Load())
 	for i := range nameServers {
 		at := (first + i) % len(nameServers)
 		body, err := c.Call(ctx, nameServers[at], code, fields)

@@ -173,13 +173,15 @@ func (g GroupClient) LacksOffsets(ctx context.Context, sets []QueueSet) (markers
 	markers = map[string]int64{}
 	hasOffsets := false
 	for _, s := range sets {
-		zero, positive := false, false
+		zero := false
+		positive := false
 		for id := 0; id < s.Read && !positive; id++ {
 			offset, found, err := g.committed(ctx, s, id)
 			if err != nil {
 				return nil, false, err
 			}
-			zero, positive = zero || found, offset > 0
+			zero = zero || found
+			positive = offset > 0
 		}
 		marker, err := g.Marker(ctx, s)
 		if err != nil {
@@ -220,7 +222,8 @@ func (g GroupClient) storeOffsets(
 		reset, out := q.OutOfRange()
 		switch {
 		case q.recreated:
-			offset, done.Resets = 0, append(done.Resets, q.Recreated())
+			offset = 0
+			done.Resets = append(done.Resets, q.Recreated())
 			if g.hasMembers(ctx, q.Set) {
 				done.Moves = append(done.Moves, q)
 			}
@@ -233,7 +236,8 @@ func (g GroupClient) storeOffsets(
 				offset = q.End
 			}
 		case out:
-			offset, done.Resets = reset.To, append(done.Resets, reset)
+			offset = reset.To
+			done.Resets = append(done.Resets, reset)
 		case q.committed && q.Offset > 0: // RocketMQ 4 also answers 0 if it has no offset
 			continue
 		}

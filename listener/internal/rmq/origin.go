@@ -11,7 +11,8 @@ import (
 // OriginOf returns a string that identifies the message as it was first stored, and that all its retries share. It
 // is the default business key.
 func OriginOf(m *primitive.MessageExt) (string, error) {
-	first, unique := m.OffsetMsgId, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+	first := m.OffsetMsgId
+	unique := m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
 	if IsSentBack(m) {
 		if origin := m.GetProperty(OriginProperty); origin != "" {
 			return origin, nil

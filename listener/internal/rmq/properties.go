@@ -49,7 +49,8 @@ func fitProperties(m *primitive.Message) {
 	if size <= MaxPropertyBytes {
 		return
 	}
-	all, overflow := m.GetProperties(), primitive.NewMessage("", nil)
+	all := m.GetProperties()
+	overflow := primitive.NewMessage("", nil)
 	delete(all, primitive.PropertyRetryTopic) // this property and the next must not move into the body
 	delete(all, primitive.PropertyDelayTimeLevel)
 	bytesOf := func(name string) int { return len(name) + len(all[name]) + 2 }

@@ -59,7 +59,8 @@ func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTi
 func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) (QueueSet, string, error) {
 	maxReconsumeTimes := int32(math.MaxInt32)
 	if strings.HasPrefix(m.Topic, DeadLetterPrefix) {
-		reconsumeTimes, maxReconsumeTimes = max(reconsumeTimes, 1), 0
+		reconsumeTimes = max(reconsumeTimes, 1)
+		maxReconsumeTimes = 0
 	}
 	fitProperties(m)
 	body, sysFlag := compress(m.Body)
@@ -159,7 +160,8 @@ const retryRouteTimeout = 5 * time.Second
 // at its start. It sends back a message that does not exist: a broker creates the retry topic before it looks for
 // the message. Unlike the request to create a topic, this needs no administrator and works through a proxy.
 func (g GroupClient) CreateRetryTopic(ctx context.Context, topics []string) error {
-	retryTopic, masters := RetryPrefix+g.Group, map[string]string{}
+	retryTopic := RetryPrefix + g.Group
+	masters := map[string]string{}
 	have, err := g.QueueSets(ctx, retryTopic)
 	if err != nil && !IsTopicMissing(err) {
 		return err

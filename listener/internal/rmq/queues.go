@@ -175,7 +175,8 @@ func (g GroupClient) pull(
 		answer, err = g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
 	}
 	if empty, ok := backport.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
-		answer, err = &remoting.Command{ExtFields: empty.Fields}, nil
+		answer = &remoting.Command{ExtFields: empty.Fields}
+		err = nil
 	}
 	if err != nil {
 		return nil, 0, err

@@ -26,7 +26,8 @@ func (d *driver) account(r rights) primitive.Credentials {
 		return primitive.Credentials{AccessKey: r.name, SecretKey: secretKey}
 	}
 	const entry = `{"resource":"%s:%s","actions":["Sub","Get"],"decision":"Allow"}`
-	user, entries := d.name+"-"+r.name, []string{fmt.Sprintf(entry, "Group", r.group)}
+	user := d.name + "-" + r.name
+	entries := []string{fmt.Sprintf(entry, "Group", r.group)}
 	for topic := range strings.SplitSeq(r.topics, ",") {
 		entries = append(entries, fmt.Sprintf(entry, "Topic", topic))
 	}

@@ -25,8 +25,11 @@ type verdict struct {
 }
 
 func judge(sent map[string]position, events []event) (v verdict) {
-	newest, done := map[int]int{}, map[position]bool{}
-	runs, failures, kills := map[position]int{}, map[position]int{}, map[position]int{}
+	newest := map[int]int{}
+	done := map[position]bool{}
+	runs := map[position]int{}
+	failures := map[position]int{}
+	kills := map[position]int{}
 	cut := map[position]int{}
 	for _, p := range sent {
 		newest[p.queue] = -1

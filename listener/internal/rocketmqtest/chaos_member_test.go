@@ -123,9 +123,14 @@ type event struct {
 }
 
 const (
-	started, succeeded, failed = "started", "succeeded", "failed" // a handler
-	ready, killed              = "ready", "killed"                // a process
-	down                       = "down"                           // the store
+	// a handler
+	started   = "started"
+	succeeded = "succeeded"
+	failed    = "failed"
+	// a process
+	ready  = "ready"
+	killed = "killed"
+	down   = "down" // the store
 )
 
 func (e event) print(w io.Writer) {

@@ -26,7 +26,10 @@ import (
 // longEnv is the environment variable that selects the long forms of the tests of order.
 const longEnv = "DEDUP_TEST_ORDER"
 
-const chaosQueues, shardingKeys = 8, 32
+const (
+	chaosQueues  = 8
+	shardingKeys = 32
+)
 
 // disturbance is something that happens while all queues have a backlog.
 type disturbance struct {
@@ -107,7 +110,8 @@ func (p chaosPlan) run(f *fleet) {
 	for instance := range f.running {
 		f.leave(instance)
 	}
-	got, dead := judge(f.sent, f.events()), len(f.Read(brokertest.DeadLetters))
+	got := judge(f.sent, f.events())
+	dead := len(f.Read(brokertest.DeadLetters))
 	f.Logf("figure: keys=%d messages=%d %+v dead=%d; longest stalls: %s",
 		len(f.sent), f.messages, got, dead, strings.Join(stalls, ", "))
 	if got != (verdict{repeats: got.repeats, unanswered: got.unanswered}) || got.repeats > f.kills*chaosQueues || dead > 0 {
@@ -141,7 +145,8 @@ func newFleet(d *driver, p chaosPlan) *fleet {
 		Name: d.name, Endpoint: d.endpoint, Redis: f.store.Addr(), Credentials: d.credentials, Lease: p.lease, Work: p.work,
 		Hold: filepath.Join(d.TempDir(), "hold"),
 	}
-	f.output, f.log = f.createFile("events"), f.createFile("log")
+	f.output = f.createFile("events")
+	f.log = f.createFile("log")
 	d.Cleanup(func() {
 		if log, _ := os.ReadFile(f.log.Name()); d.Failed() {
 			d.Logf("the consumers have logged:\n%s", log)
@@ -199,7 +204,9 @@ func (f *fleet) join(instance string) {
 	settings, err := json.Marshal(p)
 	f.must(err)
 	c := child{Cmd: exec.CommandContext(f.Context(), os.Args[0])}
-	c.Env, c.Stdout, c.Stderr = append(os.Environ(), processEnv+"="+string(settings)), f.output, f.log
+	c.Env = append(os.Environ(), processEnv+"="+string(settings))
+	c.Stdout = f.output
+	c.Stderr = f.log
 	c.input, err = c.StdinPipe()
 	f.must(err)
 	before := len(f.events())

@@ -106,11 +106,23 @@ func TestScenarios(t *testing.T) {
 
 // The requests that tests send, by their codes in the remoting protocol.
 const (
-	sendMessage, pullMessage, queryOffset, updateOffset = 10, 11, 14, 15
-	updateTopic, deleteTopic, deleteRoute, getRoute     = 17, 215, 216, 105
-	updateConfig, maxOffset, minOffset, getCluster      = 25, 30, 31, 106
-	updateGroup, deleteGroup                            = 200, 207
-	allOffsets, createUser, createACL                   = 43, 3001, 3006
+	sendMessage  = 10
+	pullMessage  = 11
+	queryOffset  = 14
+	updateOffset = 15
+	updateTopic  = 17
+	deleteTopic  = 215
+	deleteRoute  = 216
+	getRoute     = 105
+	updateConfig = 25
+	maxOffset    = 30
+	minOffset    = 31
+	getCluster   = 106
+	updateGroup  = 200
+	deleteGroup  = 207
+	allOffsets   = 43
+	createUser   = 3001
+	createACL    = 3006
 )
 
 type fields = map[string]string
@@ -291,12 +303,14 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	d.Helper()
 	for _, m := range messages {
 		var packed bytes.Buffer
-		body, sysFlag := m.Body, 0
+		body := m.Body
+		sysFlag := 0
 		if len(body) > 4<<20 {
 			w := zlib.NewWriter(&packed)
 			_, _ = w.Write(body) // a buffer takes everything
 			d.must(w.Close())
-			body, sysFlag = packed.Bytes(), primitive.FlagCompressed
+			body = packed.Bytes()
+			sysFlag = primitive.FlagCompressed
 		}
 		end := d.sendRaw(d.Name(t), m.Queue, sysFlag, body, m.Headers)
 		d.await("the message to be readable", func() bool { return d.offset(maxOffset, t, m.Queue) >= end })

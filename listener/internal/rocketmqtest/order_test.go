@@ -43,7 +43,8 @@ func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 		t.Run(on.name+"/"+s.name, func(t *testing.T) {
 			t.Parallel()
 			o := &ordered{d: newDriver(t, on, false)}
-			o.Fixture, o.d.orderly = brokertest.NewFixture(t, o.d), true
+			o.Fixture = brokertest.NewFixture(t, o.d)
+			o.d.orderly = true
 			o.Handle = o.record
 			o.Create(orders, 1)
 			s.run(o)
@@ -126,7 +127,8 @@ func poisonInBatch(o *ordered) {
 
 // The client commits the offsets of filtered messages by itself. It must not pass a message that is still failing.
 func filteredTags(o *ordered) {
-	o.d.selector, o.Options.Retries = listener.Tags("已支付", "已发货"), 0
+	o.d.selector = listener.Tags("已支付", "已发货")
+	o.Options.Retries = 0
 	var fixed atomic.Bool
 	o.handle = func(context.Context, string, int) error {
 		if !fixed.Load() {

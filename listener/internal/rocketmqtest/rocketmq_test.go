@@ -36,7 +36,8 @@ const orders = brokertest.Orders
 // TestWhatOnlyRocketMQHas has the scenarios that Kafka cannot play.
 func TestWhatOnlyRocketMQHas(t *testing.T) {
 	t.Parallel()
-	all, direct := []deployment{v5, v4, proxy}, []deployment{v5, v4}
+	all := []deployment{v5, v4, proxy}
+	direct := []deployment{v5, v4}
 	for _, s := range []struct {
 		name  string
 		on    []deployment
@@ -248,7 +249,8 @@ func onlyFailedIsDead(f *brokertest.Fixture, d *driver) {
 
 // busyOnLastTry has a dead consumer hold the key for longer than the listener waits.
 func busyOnLastTry(f *brokertest.Fixture, d *driver) {
-	f.Options.Retries, f.Options.Policy.Lease = 1, time.Second
+	f.Options.Retries = 1
+	f.Options.Policy.Lease = time.Second
 	d.change = func(o *listener.Options) { o.LastWait = 2 * time.Second }
 	f.Create(orders, 1)
 	f.Consume()
@@ -344,7 +346,8 @@ func masterDown(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	d.broker = "broker-a"
 	f.Create(orders, 1)
-	direct, degraded := d.endpoint, rerouted(d, `0:"`+d.masters["broker-b"], `1:"`+d.masters["broker-b"])
+	direct := d.endpoint
+	degraded := rerouted(d, `0:"`+d.masters["broker-b"], `1:"`+d.masters["broker-b"])
 	d.endpoint = degraded
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "broker-b") {
 		f.Fatalf("first start: got %v, want an error that names broker-b", err)

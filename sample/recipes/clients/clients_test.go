@@ -56,7 +56,8 @@ func TestSaramaSkipsAbortedRecordsAndKafkaGoDoesNot(t *testing.T) {
 }
 
 func poisonRecord(f *brokertest.Fixture, d *driver) {
-	f.Handle, f.Options.Retries = brokertest.FailByKey, 3
+	f.Handle = brokertest.FailByKey
+	f.Options.Retries = 3
 	f.Create(brokertest.Orders, 2)
 	ids := f.SendOrders("before", 500, 0, 1)
 	f.Send(brokertest.Orders, brokertest.Order("dead"))

@@ -143,7 +143,8 @@ func obeysDeadlines(client redis.UniversalClient) bool {
 func (f *Filter) Gauges() []store.Gauge {
 	var s filter.ManagerStats
 	if v := f.cached.Load(); v != nil && v.Now != nil {
-		s.Keys, s.Fill = uint64(v.Keys), v.Keys/float64(v.Now.Keys)
+		s.Keys = uint64(v.Keys)
+		s.Fill = v.Keys / float64(v.Now.Keys)
 	}
 	return s.Gauges()
 }

@@ -124,9 +124,11 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 				Addrs: strings.Split(testserver.Shared(t, env), ","),
 			})
 			defer client.Close()
-			x, name := newTable(t), name()
+			x := newTable(t)
+			name := name()
 			x.complete(0, 500)
-			one, other := member(t, client, name, x), member(t, client, name, x)
+			one := member(t, client, name, x)
+			other := member(t, client, name, x)
 			turn(t, one)
 			if n := unknown(t, one, 0, 500); n != 0 {
 				t.Errorf("got %d keys of the index that are called new, want none", n)

@@ -91,7 +91,8 @@ func (f *Filter) writeState(ctx context.Context, s state) error {
 // maintainIfLeader checks the Bloom filter and rebuilds it if needed, unless another process is doing so. The lock
 // is a claim on a special key in the database; a process that loses it stops.
 func (f *Filter) maintainIfLeader(ctx context.Context) error {
-	one, owner := single.Of(f.index), store.NewOwner()
+	one := single.Of(f.index)
+	owner := store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
 	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: owner, Lease: lease, AttemptRetention: lease})
 	if err != nil || v.State != store.Claimed {
@@ -164,7 +165,8 @@ func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whol
 
 // newGeneration creates an empty Bloom filter in Redis for 1.5 times as many keys as the database has.
 func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*generation, error) {
-	records, after := 0, ""
+	records := 0
+	after := ""
 	err := pages.Read(ctx, f.index, 0, &after, func(page []uint64) error { records += len(page); return renew() })
 	if err != nil {
 		return nil, err

@@ -31,7 +31,8 @@ type batch[C comparable] struct {
 // add appends a call and returns its index in the batch. sendBy is when the call stops waiting for others to join.
 func (b *batch[C]) add(ctx context.Context, c C, sendBy time.Time) (index int) {
 	if b.calls == nil {
-		b.calls, b.sendBy = b.first[:0], sendBy
+		b.calls = b.first[:0]
+		b.sendBy = sendBy
 	}
 	if sendBy.Before(b.sendBy) {
 		b.sendBy = sendBy

@@ -74,7 +74,8 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C, linger time.Duration) (pend
 	if q.next == nil {
 		q.next = new(batch[C])
 	}
-	b, now := q.next, time.Now()
+	b := q.next
+	now := time.Now()
 	index := b.add(ctx, c, now.Add(linger))
 	if alone := len(b.calls) == 1; q.ready(now) && (alone || b.canSend(ctx, q.limits.MinTimeout)) {
 		q.markSent(now)
@@ -158,7 +159,8 @@ func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pen
 
 // ready reports whether the next batch may go now, given its size and the batches in flight. The caller holds mu.
 func (q *Batcher[K, C]) ready(now time.Time) bool {
-	busy, full := len(q.inFlight)-q.slow, len(q.next.calls) >= q.limits.FullSize
+	busy := len(q.inFlight) - q.slow
+	full := len(q.next.calls) >= q.limits.FullSize
 	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
 		return false
 	}
@@ -186,7 +188,8 @@ func (q *Batcher[K, C]) markSent(now time.Time) {
 		var zero C
 		b.calls = slices.DeleteFunc(b.calls, func(c C) bool { return c == zero })
 	}
-	b.sent, b.sentAt = true, now
+	b.sent = true
+	b.sentAt = now
 	q.inFlight = append(q.inFlight, b)
 	if q.keyOf != nil {
 		for _, c := range b.calls {

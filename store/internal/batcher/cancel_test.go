@@ -95,7 +95,8 @@ func TestTheContextOfABatchDependsOnItsCallers(t *testing.T) {
 				var sent context.Context
 				var at time.Time
 				l := unordered(&batcher.Tasks{}, func(ctx context.Context, calls []*request) {
-					sent, at = ctx, time.Now()
+					sent = ctx
+					at = time.Now()
 					time.Sleep(calls[0].took)
 				})
 				began := time.Now()
@@ -103,7 +104,8 @@ func TestTheContextOfABatchDependsOnItsCallers(t *testing.T) {
 				all.Go(func() { l.Do(marked, &request{took: 10 * time.Millisecond}, 0) })
 				synctest.Wait()
 				for _, p := range c.patience {
-					ctx, cancel := marked, context.CancelFunc(func() {})
+					ctx := marked
+					cancel := context.CancelFunc(func() {})
 					if p > 0 {
 						ctx, cancel = context.WithTimeout(marked, p)
 					}

@@ -105,7 +105,8 @@ func (f *Filter) Size() uint64 { return uint64(len(f.blocks)) * blockBytes }
 // Count estimates how many different keys were added, to about 1 %, from the share of bits that are set.
 // It reads the whole filter, which takes about 0.1 ms a megabyte.
 func (f *Filter) Count() uint64 {
-	all, set := f.Size()*8, uint64(0)
+	all := f.Size() * 8
+	set := uint64(0)
 	for i := range f.blocks {
 		for j := range f.blocks[i] {
 			set += uint64(bits.OnesCount64(f.blocks[i][j].Load()))

@@ -58,7 +58,8 @@ func TestNoAddedKeyIsCalledAbsent(t *testing.T) {
 }
 
 func TestAddingAndAskingAllocateNothing(t *testing.T) {
-	f, all := newFilter(t), hashes(0, 100)
+	f := newFilter(t)
+	all := hashes(0, 100)
 	allocs := testing.AllocsPerRun(100, func() {
 		f.Add(all...)
 		f.Absent(bloom.HashKey(key(7)))

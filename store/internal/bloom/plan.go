@@ -31,7 +31,8 @@ func Plan(keys uint64, rate float64) (bytes uint64, err error) {
 // keysPerBlock returns how many keys a filter block can hold on average without exceeding the false positive rate.
 func keysPerBlock(rate float64) float64 {
 	rate *= 0.98 // a margin, so that random variation does not lift a large filter above the rate
-	least, most := 1.0, 4096.0
+	least := 1.0
+	most := 4096.0
 	for most-least > 1e-9*most {
 		if middle := (least + most) / 2; expectedRate(middle) > rate {
 			most = middle
@@ -48,7 +49,8 @@ func keysPerBlock(rate float64) float64 {
 // its bits set in all w words with (1-(63/64)^i)^w. As i has a Poisson distribution, the mean of each
 // term of the expanded power, (63/64)^(i·j), is exp(-load·(1-(63/64)^j)).
 func expectedRate(load float64) float64 {
-	sum, binomial := 0.0, 1.0
+	sum := 0.0
+	binomial := 1.0
 	for j := range blockWords + 1 {
 		sum += binomial * math.Exp(-load*(1-math.Pow(63.0/64, float64(j))))
 		binomial *= -float64(blockWords-j) / float64(j+1)

@@ -60,7 +60,8 @@ func (l *ResetLimiter) Succeeded() { l.lastSuccess.Store(time.Now().UnixMilli())
 // Allow reports whether to close the idle connections now; it allows this at most once a second.
 // If the server did not reply to the failed call, no other call may have succeeded in the last second.
 func (l *ResetLimiter) Allow(serverReplied bool) bool {
-	last, now := l.lastReset.Load(), time.Now()
+	last := l.lastReset.Load()
+	now := time.Now()
 	if !serverReplied && now.UnixMilli()-l.lastSuccess.Load() < 1000 {
 		return false
 	}

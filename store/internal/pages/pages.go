@@ -27,7 +27,8 @@ func Read(
 		if err != nil {
 			return err
 		}
-		*after, hashes = page.Next, hashes[:0]
+		*after = page.Next
+		hashes = hashes[:0]
 		for i := range page.Records {
 			if r := &page.Records[i]; r.ExpiresIn > minExpiresIn {
 				hashes = append(hashes, bloom.HashKey(r.Locator()))

@@ -76,7 +76,9 @@ func (r *Record) grant(q *store.Claim, attempt, now int64) (bool, store.ClaimRes
 	if version, _ := r.Steps.Split(); version > 0 {
 		retention = max(retention, r.retentionLeft(now))
 	}
-	r.Attempts, r.Lease, r.AttemptRetention = attempt, q.Lease.Milliseconds(), retention
+	r.Attempts = attempt
+	r.Lease = q.Lease.Milliseconds()
+	r.AttemptRetention = retention
 	r.transition(Consuming, q.Owner, now)
 	return true, store.ClaimResult{State: store.Claimed, Attempt: int(attempt), Runs: int(r.Runs)}, nil
 }

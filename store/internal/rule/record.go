@@ -77,7 +77,8 @@ func (r *Record) restoreExpiry(now int64) bool {
 
 // transition sets the record's status and owner, and recomputes its expiry from the current time.
 func (r *Record) transition(status string, t store.Owner, now int64) {
-	r.Status, r.Owner = status, t
+	r.Status = status
+	r.Owner = t
 	r.Expires = now + r.lifetime()
 }
 

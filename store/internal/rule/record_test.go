@@ -18,7 +18,10 @@ const (
 	never     = int64(math.MaxInt64) // the expiry of a record that lost it
 )
 
-var owner, other = store.NewOwner(), store.NewOwner()
+var (
+	owner = store.NewOwner()
+	other = store.NewOwner()
+)
 
 func ask(t store.Owner) store.Claim {
 	return store.Claim{
@@ -67,7 +70,8 @@ func TestAClaimIsAnsweredByTheRecordsState(t *testing.T) {
 		"a claim that has just lapsed":    {row(rule.Consuming, now+horizon), other, claimed(3, 1), nil, now + lease + horizon},
 		"a claim for ever":                {row(rule.Consuming, never), other, store.ClaimResult{State: store.Busy, LeaseLeft: ms(lease), ExpiryRestored: true}, nil, now + lease + horizon},
 	} {
-		r, q := c.row, ask(c.by)
+		r := c.row
+		q := ask(c.by)
 		changed := r.Claim(&q, now)
 		if q.Result != c.want || !errors.Is(q.Err, c.err) || r.Expires != c.expires {
 			t.Errorf("%s: got %+v, %v and expiry %d; want %+v, %v and %d",
@@ -167,7 +171,10 @@ func TestARecordShowsWhatAClaimWouldMeet(t *testing.T) {
 		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(retention), ExpiresIn: ms(1)}},
 		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusDead, Retention: ms(retention), ExpiresIn: ms(retention)}},
 	} {
-		c.want.Owner, c.want.Attempt, c.want.Runs, c.want.FencingToken = owner, 2, 1, 7
+		c.want.Owner = owner
+		c.want.Attempt = 2
+		c.want.Runs = 1
+		c.want.FencingToken = 7
 		if got := c.row.View(now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

@@ -8,7 +8,8 @@ import (
 
 // Settle completes, releases or dead-letters the key, and writes the answer into the settlement.
 func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
-	s.Result, s.Err = 0, nil
+	s.Result = 0
+	s.Err = nil
 	switch s.End {
 	case store.Complete:
 		s.Result = r.complete(s, now)
@@ -24,7 +25,8 @@ func (r *Record) Settle(s *store.Settlement, now int64) (changed bool) {
 // complete marks the key as done, whoever owns it. If the key is done already, the record keeps its first owner and
 // fingerprint, and the longer of the two retentions.
 func (r *Record) complete(s *store.Settlement, now int64) (found store.CompleteResult) {
-	t, ms := s.Owner, s.Retention.Milliseconds()
+	t := s.Owner
+	ms := s.Retention.Milliseconds()
 	switch {
 	case r.Absent(now):
 		r.reset()
@@ -34,7 +36,8 @@ func (r *Record) complete(s *store.Settlement, now int64) (found store.CompleteR
 		found = store.Repaired
 	case r.Status == Consumed:
 		r.restoreExpiry(now)
-		r.Retention, r.Expires = max(r.Retention, ms), max(r.Expires, now+ms)
+		r.Retention = max(r.Retention, ms)
+		r.Expires = max(r.Expires, now+ms)
 		if r.Owner == t {
 			return store.Completed
 		}
@@ -44,7 +47,9 @@ func (r *Record) complete(s *store.Settlement, now int64) (found store.CompleteR
 	default:
 		found = store.Late
 	}
-	r.Retention, r.Steps, r.Fingerprint = ms, "", s.Fingerprint
+	r.Retention = ms
+	r.Steps = ""
+	r.Fingerprint = s.Fingerprint
 	r.transition(Consumed, t, now)
 	return found
 }

@@ -22,7 +22,8 @@ func (r *Record) DoneFor(now int64) time.Duration {
 // LookUp answers a query, if the key is done. Otherwise it leaves the query as it is.
 func (r *Record) LookUp(q *store.DoneQuery, now int64) {
 	if left := r.DoneFor(now); left > 0 {
-		q.ExpiresIn, q.Fingerprint = left, r.Fingerprint
+		q.ExpiresIn = left
+		q.Fingerprint = r.Fingerprint
 	}
 }
 
@@ -43,7 +44,8 @@ func (r *Record) View(now int64) store.Record {
 		v.AttemptRetention = time.Duration(seen.AttemptRetention) * time.Millisecond
 		v.LeaseLeft = time.Duration(seen.leaseEnds()-now) * time.Millisecond
 	} else {
-		v.Retention, v.Fingerprint = time.Duration(seen.Retention)*time.Millisecond, seen.Fingerprint
+		v.Retention = time.Duration(seen.Retention) * time.Millisecond
+		v.Fingerprint = seen.Fingerprint
 	}
 	return v
 }

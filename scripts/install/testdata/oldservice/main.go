@@ -54,7 +54,8 @@ func allQueues(_, _ string, all []*primitive.MessageQueue, _ []string) []*primit
 
 func main() {
 	flag.Parse()
-	ctx, nameServers := context.Background(), []string{*nameServer}
+	ctx := context.Background()
+	nameServers := []string{*nameServer}
 	check(rmqadmin.CreateTopic(ctx, *name, 4, nameServers, rmqadmin.Options{}))
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: *address}), redisstore.Options{})
 	check(err)
