@@ -133,7 +133,7 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 			f.retention = max(f.retention, c.Retention)
 		}
 	}
-	f.shared = !own.Shared() && (sharedNow || !alive && sharedLately)
+	f.shared = !own.Shared() && (sharedNow || (!alive && sharedLately))
 	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
 		f.memories = []string{anyMemory}
 		f.retention = own.Retention

@@ -82,7 +82,7 @@ func (c Change) Validate() error {
 // Actions returns the actions that can be applied to a key in this status.
 func (a *Admin) Actions(s Status) []Action {
 	return slices.DeleteFunc([]Action{Replay, Release, MarkDone, Forget}, func(action Action) bool {
-		return refusal(action, s) != nil || action == Replay && !a.HasBroker() || action == Forget && s == Absent
+		return refusal(action, s) != nil || (action == Replay && !a.HasBroker()) || (action == Forget && s == Absent)
 	})
 }
 

@@ -62,7 +62,7 @@ func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
 	compact, ok := store.As[interface {
 		HasCompactRecords(context.Context) (bool, error)
 	}](a.store)
-	if !ok || s.Status != "" && s.Status != Done || s.Error != "" {
+	if !ok || (s.Status != "" && s.Status != Done) || s.Error != "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -212,7 +212,7 @@ func printable(text, keep string) string {
 	var b strings.Builder
 	for text != "" {
 		r, size := utf8.DecodeRuneInString(text)
-		if r != utf8.RuneError && unicode.IsGraphic(r) || strings.ContainsRune(keep, r) {
+		if (r != utf8.RuneError && unicode.IsGraphic(r)) || strings.ContainsRune(keep, r) {
 			b.WriteRune(r)
 		} else {
 			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))

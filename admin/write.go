@@ -92,7 +92,7 @@ func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
 // refusesAllClaims reports whether a record must be removed before any message can run its key.
 func refusesAllClaims(r store.Record) bool {
 	dead := r.Status == store.StatusDead
-	return r.Status == store.StatusDone || r.Status == store.StatusCorrupt || dead && r.Owner.Message() == 0
+	return r.Status == store.StatusDone || r.Status == store.StatusCorrupt || (dead && r.Owner.Message() == 0)
 }
 
 // lease is how long an Admin's own claims last. It exceeds the time limit for changing one key.
@@ -132,7 +132,7 @@ func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
 
 // inMemoryCache reports whether a running consumer's in-memory cache may hold the key as done.
 func (s *keyChange) inMemoryCache() bool {
-	return s.Entry.Status == Done && len(s.caches.memories) > 0 || s.Entry.Cached == CachedInMemory
+	return (s.Entry.Status == Done && len(s.caches.memories) > 0) || s.Entry.Cached == CachedInMemory
 }
 
 // forget removes a key from the database, then from the cache.

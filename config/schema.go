@@ -98,7 +98,7 @@ func (n *node) knownKeys(section map[string]any, path string, r *report) any {
 			clean[name] = child.known(section[name], join(path, name), r)
 			continue
 		}
-		if section[name] == nil && nearest(strings.ToLower(name), n.names()) == "" || hasSecret.MatchString(name) {
+		if (section[name] == nil && nearest(strings.ToLower(name), n.names()) == "") || hasSecret.MatchString(name) {
 			// Such a name may be a password, as in {password:SECRET} or {password: SEC,RET}.
 			r.wrong(join(path, "…"), "", "unknown key, not shown because it may hold a secret; "+
 				"put a blank after each colon, and quotes around a value with commas")

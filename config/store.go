@@ -12,7 +12,7 @@ func (s Store) Uses(kind string) bool {
 
 // SharesWithJava reports whether consumers with the Java library share the records.
 func (s Store) SharesWithJava() bool {
-	return s.Type == "redis" && s.Redis.JavaCompatible || s.Type == "mysql" && s.MySQL.JavaCompatible
+	return (s.Type == "redis" && s.Redis.JavaCompatible) || (s.Type == "mysql" && s.MySQL.JavaCompatible)
 }
 
 // Validate reports everything that is wrong with the section, as [Problems]. It

@@ -179,7 +179,7 @@ func TestTableOfKeysIsComplete(t *testing.T) {
 	keys(reflect.ValueOf(c), "", existing)
 	for key, value := range existing {
 		cell, ok := listed[key]
-		if !ok || !value.IsZero() && !means(cell, value.Interface()) {
+		if !ok || (!value.IsZero() && !means(cell, value.Interface())) {
 			t.Errorf("%s: the table says %q, the default is %v", key, cell, value)
 		}
 		delete(listed, key)

@@ -113,7 +113,7 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 
 func (b *batch) deliverDistinct(ctx context.Context, indices []int) {
 	mixed := slices.ContainsFunc(indices, func(i int) bool {
-		return b.deliveries[i].Tx != nil || b.BatchHandler != nil && b.deliveries[i].Redelivered
+		return b.deliveries[i].Tx != nil || (b.BatchHandler != nil && b.deliveries[i].Redelivered)
 	})
 	switch {
 	case len(indices) == 1:

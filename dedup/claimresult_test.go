@@ -35,7 +35,7 @@ func TestEveryClaimResultHasItsOutcome(t *testing.T) {
 				ran := false
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
 				r := b.Deliver(t.Context(), d, func(context.Context) error { ran = true; return nil })
-				if r.Outcome != c.outcome || c.err != nil && !errors.Is(r.Err, c.err) || ran != (c.outcome == dedup.Ran) {
+				if r.Outcome != c.outcome || (c.err != nil && !errors.Is(r.Err, c.err)) || ran != (c.outcome == dedup.Ran) {
 					t.Errorf("got %v, %v, ran: %t; want %v, %v", r.Outcome, r.Err, ran, c.outcome, c.err)
 				}
 				if r.ExpiryRestored != c.claimResult.ExpiryRestored || r.RetryAfter != c.claimResult.LeaseLeft || r.Attempt != c.claimResult.Attempt {

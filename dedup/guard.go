@@ -61,7 +61,7 @@ type Guard struct {
 
 // New returns a guard on s. It reports every bad option at once and does not contact the store.
 func New(s store.Store, o Options) (*Guard, error) {
-	if v := reflect.ValueOf(s); s == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if v := reflect.ValueOf(s); s == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return nil, errors.New("dedup: the store is nil: check the error of its constructor")
 	}
 	if err := o.Validate(); err != nil {

@@ -50,12 +50,12 @@ type Result struct {
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
 // have been without shadow mode.
 func (r *Result) Duplicate() bool {
-	return r.Outcome == Skipped || r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther
+	return r.Outcome == Skipped || (r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther)
 }
 
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
 func (r *Result) Dead() bool {
-	return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) || r.Conflict && errors.Is(r.Err, ErrConflict)
+	return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) || (r.Conflict && errors.Is(r.Err, ErrConflict))
 }
 
 // Causes with which the context of a running handler is cancelled.

@@ -50,7 +50,7 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range runs {
-		if r.ctx.parent != nil || r.action.Kind != protocol.Run && r.action.Kind != protocol.Verify {
+		if r.ctx.parent != nil || (r.action.Kind != protocol.Run && r.action.Kind != protocol.Verify) {
 			continue
 		}
 		r.self[0] = r

@@ -264,7 +264,7 @@ func (p *stepProcess) runStep(ctx context.Context, step *simStep) error {
 	}
 	s.note("returned step", p, step.name, value)
 	s.want(oneCommit, step, "returns the result of its one commit", func() bool {
-		return step.kind != "StepTx" || len(step.effects) == 1 && step.effects[0] == value
+		return step.kind != "StepTx" || (len(step.effects) == 1 && step.effects[0] == value)
 	})
 	s.want(returnedStaysReturned, step, "returns the same result in every run", func() bool {
 		step.returned = cmp.Or(step.returned, value)

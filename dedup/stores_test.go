@@ -170,7 +170,7 @@ type halfLost struct {
 func (h *halfLost) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		id := claims[i].Key.ID
-		if id == "lost" && !h.back.Load() || id == "lost for longer" && !h.later.Load() {
+		if (id == "lost" && !h.back.Load()) || (id == "lost for longer" && !h.later.Load()) {
 			claims[i].Err = &store.Error{Class: store.NotApplied, Err: errBoom}
 			continue
 		}

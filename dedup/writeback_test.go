@@ -36,7 +36,7 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 				if r.Unrecorded || r.CompleteResult == 0 || r.RetryAfter != 0 {
 					t.Errorf("got %+v, want recorded", r)
 				}
-				if late := time.Since(began) - time.Minute; f.After == 0 && late < 0 || late > 2*time.Second {
+				if late := time.Since(began) - time.Minute; (f.After == 0 && late < 0) || late > 2*time.Second {
 					t.Errorf("recorded %v after the store came back", late)
 				}
 			})

@@ -110,9 +110,9 @@ func (l *recorder) outage() (unprotected, deferred, held int) {
 func (s *testEnv) wantOutage(policy dedup.StoreDownAction) {
 	s.t.Helper()
 	unprotected, deferred, held := s.outage()
-	if policy == dedup.WaitForStore && (unprotected > 0 || deferred > 0 || held == 0) ||
-		policy == dedup.RetryLater && (unprotected > 0 || deferred == 0) ||
-		policy == dedup.RunUnprotected && unprotected == 0 {
+	if (policy == dedup.WaitForStore && (unprotected > 0 || deferred > 0 || held == 0)) ||
+		(policy == dedup.RetryLater && (unprotected > 0 || deferred == 0)) ||
+		(policy == dedup.RunUnprotected && unprotected == 0) {
 		s.t.Errorf("%v: got %d unprotected, %d deferred, %d held", policy, unprotected, deferred, held)
 	}
 	if unrecorded := s.count(func(e dedup.Event) bool { return e.Unrecorded && !e.Unprotected }); unrecorded > 0 {

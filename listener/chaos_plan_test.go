@@ -112,7 +112,7 @@ func TestAChaosPlanDependsOnItsSeedAndHasEveryAction(t *testing.T) {
 		count := map[chaosActionKind]int{}
 		for _, deed := range plan {
 			count[deed.kind]++
-			if deed.at > d || deed.kind == doPause && deed.lasts <= lease {
+			if deed.at > d || (deed.kind == doPause && deed.lasts <= lease) {
 				t.Errorf("got %+v, want it within %v and a pause longer than a lease", deed, d)
 			}
 		}

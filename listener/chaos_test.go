@@ -154,7 +154,7 @@ func (c *chaos) explain(n logEntry) string {
 	var b strings.Builder
 	_, err := readLogEntries(c.path, 0, func(other logEntry) {
 		incident := strings.ContainsRune("jlkpczrhx", rune(other.kind))
-		if keyOf(other.key) == n.key || incident && n.at.Sub(other.at).Abs() < 6*lease {
+		if keyOf(other.key) == n.key || (incident && n.at.Sub(other.at).Abs() < 6*lease) {
 			b.Write(other.line())
 		}
 	})

@@ -120,7 +120,7 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 	atRisk := func(it *item) bool { return it.Moved || (it.Finished() && l.isLast(it)) }
 	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
 	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
-	if l.draining(items) || !harmful && !delayed {
+	if l.draining(items) || (!harmful && !delayed) {
 		return
 	}
 	for i, it := range items {

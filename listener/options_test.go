@@ -165,7 +165,7 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		if c.fatal && err != nil {
 			got = err.Error()
 		}
-		if c.fatal != (err != nil) || c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		if c.fatal != (err != nil) || (c.want == "" && got != "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, error %v; want %q", name, got, err, c.want)
 		}
 	}
@@ -222,7 +222,7 @@ func TestAForgottenKeyIsToldAtStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := log.String()
-		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		if (c.want == "" && got != "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

@@ -169,7 +169,7 @@ func (l *DedupOrderlyListener) advance(
 		managed.monitor.observe(ctx, m)
 	}
 	// The batch is kept, so that every attempt has the same key.
-	if h.batch == nil || h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
+	if h.batch == nil || (h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil) {
 		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
 	}
 	if h.action != core.DeadLetter {
@@ -202,7 +202,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	}
 	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run.
 	countsHere := it.Delivery.Err != nil
-	if countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts || h.failures >= int(l.options.MaxReconsumeTimes) {
+	if (countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts) || h.failures >= int(l.options.MaxReconsumeTimes) {
 		pauses = nil
 	}
 	var failed int

@@ -39,7 +39,7 @@ type orderedStore struct {
 var errStoreDown = &store.Error{Driver: "test", Op: "call", Class: store.NotApplied, Err: errBoom}
 
 func (s *orderedStore) Claim(ctx context.Context, claims []store.Claim) {
-	if !s.down.Load() || s.lookupsOnly && !strings.HasSuffix(claims[0].Key.ID, "#dead") {
+	if !s.down.Load() || (s.lookupsOnly && !strings.HasSuffix(claims[0].Key.ID, "#dead")) {
 		s.Store.Claim(ctx, claims)
 		return
 	}

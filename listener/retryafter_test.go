@@ -184,7 +184,7 @@ func TestADeadLetterKeepsItsStepsForTheRetention(t *testing.T) {
 					}
 					return failure
 				})
-				for retries, level := int32(0), 0; level >= 0 && (retries < 16 || retries == 16 && c.marked); retries++ {
+				for retries, level := int32(0), 0; level >= 0 && (retries < 16 || (retries == 16 && c.marked)); retries++ {
 					time.Sleep(delay(o, level, max(retries-1, 0)))
 					_, level = consume(t, cb, delivered("orders", "a", retries))
 				}

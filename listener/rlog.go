@@ -92,7 +92,7 @@ func (b slogAdapter) Error(msg string, fields map[string]any) {
 
 func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
 	ctx := context.Background()
-	if !b.handler.Enabled(ctx, level) || msg == "" && len(fields) == 0 {
+	if !b.handler.Enabled(ctx, level) || (msg == "" && len(fields) == 0) {
 		return
 	}
 	var caller [1]uintptr
@@ -107,7 +107,7 @@ func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
 // loggable converts a field of the client's log to a value that cannot contain a message body or properties. Of an
 // unknown type it keeps only the type's name.
 func loggable(v any) slog.Value {
-	if rv := reflect.ValueOf(v); !rv.IsValid() || rv.Kind() == reflect.Pointer && rv.IsNil() {
+	if rv := reflect.ValueOf(v); !rv.IsValid() || (rv.Kind() == reflect.Pointer && rv.IsNil()) {
 		return slog.StringValue("nil")
 	}
 	switch v := v.(type) {
@@ -135,7 +135,7 @@ func loggable(v any) slog.Value {
 
 func basic(v any) slog.Value {
 	switch kind := reflect.TypeOf(v).Kind(); {
-	case kind == reflect.Bool || reflect.Int <= kind && kind <= reflect.Float64:
+	case kind == reflect.Bool || (reflect.Int <= kind && kind <= reflect.Float64):
 		if named, ok := v.(fmt.Stringer); ok {
 			return slog.StringValue(named.String())
 		}

@@ -98,7 +98,7 @@ func TestADrainRecordsWhatItCanAndReportsTheRest(t *testing.T) {
 					}
 				})
 				err := shutdownAfter(r, 30*time.Second, stop)
-				if c.left == "" && err != nil || c.left != "" && (err == nil || !strings.Contains(err.Error(), c.left)) {
+				if (c.left == "" && err != nil) || (c.left != "" && (err == nil || !strings.Contains(err.Error(), c.left))) {
 					t.Errorf("got %v, want %q", err, c.left)
 				}
 				if took := time.Since(began); took > c.atMost || errors.Is(err, dedup.ErrDraining) {

@@ -38,7 +38,7 @@ func TestAsFindsTheOutermostStoreWithTheAbility(t *testing.T) {
 		"no store":                   {nil, false, false},
 	} {
 		sharer, found := store.As[interface{ SharesWithJava() bool }](c.store)
-		if found != c.found || found && sharer.SharesWithJava() != c.java {
+		if found != c.found || (found && sharer.SharesWithJava() != c.java) {
 			t.Errorf("%s: got %v, %v, want found %v", name, sharer, found, c.found)
 		}
 	}

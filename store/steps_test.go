@@ -31,10 +31,10 @@ func TestStepsHaveAVersionAndALargestLength(t *testing.T) {
 		"an underscore":               {steps: "0000_001"},
 		"a hexadecimal number":        {steps: "0x000001"},
 	} {
-		if version, data := row.steps.Split(); version != row.version || row.valid && data != row.data {
+		if version, data := row.steps.Split(); version != row.version || (row.valid && data != row.data) {
 			t.Errorf("%s: got %d and %.20q, want %d and %.20q", name, version, data, row.version, row.data)
 		}
-		if err := row.steps.Validate(); (err == nil) != row.valid || err != nil && !errors.Is(err, store.ErrInvalid) {
+		if err := row.steps.Validate(); (err == nil) != row.valid || (err != nil && !errors.Is(err, store.ErrInvalid)) {
 			t.Errorf("%s: got error %v, want valid: %v", name, err, row.valid)
 		}
 	}

@@ -43,7 +43,7 @@ func TestARunThatLosesOrDoublesDoesNotCount(t *testing.T) {
 		"0 runs beyond the firs": {plainName, report{}}, // it must run all duplicates
 	} {
 		err := c.r.validate(workload{Candidate: c.who, Messages: 1000, Distinct: 800})
-		if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err != nil) != (want != "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s, %+v: got %v, want %q", c.who, c.r, err, want)
 		}
 	}

@@ -184,13 +184,13 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	}
 	check(slices.Contains([]string{"", "MIXED", "ROW"}, s.BinaryLog), "-binlog is %q, want MIXED or ROW", s.BinaryLog)
 	check(command != steadyCommand || s.Retention >= time.Second, "-retention is %v, want 1s or more", s.Retention)
-	check(command != steadyCommand || len(s.Candidates) == 1 && !s.has(handName), "-contenders: want one of ours")
+	check(command != steadyCommand || (len(s.Candidates) == 1 && !s.has(handName)), "-contenders: want one of ours")
 	check(s.Store != inRedis || s.Redis != "", "-redis is missing; set it or DEDUP_TEST_REDIS")
 	check(s.Store != inMySQL || s.MySQL != "", "-mysql is missing; set it or DEDUP_TEST_MARIADB")
 	check(slices.Contains([]string{inRedis, inMySQL, inSQLite, inMemory}, s.Store),
 		"-store is %q, want redis, mysql, sqlite or memory", s.Store)
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
-	check(!s.has(layeredName) || s.Store == inMySQL && s.Redis != "",
+	check(!s.has(layeredName) || (s.Store == inMySQL && s.Redis != ""),
 		"-contenders: layered needs -store mysql, and -redis")
 	check(!s.has(compactName) || s.Store == inRedis, "-contenders: compact needs -store redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
@@ -204,7 +204,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 			"-contenders: %q is unknown, want plain, hand, ours, compact or layered", c.Name)
 		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,
 			"-contenders: hand needs -store redis or mysql")
-		check(!c.isFull() || s.Prefill > 0 && c.kind() != plainName,
+		check(!c.isFull() || (s.Prefill > 0 && c.kind() != plainName),
 			"-contenders: %s needs -prefill, and a consumer with records", c.Name)
 		check(!c.isFull() || command == fullCommand || s.Store == inRedis, // Only full runs the sweeper.
 			"-contenders: %s needs the subcommand full, or -store redis", c.Name)

@@ -32,7 +32,7 @@ func TestEachStoreNeedsItsServerOnlyAndHandAServer(t *testing.T) {
 		field   int
 	}{inRedis: {"-redis is missing", 3}, inMySQL: {"-mysql is missing", 3}, inSQLite: {"", 2}, inMemory: {"", 2}} {
 		s, err := parse(consumeCommand, []string{"-namesrv", "h:1", "-store", store, "-contender", "java=java -jar x=y.jar"}, io.Discard)
-		if (err != nil) != (want.missing != "") || err != nil && !strings.HasPrefix(err.Error(), want.missing) {
+		if (err != nil) != (want.missing != "") || (err != nil && !strings.HasPrefix(err.Error(), want.missing)) {
 			t.Errorf("%s: got %v, want %q", store, err, want.missing)
 		}
 		if last := s.Candidates[len(s.Candidates)-1]; len(s.Candidates) != want.field+1 || last.Name != "java" || last.Command != "java -jar x=y.jar" {

@@ -192,7 +192,7 @@ func TestTrafficCountsLostAndRepeatedKeys(t *testing.T) {
 			_, _ = each(tr.handle)(t.Context(), batch...) // it cannot fail
 			tr.began = tr.began.Add(-time.Second)         // a second passes
 		}
-		if err := tr.check(); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := tr.check(); (err != nil) != (c.want != "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}

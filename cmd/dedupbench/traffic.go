@@ -114,7 +114,7 @@ func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, re
 	t.running <- struct{}{}
 	result, err := t.callback(ctx, batch...)
 	<-t.running
-	if err == nil && result == consumer.ConsumeSuccess || batch[0].ReconsumeTimes == listener.DefaultMaxReconsumeTimes {
+	if (err == nil && result == consumer.ConsumeSuccess) || batch[0].ReconsumeTimes == listener.DefaultMaxReconsumeTimes {
 		return
 	}
 	for _, m := range batch {
@@ -160,7 +160,7 @@ func (t *traffic) check() error {
 			lost++
 		}
 	}
-	if lost > 0 || t.again > 0 && t.Candidate != plainName {
+	if lost > 0 || (t.again > 0 && t.Candidate != plainName) {
 		return fmt.Errorf("%d keys were lost, and %d ran again within retention", lost, t.again)
 	}
 	return nil

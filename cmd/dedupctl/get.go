@@ -73,7 +73,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 		}
 	}
 	err = op.printRecords(entries, a.Retentions(k.Topic))
-	if g.timeout == 0 || err != nil && !errors.Is(err, errNoRecord) {
+	if g.timeout == 0 || (err != nil && !errors.Is(err, errNoRecord)) {
 		return err
 	}
 	return cmp.Or(g.listMessages(ctx, op, k), err)
@@ -81,7 +81,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 
 // printRecords prints the entries of a business ID. If none has a record, it says so and returns errNoRecord.
 func (op *operator) printRecords(entries []admin.Entry, retentions map[string]time.Duration) error {
-	if len(entries) == 0 || entries[0].Status == admin.Absent && entries[0].Cached == "" {
+	if len(entries) == 0 || (entries[0].Status == admin.Absent && entries[0].Cached == "") {
 		fmt.Fprintf(op.stderr, "dedupctl: %v. A record may have expired: a done key is kept for %s.\n",
 			errNoRecord, describeRetentions(retentions))
 		return errNoRecord

@@ -99,7 +99,7 @@ func (op *operator) configuredRecord(fl sizeFlags) (r sizing.Record, err error) 
 	var topic config.Topic
 	for _, t := range c.Topics {
 		longer := topic.Name == "" || c.PolicyOf(t).Retention > c.PolicyOf(topic).Retention
-		if t.Name == fl.topic || fl.topic == "" && longer {
+		if t.Name == fl.topic || (fl.topic == "" && longer) {
 			topic = t
 		}
 	}

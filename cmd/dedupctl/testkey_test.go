@@ -31,7 +31,7 @@ func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 		{"-topic orders -property region", 2, "want NAME=VALUE"},
 	} {
 		stdout, stderr := once(t, row.code, append([]string{"config", "test-key", "-config", conf}, strings.Fields(row.args)...)...)
-		if !strings.Contains(stdout+stderr, row.want) || row.code == 0 && stdout != row.want || row.code != 0 && stdout != "" {
+		if !strings.Contains(stdout+stderr, row.want) || (row.code == 0 && stdout != row.want) || (row.code != 0 && stdout != "") {
 			t.Errorf("%s: got %q and %q, want %q", row.args, stdout, stderr, row.want)
 		}
 	}

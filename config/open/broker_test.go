@@ -164,7 +164,7 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), ample)
 			defer cancel()
 			err := open.NameServers(ctx, c)
-			if ok := row.setting == "topics"; ok != (err == nil) || !ok && !strings.HasPrefix(err.Error(), row.setting+": ") {
+			if ok := row.setting == "topics"; ok != (err == nil) || (!ok && !strings.HasPrefix(err.Error(), row.setting+": ")) {
 				t.Errorf("NameServers: got %v, want an error that begins with %s if it is about them", err, row.setting)
 			}
 			if c.RocketMQ.TLS { // a consumer would turn TLS on for the clients of all other tests

@@ -121,7 +121,7 @@ func parseTemplate(template string) (Func, error) {
 			if err := t.add(text.String(), name); err != nil {
 				return nil, err
 			}
-			identifying = identifying || name != "topic" && name != "tag"
+			identifying = identifying || (name != "topic" && name != "tag")
 			text.Reset()
 			rest = after
 		}
@@ -150,7 +150,7 @@ func (t *compiled) add(text, name string) error {
 // separates reports whether a byte may stand between two placeholders of a key template: printable ASCII that cannot
 // be part of a %XX escape.
 func separates(c byte) bool {
-	letterOrDigit := '0' <= c && c <= '9' || 'A' <= c && c <= 'Z' || 'a' <= c && c <= 'z'
+	letterOrDigit := ('0' <= c && c <= '9') || ('A' <= c && c <= 'Z') || ('a' <= c && c <= 'z')
 	return c >= ' ' && c < 0x7f && c != '%' && !letterOrDigit
 }
 
@@ -159,7 +159,7 @@ func (t *compiled) key(m *Message) (string, error) {
 	last := len(t.pieces) - 1
 	for i, piece := range t.pieces {
 		value, err := piece(m)
-		if err != nil || value == "" && !m.AllowMissing {
+		if err != nil || (value == "" && !m.AllowMissing) {
 			return "", err
 		}
 		key = append(key, t.texts[i]...)

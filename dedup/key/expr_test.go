@@ -117,8 +117,8 @@ func FuzzTemplate(f *testing.F) {
 		if err1 != nil || err2 != nil || k1 == "" || k2 == "" || strings.Contains(template, "{{") {
 			return // no key, or {{property:A}}, which is text
 		}
-		differs := strings.Contains(template, "{property:A}") && a1 != a2 ||
-			strings.Contains(template, "{property:B}") && b1 != b2
+		differs := (strings.Contains(template, "{property:A}") && a1 != a2) ||
+			(strings.Contains(template, "{property:B}") && b1 != b2)
 		if differs && k1 == k2 {
 			t.Fatalf("%q: (%q, %q) and (%q, %q) both give %q", template, a1, b1, a2, b2, k1)
 		}

@@ -43,7 +43,7 @@ func runKeyCases(t *testing.T, cases []keyCase) {
 			if got != c.want {
 				t.Errorf("key: got %q, want %q", got, c.want)
 			}
-			if (err != nil) != (c.fail != "") || err != nil && !strings.Contains(err.Error(), c.fail) {
+			if (err != nil) != (c.fail != "") || (err != nil && !strings.Contains(err.Error(), c.fail)) {
 				t.Errorf("error: got %v, want one with %q", err, c.fail)
 			}
 		})

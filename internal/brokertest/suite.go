@@ -283,7 +283,7 @@ var ErrHandler = errors.New("the handler fails on purpose")
 // with "retry" fails in its first run.
 func FailByKey(_ context.Context, m Message, run int) error {
 	id := m.Headers[IDHeader]
-	if strings.HasPrefix(id, "dead") || strings.HasPrefix(id, "retry") && run == 1 {
+	if strings.HasPrefix(id, "dead") || (strings.HasPrefix(id, "retry") && run == 1) {
 		return ErrHandler
 	}
 	return nil

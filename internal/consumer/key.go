@@ -114,7 +114,7 @@ func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) e
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID.
 func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err error) error {
 	dead := m.Last || isFinal(d, r, r.Key, err)
-	if err == nil && r.MissingKey == key.MissingDefault || r.Policy.Mode == dedup.Shadow {
+	if (err == nil && r.MissingKey == key.MissingDefault) || r.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
 		if d.Key.ID, err = c.broker.DefaultKey(&m.Fields); err == nil {
 			return nil

@@ -149,12 +149,12 @@ func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 		return false
 	}
 	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, protocol.ErrStep) && !it.Result.Shadow)
-	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || needsStore && c.Health.StoreIsDown(ctx)
+	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || (needsStore && c.Health.StoreIsDown(ctx))
 }
 
 // Interrupted reports whether a handler has failed because ctx has ended or because of an outage.
 func (c *Consumer[M]) Interrupted(ctx context.Context, it *Item[M]) bool {
-	return it.Result.Outcome == dedup.Failed && ctx.Err() != nil || c.FailedInOutage(ctx, it)
+	return (it.Result.Outcome == dedup.Failed && ctx.Err() != nil) || c.FailedInOutage(ctx, it)
 }
 
 // batchHandler returns the item's handler if that takes whole batches, and otherwise nil.

@@ -36,7 +36,7 @@ type keyStore struct {
 // ProtectKeys wraps a store so that it refuses claims for topics whose key setting has changed. Call it once, before
 // any other method. A store that cannot keep metadata is returned as it is.
 func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySetting) store.Store {
-	if v := reflect.ValueOf(s); r.metadata == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if v := reflect.ValueOf(s); r.metadata == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return s
 	}
 	r.keys = &keyStore{Store: s, application: r.application, metadata: r.metadata, setting: setting}
@@ -116,7 +116,7 @@ func (s *keyStore) admit(ctx context.Context, topic string) error {
 		return s.renew(ctx, k)
 	}
 	last := k.tried.Load()
-	if k.renewedWithin(keyInterval) || last != nil && time.Since(*last) < keyInterval {
+	if k.renewedWithin(keyInterval) || (last != nil && time.Since(*last) < keyInterval) {
 		return nil
 	}
 	if now := time.Now(); k.tried.CompareAndSwap(last, &now) {

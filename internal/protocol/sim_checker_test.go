@@ -172,7 +172,7 @@ func (j *simChecker) acknowledges(d *simDelivery) {
 		j.broken("no loss", "a message of key %d is acknowledged without an effect", d.key.id)
 	}
 	record := &d.key.record
-	recorded := record.state == 'D' && j.s.store.now() < record.expires || d.key.excuse != ""
+	recorded := (record.state == 'D' && j.s.store.now() < record.expires) || d.key.excuse != ""
 	r := &d.machine.Result
 	waited := r.Unrecorded && d.p.clock() >= d.machine.Began+d.machine.Config.RecordWait
 	if !recorded && !waited && !d.moved && !d.machine.Config.RunUnprotected {

@@ -24,7 +24,7 @@ type simEvent struct {
 }
 
 func (e simEvent) before(other simEvent) bool {
-	return e.at < other.at || e.at == other.at && e.order < other.order
+	return e.at < other.at || (e.at == other.at && e.order < other.order)
 }
 
 // after lets do happen d from now.

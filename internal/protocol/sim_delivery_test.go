@@ -73,7 +73,7 @@ func (d *simDelivery) feed(after time.Duration, in Input) {
 }
 
 func (d *simDelivery) step(in Input) {
-	if in.Err == nil && (in.Kind == Renewed || in.Kind == Claimed && in.ClaimResult.State == store.Claimed) {
+	if in.Err == nil && (in.Kind == Renewed || (in.Kind == Claimed && in.ClaimResult.State == store.Claimed)) {
 		d.held = max(d.held, in.Sent)
 	}
 	switch in.Kind {
@@ -97,7 +97,7 @@ func (d *simDelivery) next(in Input) Action {
 	in.Now = d.p.clock()
 	in.Jitter = s.rng.Float64()
 	in.Aborted = d.p.leaving
-	in.Turn = in.Turn || in.Kind == RunCounted && d.alone
+	in.Turn = in.Turn || (in.Kind == RunCounted && d.alone)
 	if in.StoreDown = d.p.failing; in.Kind == Settled {
 		in.StoreDown = d.p.writeBack.stuck
 	}
@@ -183,7 +183,7 @@ func (d *simDelivery) begin() (runs bool) {
 func (d *simDelivery) tickLater() {
 	at := d.machine.Wake()
 	now := d.p.clock()
-	if at == Never || now < d.ticks && d.ticks <= at {
+	if at == Never || (now < d.ticks && d.ticks <= at) {
 		return
 	}
 	d.ticks = at

@@ -43,7 +43,7 @@ func (k *simKey) completed(until time.Duration) {
 // because done keeps others away. Once it is lost others may run as well.
 func (k *simKey) loseRecord(why string) {
 	for _, d := range k.deliveries {
-		if k.record.state == 'D' || k.record.state == 'P' && k.record.token == d.token {
+		if k.record.state == 'D' || (k.record.state == 'P' && k.record.token == d.token) {
 			d.robbed = why
 		}
 	}
@@ -111,7 +111,7 @@ func (x simDataLoss) jump() {
 			k.doneUntil = 0
 			k.excuse = "jump"
 		}
-		if over || by > 0 && s.store.leased(&k.record) > 0 {
+		if over || (by > 0 && s.store.leased(&k.record) > 0) {
 			k.loseRecord("jump")
 		}
 	}

@@ -39,7 +39,7 @@ func (j *simWriteBack) remember(d *simDelivery, limit time.Duration) {
 func (j *simWriteBack) try(k *simKey, e *simEntry) {
 	s := j.p.s
 	j.p.soon(s.upTo((500 * time.Millisecond)), func() {
-		if s.store.down || s.faults && s.chance(20) {
+		if s.store.down || (s.faults && s.chance(20)) {
 			if s.chance(30) { // only the answer is lost
 				s.store.complete(k, e.token)
 			}

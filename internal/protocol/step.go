@@ -46,7 +46,7 @@ func (m *Machine) claimFailed(in Input) Action {
 	class := store.ErrorClassOf(in.Err)
 	m.mayTakeOver = false
 	m.mayReplaceOther = false
-	m.maybeClaimed = m.maybeClaimed || class == store.MaybeApplied && !m.Config.InTx
+	m.maybeClaimed = m.maybeClaimed || (class == store.MaybeApplied && !m.Config.InTx)
 	if in.Aborted != nil {
 		return m.deferUnclaimed(in.Err)
 	}
@@ -143,7 +143,7 @@ func (m *Machine) CountsBeforeRun() bool { return m.limitsAttempts() && m.Result
 // needsIsolation reports whether the message is suspected of crashing the process; suspects run one at a time.
 // Unless MaxAttempts is 1, that takes two crashes, because the first also hits many innocent messages.
 func (m *Machine) needsIsolation() bool {
-	return m.crashes > 0 || m.earlierCrash && m.Config.MaxAttempts == 1
+	return m.crashes > 0 || (m.earlierCrash && m.Config.MaxAttempts == 1)
 }
 
 // exhausted reports whether the message has used up MaxAttempts. A message whose runs all ended in a crash
@@ -161,7 +161,7 @@ func (m *Machine) exhausted(v store.ClaimResult) bool {
 func (m *Machine) runCounted(in Input) Action {
 	v := in.ClaimResult
 	counted := in.Err == nil && v.State == store.Claimed
-	m.Counted = m.Counted || counted || in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied
+	m.Counted = m.Counted || counted || (in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied)
 	switch {
 	case m.phase == counting:
 		return m.settleFailure(in.Now)
@@ -205,7 +205,7 @@ func (m *Machine) returned(in Input) Action {
 	}
 	m.permanent = in.ErrorKind == PermanentError && !m.Result.Unprotected
 	m.notAtFault = in.Aborted != nil || in.ErrorKind == NotAtFault || m.cancelCause == ErrLeaseLost ||
-		m.cancelCause == ErrMaxConsumeTime && m.startedLate()
+		(m.cancelCause == ErrMaxConsumeTime && m.startedLate())
 	switch {
 	case m.claimLost && !m.Counted, m.Config.InTx, m.Result.Unprotected && !m.maybeClaimed:
 		return m.finish()
@@ -387,7 +387,7 @@ func (m *Machine) releaseUnused(now time.Duration, err error) Action {
 	m.Result.Outcome = Deferred
 	m.Result.Err = err
 	m.Result.Unprotected = false
-	if m.claimLost && !m.Counted || m.Config.InTx {
+	if (m.claimLost && !m.Counted) || m.Config.InTx {
 		return m.finish()
 	}
 	m.Result.RetryAfter = max(0, m.leaseStart+m.Config.Lease-now)

@@ -31,7 +31,7 @@ func (m *Machine) unrecorded(in Input) Action {
 		return m.finish()
 	}
 	m.Result.RetryAfter = max(0, m.leaseStart+m.Config.Lease-in.Now)
-	if m.Config.HasVerifier || in.Aborted != nil && !m.Config.Shadow {
+	if m.Config.HasVerifier || (in.Aborted != nil && !m.Config.Shadow) {
 		m.Result.Outcome = Deferred
 	}
 	return m.finish()

@@ -22,7 +22,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		list, header, err := steps.Decode(store.Steps(text))
 		if err != nil || text == "" {
-			if list != nil || header != (steps.Header{}) || text == "" && err != nil {
+			if list != nil || header != (steps.Header{}) || (text == "" && err != nil) {
 				t.Errorf("%q: got %q, %+v, %v, want no steps", text, list, header, err)
 			}
 			return

@@ -57,7 +57,7 @@ func TestRunRefusesClientOptionsThatCannotHaveTheirEffect(t *testing.T) {
 				r.kafka = append(r.kafka, kgo.DefaultProduceTopic("other"), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
 				for run, want := range map[string]bool{"listener": c.listener, "transform": c.transform} {
 					err := r.runBriefly(run, c.option)
-					if (err != nil) != want || want && !strings.Contains(err.Error(), "remove kgo."+name) {
+					if (err != nil) != want || (want && !strings.Contains(err.Error(), "remove kgo."+name)) {
 						t.Errorf("%s: got %v, want a refusal: %v", run, err, want)
 					}
 				}

@@ -80,7 +80,7 @@ func TestSubscribeRefusesWhatCannotWork(t *testing.T) {
 		"the first time":  {l.Subscribe("orders", handle), ""},
 		"the second time": {l.Subscribe("orders", handle), "it has a handler already"},
 	} {
-		if got := errors.Join(c.err); c.want == "" && got != nil || c.want != "" && (got == nil || !strings.Contains(got.Error(), c.want)) {
+		if got := errors.Join(c.err); (c.want == "" && got != nil) || (c.want != "" && (got == nil || !strings.Contains(got.Error(), c.want))) {
 			t.Errorf("%s: got %v, want %q", name, got, c.want)
 		}
 	}

@@ -167,7 +167,7 @@ func (b *Broker) reportMatch(r *kgo.Record, all bool, found func(admin.Message) 
 		r = original(r)
 	}
 	d, err := b.listener.consumer.Delivery(&item{record: r})
-	return err != nil && !all || found(admin.Message{
+	return (err != nil && !all) || found(admin.Message{
 		Key: d.Key, Number: d.Message, ID: fmt.Sprintf("%d@%d", r.Partition, r.Offset), Sent: r.Timestamp,
 		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,
 		Send: func(ctx context.Context) error { return b.send(ctx, r) },

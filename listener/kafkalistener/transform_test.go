@@ -60,8 +60,8 @@ func TestATransformPublishesEachRecordOnce(t *testing.T) {
 		second := run(ctx)
 		r.eventuallyIn(time.Minute, "the second one works", func() bool { return made.Load() >= 51 })
 		close(hang)
-		if err := <-first; err == nil || !strings.Contains(err.Error(), "PRODUCER_FENCED") &&
-			!strings.Contains(err.Error(), "INVALID_PRODUCER_EPOCH") {
+		if err := <-first; err == nil || (!strings.Contains(err.Error(), "PRODUCER_FENCED") &&
+			!strings.Contains(err.Error(), "INVALID_PRODUCER_EPOCH")) {
 			r.Errorf("the first one got %v, want it to be shut out", err)
 		}
 		stop()

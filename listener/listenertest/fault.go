@@ -109,5 +109,5 @@ func (f Fault) appliesAt(p faultPoint) bool {
 	case acknowledgement:
 		return f == DuplicateAfterAck
 	}
-	return f >= CrashBefore && f <= ReplyLost || !p.inTx && (f == LeaseLost || f == Cancelled)
+	return (f >= CrashBefore && f <= ReplyLost) || (!p.inTx && (f == LeaseLost || f == Cancelled))
 }

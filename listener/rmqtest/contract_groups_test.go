@@ -151,7 +151,7 @@ func playOrderly(s *contractEnv) {
 		// A copy, since the client counts in the message itself.
 		m := &primitive.MessageExt{ReconsumeTimes: msgs[0].ReconsumeTimes}
 		m.WithKeys([]string{msgs[0].GetKeys()})
-		if key := m.GetKeys(); key == "A-2" || key == "A-1" && m.ReconsumeTimes == 0 {
+		if key := m.GetKeys(); key == "A-2" || (key == "A-1" && m.ReconsumeTimes == 0) {
 			return in.suspend(ctx, m)
 		}
 		return in.accept(ctx, m)

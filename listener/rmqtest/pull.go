@@ -149,7 +149,7 @@ func (p *pull) choose(entries []*message) (found []*message, passed int) {
 	size := 0
 	most := int(min(max(p.maxMessages, 1), maxPulled))
 	for _, e := range entries {
-		if len(found) == most || len(found) > 0 && size+e.size() > maxPulledBytes {
+		if len(found) == most || (len(found) > 0 && size+e.size() > maxPulledBytes) {
 			break
 		}
 		passed++

@@ -40,7 +40,7 @@ func checkTopic(name string) error {
 	case !topicName.MatchString(name):
 		//nolint:staticcheck // the real broker's words
 		return fmt.Errorf("The specified topic contains illegal characters, allowing only %s: %q", topicName, name)
-	case ofGroup && len(name) > maxTopic || !ofGroup && len(name) > maxUserTopicLen:
+	case (ofGroup && len(name) > maxTopic) || (!ofGroup && len(name) > maxUserTopicLen):
 		return fmt.Errorf("topic %q is too long", name)
 	}
 	return nil

@@ -119,7 +119,7 @@ func diff(a, b []string) []string {
 	for sum := 1; sum <= len(a)+len(b); sum++ {
 		for i := max(0, sum-len(b)); i <= min(sum, len(a)); i++ {
 			j := sum - i
-			if i == len(a) && j == len(b) || i < len(a) && j < len(b) && a[i] == b[j] {
+			if (i == len(a) && j == len(b)) || (i < len(a) && j < len(b) && a[i] == b[j]) {
 				return slices.Concat(marked("-", a[:i]), marked("+", b[:j]), diff(a[i:], b[j:]))
 			}
 		}

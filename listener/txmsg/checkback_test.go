@@ -358,7 +358,7 @@ func TestNewNeedsAStoreWithTransactionsAndReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := txmsg.New(l); out != nil || err == nil || c.want != nil && !errors.Is(err, c.want) {
+		if out, err := txmsg.New(l); out != nil || err == nil || (c.want != nil && !errors.Is(err, c.want)) {
 			t.Errorf("%s: got %v, %v, want an error", name, out, err)
 		}
 	}

@@ -105,7 +105,7 @@ func TestAFailedHalfMessageFailsItsHandler(t *testing.T) {
 				if result := consume(t, cb, orderMessage("a")); result != c.want {
 					t.Errorf("got %v, want %v", result, c.want)
 				}
-				if log := b.log.String(); !strings.Contains(log, c.log) || c.log == "" && log != "" {
+				if log := b.log.String(); !strings.Contains(log, c.log) || (c.log == "" && log != "") {
 					t.Errorf("got the log %q, want %q", log, c.log)
 				}
 			})

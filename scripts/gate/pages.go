@@ -28,7 +28,7 @@ func checkPages(dir string) ([]string, error) {
 	}
 	for _, page := range slices.Sorted(maps.Keys(pages)) {
 		base, isPage := strings.CutSuffix(page, ".md")
-		if !isPage || page != "README.md" && base != "README.zh" && !strings.HasPrefix(page, "docs/") {
+		if !isPage || (page != "README.md" && base != "README.zh" && !strings.HasPrefix(page, "docs/")) {
 			continue
 		}
 		text := pages[page]

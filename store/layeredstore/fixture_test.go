@@ -75,7 +75,7 @@ func (f *front) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	if f.silent {
 		<-ctx.Done()
 	}
-	if f.silent || f.fails != nil && f.fails() {
+	if f.silent || (f.fails != nil && f.fails()) {
 		for i := range queries {
 			queries[i].ExpiresIn = time.Hour
 			queries[i].Err = errFront // an answer that must not count

@@ -69,7 +69,7 @@ func (r rules) next(w world, transaction bool) (steps []step) {
 			}
 		})
 	}
-	if w.forget == 1 && (r.hasty || !w.all[0].old && !w.all[1].old && !w.all[2].old) {
+	if w.forget == 1 && (r.hasty || (!w.all[0].old && !w.all[1].old && !w.all[2].old)) {
 		add("recent forgets", "", func(to *world) {
 			to.recent = false
 			to.forget = 2

@@ -14,7 +14,7 @@ type suspectedLoss struct{ latest atomic.Pointer[time.Time] }
 func (d *suspectedLoss) record(at time.Time) {
 	for {
 		known := d.latest.Load()
-		if known != nil && !known.Before(at) || d.latest.CompareAndSwap(known, &at) {
+		if (known != nil && !known.Before(at)) || d.latest.CompareAndSwap(known, &at) {
 			return
 		}
 	}

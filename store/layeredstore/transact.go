@@ -45,7 +45,7 @@ func (s *Store) doneInCache(ctx context.Context, queries []store.DoneQuery) bool
 // doneInIndex does the same with the database, but only asks if the key is likely to be done. This read takes no lock,
 // and saves a duplicate the transaction that would try to write its record.
 func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest, queries []store.DoneQuery) bool {
-	if s.filter != nil && !s.filter.Seen(r.Key) || s.filter == nil && !s.reads.shouldLookUp(&r.Key) {
+	if (s.filter != nil && !s.filter.Seen(r.Key)) || (s.filter == nil && !s.reads.shouldLookUp(&r.Key)) {
 		return false
 	}
 	began := time.Now()

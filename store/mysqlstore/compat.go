@@ -125,7 +125,7 @@ func (l *tableInfo) charsetChanges(names []string) []string {
 // explainTooLong returns a Problem with a remedy if the upgrade of a Java table failed because a stored key is
 // too long. It returns other errors unchanged.
 func (s *Store) explainTooLong(err error) error {
-	if n := errorNumber(err); !s.compat() || n != erTooLong && n != erTruncated && n != erWrongValue {
+	if n := errorNumber(err); !s.compat() || (n != erTooLong && n != erTruncated && n != erWrongValue) {
 		return err
 	}
 	var long []string

@@ -90,7 +90,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 					var g granted
 					g.race(t, o, s, k, 4)
 					protected := g.theirs + g.ours
-					if protected > 1 || protected == 0 && g.unprotected == 0 {
+					if protected > 1 || (protected == 0 && g.unprotected == 0) {
 						t.Errorf("round %d: granted to %d of theirs and %d of ours, want one of all", i, g.theirs, g.ours)
 					}
 					total.theirs = total.theirs + g.theirs

@@ -237,7 +237,7 @@ func wantRow(t testing.TB, db *sql.DB, k store.Key, status string, d time.Durati
 		}
 	}
 	left := time.Duration(got.expires-now) * time.Millisecond
-	if got.status != status || status != "" && (left > d+time.Millisecond || left < d-10*time.Second) {
+	if got.status != status || (status != "" && (left > d+time.Millisecond || left < d-10*time.Second)) {
 		t.Errorf("row of %q: got %q for %v, want %q for %v", k.ID, got.status, left, status, d)
 	}
 }

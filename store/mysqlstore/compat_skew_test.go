@@ -29,7 +29,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				r.Lease = 500 * time.Millisecond // by the original's clock it has lapsed, or has much longer
 				sent := time.Now()               // the lease begins later
 				claims(t, s, r, 1)
-				if got, err := o.meets(within(t, ample), brief); got != sendsBack && time.Since(sent) < r.Lease/2 || err != nil {
+				if got, err := o.meets(within(t, ample), brief); (got != sendsBack && time.Since(sent) < r.Lease/2) || err != nil {
 					t.Errorf("the original %s (%v), want that it %s", got, err, sendsBack)
 				}
 
@@ -38,7 +38,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				sent = time.Now()
 				o.wantMeets(t, theirs, runs)
 				v, err := single.Of(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
-				if v.State != store.Busy && time.Since(sent) < o.expire/2 || err != nil {
+				if (v.State != store.Busy && time.Since(sent) < o.expire/2) || err != nil {
 					t.Errorf("got %+v, %v, want busy", v, err)
 				}
 				if least := skew + ahead + o.expire - time.Since(sent) - time.Millisecond; v.LeaseLeft < least {

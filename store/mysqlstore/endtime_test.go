@@ -41,7 +41,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 				if took := time.Since(began); took > ample/2 {
 					t.Errorf("it took %v", took)
 				}
-				if text == "ROLLBACK" && err != errHandler || text == "COMMIT" && err != nil {
+				if (text == "ROLLBACK" && err != errHandler) || (text == "COMMIT" && err != nil) {
 					t.Errorf("got %v", err)
 				}
 				b.answersTx(k, want)
@@ -74,7 +74,7 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 					}
 					return errHandler
 				})
-				if text == "ROLLBACK" && err != errHandler || text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied {
+				if (text == "ROLLBACK" && err != errHandler) || (text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied) {
 					t.Errorf("got %v", err)
 				}
 				_, err = b.transact(newKey(), func(context.Context, *sql.Tx, int) error {

@@ -255,7 +255,7 @@ func (f *failover) interrupts(t *testing.T, tell bool, statement string) {
 		_, own = tx.ExecContext(ctx, statement)
 		return own
 	})
-	if err == nil || own != nil && err != own || own == nil && store.ErrorClassOf(err) != store.NotApplied {
+	if err == nil || (own != nil && err != own) || (own == nil && store.ErrorClassOf(err) != store.NotApplied) {
 		t.Fatalf("got %v, want the callback's error or not applied", err)
 	}
 	r.Owner = store.NewOwner()

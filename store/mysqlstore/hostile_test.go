@@ -81,7 +81,7 @@ func shortest(t *testing.T, s *mysqlstore.Store) {
 	for range 20 { // again and again: whatever has gone by now counts as absent
 		gone.Owner = store.NewOwner()
 		for _, a := range claimMany(within(t, ample), s, []store.Claim{gone, request(newKey(), store.NewOwner())}) {
-			if a.Err != nil || a.Result.State != store.Claimed && a.Result.State != store.Busy {
+			if a.Err != nil || (a.Result.State != store.Claimed && a.Result.State != store.Busy) {
 				t.Fatalf("claim of 1 ms in a batch: got %+v, %v, want claimed or busy", a.Result, a.Err)
 			}
 		}

@@ -45,7 +45,7 @@ type index struct {
 
 // satisfies reports whether the existing column can be used in place of the expected one. A longer column can.
 func (c columnInfo) satisfies(want column) bool {
-	if c.nullable != want.nullable || c.unsigned || want.hasDefault && !c.hasDefault && !c.nullable {
+	if c.nullable != want.nullable || c.unsigned || (want.hasDefault && !c.hasDefault && !c.nullable) {
 		return false
 	}
 	switch want.kind {

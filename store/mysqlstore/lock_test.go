@@ -205,7 +205,7 @@ func TestAnExpiryThatIsLaterBecauseOfAWaitIsNotTakenForLost(t *testing.T) {
 			completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 			executes(t, db, "UPDATE %s SET expire_time = expire_time + %d", s.Table(), late.Milliseconds())
 			v := answers(t, s, running, store.Busy)
-			if v.ExpiryRestored != lost || !lost && v.LeaseLeft < time.Minute {
+			if v.ExpiryRestored != lost || (!lost && v.LeaseLeft < time.Minute) {
 				t.Errorf("%v too late: got %+v, want rearmed %v", late, v, lost)
 			}
 			if v := answers(t, s, done, store.Done); v.ExpiryRestored != lost {

@@ -84,7 +84,7 @@ func (s *Store) withPrimary(ctx context.Context, read func(*sql.Conn) error) err
 // it after the failed connection is back in the pool. It acts on every "read-only server" error, but is rate-limited
 // for other errors.
 func (s *Store) closeIdleConns(err error) {
-	if !isConnectionError(err) || !isReadOnly(err) && !s.resets.Allow(errorNumber(err) != 0) {
+	if !isConnectionError(err) || (!isReadOnly(err) && !s.resets.Allow(errorNumber(err) != 0)) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.

@@ -118,7 +118,7 @@ func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 						keys, pages := listed(t, s, store.Query{Application: application, Status: status, Limit: limit})
 						read := rowsRead(t, db) - before
 						if len(keys) != want || pages != wantPages || read > mostRows ||
-							status == store.StatusRunning && !slices.Equal(keys, running) {
+							(status == store.StatusRunning && !slices.Equal(keys, running)) {
 							t.Errorf("%v of %q: got %d keys on %d pages after reading %d rows, want %d on %d after at most %d",
 								status, application, len(keys), pages, read, want, wantPages, mostRows)
 						}

@@ -196,7 +196,7 @@ func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 				time.Sleep(2 * time.Millisecond) // so that the renewal changes the row
 				return store.NewSteps(1, ""), errors.Join(err, single.Of(b.s).Renew(ctx, c.Key, c.Owner))
 			})
-			if serverError(err) != want || want == 0 && err != nil {
+			if serverError(err) != want || (want == 0 && err != nil) {
 				t.Errorf("%s: got %v, want error %d", params, err, want)
 			}
 			if want != 0 {

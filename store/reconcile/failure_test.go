@@ -30,7 +30,7 @@ type faulty struct {
 }
 
 func (f *faulty) fails(op, id string) bool {
-	if f.err == nil || f.op != op || f.only != "" && !strings.Contains(f.only, id) {
+	if f.err == nil || f.op != op || (f.only != "" && !strings.Contains(f.only, id)) {
 		return false
 	}
 	f.calls++

@@ -60,7 +60,7 @@ func TestEachFindingResolvesItsKey(t *testing.T) {
 				if got := passed(t, r); got != c.want {
 					t.Errorf("got %+v, want %+v", got, c.want)
 				}
-				if got := record(t, s, "A1"); got.Status != c.status || c.status == store.StatusRetrying && got.Attempt != 1 {
+				if got := record(t, s, "A1"); got.Status != c.status || (c.status == store.StatusRetrying && got.Attempt != 1) {
 					t.Errorf("got %+v, want %v, lapsed with 1 attempt", got, c.status)
 				}
 				if _, got := w.count("A1"); got != c.retried {

@@ -122,7 +122,7 @@ func renewAcross(t *testing.T, client *redis.ClusterClient, s opened) {
 	}
 	renewals = append(renewals, store.Renewal{Key: newKey(), Owner: store.NewOwner()})
 	for i, err := range renewAll(within(t, ample), s, renewals) {
-		if lost := i == 20; lost != errors.Is(err, store.ErrNotOwner) || !lost && err != nil {
+		if lost := i == 20; lost != errors.Is(err, store.ErrNotOwner) || (!lost && err != nil) {
 			t.Errorf("renewal %d: got %v", i, err)
 		}
 	}

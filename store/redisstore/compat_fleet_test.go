@@ -72,7 +72,7 @@ func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 		atOnce = 25
 	)
 	seed := uint64(0)
-	for began := time.Now(); seed < enough || all.missing() != nil && time.Since(began) < ample; {
+	for began := time.Now(); seed < enough || (all.missing() != nil && time.Since(began) < ample); {
 		var fleets sync.WaitGroup
 		for range atOnce {
 			f := &fleet{
@@ -154,7 +154,7 @@ func live(end time.Time) bool { return time.Now().Before(end.Add(-tick)) }
 // both keys to have an expiry.
 func (f *fleet) wantSound() {
 	word, err := f.client.Get(f.t.Context(), f.name).Result()
-	if err != nil && !errors.Is(err, redis.Nil) || word != "" && word != "CONSUMING" && word != "CONSUMED" {
+	if (err != nil && !errors.Is(err, redis.Nil)) || (word != "" && word != "CONSUMING" && word != "CONSUMED") {
 		f.errorf("main key: got %q, %v", word, err)
 	}
 	for _, name := range []string{f.name, companionName(f.key)} {

@@ -284,7 +284,7 @@ func TestAttemptsAreCountedInTheLastMillisecondOfALease(t *testing.T) {
 		for {
 			r.Owner = store.NewOwner()
 			v, err := s.Claim(within(t, ample), r)
-			if err != nil || v.State != store.Busy && (v.State != store.Claimed || v.Attempt != 2) {
+			if err != nil || (v.State != store.Busy && (v.State != store.Claimed || v.Attempt != 2)) {
 				t.Fatalf("claim: got %+v, %v, want busy or attempt 2", v, err)
 			}
 			if v.State == store.Claimed {

@@ -132,7 +132,7 @@ func wantMain(t testing.TB, client redis.UniversalClient, name, value string, d 
 	t.Helper()
 	ctx := within(t, ample)
 	got := client.Get(ctx, name).Val()
-	if left := client.PTTL(ctx, name).Val(); got != value || value != "" && (left > d || left < d-10*time.Second) {
+	if left := client.PTTL(ctx, name).Val(); got != value || (value != "" && (left > d || left < d-10*time.Second)) {
 		t.Errorf("%q: got %q for %v, want %q for %v", name, got, left, value, d)
 	}
 }

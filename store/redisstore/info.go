@@ -81,7 +81,7 @@ func checkVersion(i info) *Problem {
 	minor, _, _ := strings.Cut(rest, ".")
 	a, errA := strconv.Atoi(major)
 	b, errB := strconv.Atoi(minor)
-	if errA == nil && errB == nil && (a > 6 || a == 6 && b >= 2) {
+	if errA == nil && errB == nil && (a > 6 || (a == 6 && b >= 2)) {
 		return nil
 	}
 	return &Problem{

@@ -101,7 +101,7 @@ type clientSettings struct {
 // settingsOf reads the options of a client. go-redis has already applied its defaults, so a timeout of 0 means
 // "off", and a negative timeout means that no deadline is ever set on the connection.
 func settingsOf(client redis.UniversalClient) (clientSettings, error) {
-	if v := reflect.ValueOf(client); client == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if v := reflect.ValueOf(client); client == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return clientSettings{}, errors.New("client is nil")
 	}
 	switch c := client.(type) {
@@ -157,7 +157,7 @@ func (l clientSettings) validate() error {
 		option string
 		value  time.Duration
 	}{{"ReadTimeout", l.read}, {"WriteTimeout", l.write}} {
-		if t.value < 0 || t.value == 0 && !l.contextTimeout {
+		if t.value < 0 || (t.value == 0 && !l.contextTimeout) {
 			refuse("client option %s is off, so a silent server would block connections forever; set it to 1s,"+
 				" or to 0 for the default", t.option)
 		}

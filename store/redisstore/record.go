@@ -49,7 +49,7 @@ func decode(value string) (r record, ok bool) {
 		}
 		digits, rest, more = strings.Cut(rest, "|")
 		n, ok := parseNumber(digits)
-		if !ok || n == 0 && fields[i] == '+' {
+		if !ok || (n == 0 && fields[i] == '+') {
 			return record{}, false
 		}
 		if r.kind == 'D' {
@@ -106,7 +106,7 @@ var fieldRules = [256]string{
 
 // parseNumber parses a decimal number of at most 13 digits without leading zeros.
 func parseNumber(digits string) (n int64, ok bool) {
-	if digits == "" || len(digits) > 13 || digits[0] == '0' && len(digits) > 1 {
+	if digits == "" || len(digits) > 13 || (digits[0] == '0' && len(digits) > 1) {
 		return 0, false
 	}
 	for i := range len(digits) {

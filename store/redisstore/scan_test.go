@@ -76,7 +76,7 @@ func (w *walk) wants(t *testing.T, keys []store.Key, exactly bool) {
 			repeated++
 		}
 	}
-	if missed > 0 || exactly && repeated > 0 {
+	if missed > 0 || (exactly && repeated > 0) {
 		t.Errorf("of %d keys %d were missed and %d shown again", len(keys), missed, repeated)
 	}
 }

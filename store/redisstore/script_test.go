@@ -38,7 +38,7 @@ func TestScriptsAreSentAgainAfterAFlush(t *testing.T) {
 	renewals[2].Owner = b
 	flush()
 	for i, err := range renewAll(ctx, s, renewals) {
-		if i == 2 && !errors.Is(err, store.ErrNotOwner) || i != 2 && err != nil {
+		if (i == 2 && !errors.Is(err, store.ErrNotOwner)) || (i != 2 && err != nil) {
 			t.Errorf("renewal %d: got %v", i, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // judge wants what a message did to the record to keep the promises.
 func (s *sim) judge(m *simMessage, before, after string, lives time.Duration) {
 	claim := strings.HasSuffix(m.what, "claim")
-	granted := claim && (m.answer == 1 || m.what == "fast claim" && !m.found)
+	granted := claim && (m.answer == 1 || (m.what == "fast claim" && !m.found))
 	holds := "P|" + m.token.String()
 	if strings.HasPrefix(after, holds) {
 		m.leaseEnd = s.now + lives - m.o.horizon
@@ -65,6 +65,6 @@ func (s *sim) excuse() {
 // other at once, so no time passes.
 func (s *sim) between() bool {
 	return s.pick(func(m *simMessage) bool {
-		return m.awaited() && (m.what == "prolong" || m.what == "fast complete" && m.arrived)
+		return m.awaited() && (m.what == "prolong" || (m.what == "fast complete" && m.arrived))
 	}) != nil
 }

@@ -245,7 +245,7 @@ func (s *sim) spoil() {
 func (s *sim) rest() {
 	s.pass(s.hours(24))
 	for range 1000 {
-		if s.violation != "" || len(s.wire) == 0 && !s.busy() {
+		if s.violation != "" || (len(s.wire) == 0 && !s.busy()) {
 			break
 		}
 		s.arrive()

@@ -27,7 +27,7 @@ func TestNoStatementLooksAtTheWholeTable(t *testing.T) {
 				t.Fatal(err)
 			}
 			steps++
-			if !strings.Contains(detail, "AND id=?)") && !strings.Contains(detail, wholeRange) ||
+			if (!strings.Contains(detail, "AND id=?)") && !strings.Contains(detail, wholeRange)) ||
 				strings.Contains(detail, "_unfinished") != (name == "scan of unfinished") {
 				t.Errorf("%s: %s", name, detail)
 			}

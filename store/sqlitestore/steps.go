@@ -62,7 +62,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	}
 	_, err = tx.ExecContext(ctx, `RELEASE dedup_step`)
 	// An ended context causes ErrTxDone too, but then database/sql has rolled everything back.
-	if resultCode(err) == codeError || errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil {
+	if resultCode(err) == codeError || (errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil) {
 		return errStepEnded
 	}
 	if err == nil && steps != "" {

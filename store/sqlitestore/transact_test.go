@@ -130,7 +130,7 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 	for i := range 20 {
 		all.Go(func() {
 			k := keys[i%len(keys)]
-			if v, err := b.transact(k, b.sell(k)); err != nil || v.State != store.Claimed && v.State != store.Done {
+			if v, err := b.transact(k, b.sell(k)); err != nil || (v.State != store.Claimed && v.State != store.Done) {
 				t.Errorf("got %+v, %v, want it committed or done", v, err)
 			}
 		})

@@ -187,7 +187,7 @@ func (x *tester) wantAnswers(got []store.Claim, want ...store.State) {
 // wantCompletions checks each result of a batched Settle call. Pass 0 for a release or a request that must fail.
 func (x *tester) wantCompletions(got []store.Settlement, want ...store.CompleteResult) {
 	for i, t := range got {
-		if c := t.Result; c != want[i] || c != 0 && t.Err != nil {
+		if c := t.Result; c != want[i] || (c != 0 && t.Err != nil) {
 			x.failf("settlement %d of %d in a batch: got %v, %v, want %v", i+1, len(want), c, t.Err, want[i])
 		}
 	}

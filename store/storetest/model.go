@@ -74,7 +74,7 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 		return m, exactly(answer{refused: true})
 	case c.op == Claim && m.state == "done":
 		return m, func(got answer) bool {
-			return got.lost || got.state == store.Done && m.fingerprints&(1<<got.fingerprint) != 0
+			return got.lost || (got.state == store.Done && m.fingerprints&(1<<got.fingerprint) != 0)
 		}
 	case c.op == Claim && m.state == "in flight" && !owned:
 		return m, exactly(answer{state: store.Busy})
@@ -114,9 +114,9 @@ func (m modelState) complete(owner int, owned bool) (modelState, func(answer) bo
 		case store.Completed:
 			return owned || mine
 		case store.CompletedByOther:
-			return others || mine && got.ownerless
+			return others || (mine && got.ownerless)
 		case store.Late:
-			return before.state == "released" || before.state == "in flight" && !owned
+			return before.state == "released" || (before.state == "in flight" && !owned)
 		case store.Recreated:
 			return before.state == ""
 		}

@@ -40,7 +40,7 @@ func version(steps store.Steps) int {
 }
 
 func save(rec *record, t store.Owner, steps store.Steps) error {
-	if !rec.owned(t) || version(rec.steps) >= version(steps) && rec.steps != steps {
+	if !rec.owned(t) || (version(rec.steps) >= version(steps) && rec.steps != steps) {
 		return store.ErrNotOwner
 	}
 	rec.steps = steps

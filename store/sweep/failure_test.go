@@ -70,7 +70,7 @@ func TestEveryProcessShowsThatTheSweeperIsTooSlow(t *testing.T) {
 		time.Sleep(time.Hour)
 		stop()
 		for i, l := range []*sweep.Loop{sweeping, watching, neverRun} {
-			if got := l.Stats(); got.Lag < 50*time.Minute || got.Err != nil || i > 0 && got.Removed > 0 {
+			if got := l.Stats(); got.Lag < 50*time.Minute || got.Err != nil || (i > 0 && got.Removed > 0) {
 				t.Errorf("loop %d: got %+v, want a lag of nearly an hour", i, got)
 			}
 		}

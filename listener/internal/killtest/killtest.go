@@ -166,7 +166,7 @@ func (h *history) noteRun(id string, partition int, offset int64, first bool) {
 		h.repeats++
 	}
 	newest := h.newest[partition]
-	if h.acknowledged[id] || h.Ordered && (offset < newest || h.ran[id] && !first) {
+	if h.acknowledged[id] || (h.Ordered && (offset < newest || (h.ran[id] && !first))) {
 		h.wrongRepeats++
 		h.t.Errorf("%s ran again at offset %d; acknowledged before: %t, newest offset of its partition: %d",
 			id, offset, h.acknowledged[id], newest)

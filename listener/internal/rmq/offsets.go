@@ -188,7 +188,7 @@ func (g GroupClient) LacksOffsets(ctx context.Context, sets []QueueSet) (markers
 			return nil, false, err
 		}
 		markers[s.Broker] = marker
-		hasOffsets = hasOffsets || positive || zero && marker != markerAbsentV4
+		hasOffsets = hasOffsets || positive || (zero && marker != markerAbsentV4)
 	}
 	values := slices.Collect(maps.Values(markers))
 	started := slices.ContainsFunc(values, func(marker int64) bool { return marker > MarkerStarting })

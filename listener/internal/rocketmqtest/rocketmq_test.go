@@ -563,7 +563,7 @@ func relay(t *testing.T, server string, pass func(*remoting.Command) bool, chang
 		defer upstream.Close()
 		for {
 			request, err := remoting.Read(client)
-			if err != nil || pass != nil && !pass(request) || remoting.Write(upstream, request) != nil {
+			if err != nil || (pass != nil && !pass(request)) || remoting.Write(upstream, request) != nil {
 				return
 			}
 			answer, err := remoting.Read(upstream)

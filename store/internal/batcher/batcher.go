@@ -164,7 +164,7 @@ func (q *Batcher[K, C]) ready(now time.Time) bool {
 	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
 		return false
 	}
-	return full || busy == 0 && !q.next.sendBy.After(now)
+	return full || (busy == 0 && !q.next.sendBy.After(now))
 }
 
 // dispatch wakes one of the goroutines that wait for the next batch, so that it sends the batch. If the batch is
