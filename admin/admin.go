@@ -104,7 +104,7 @@ func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
 	if !a.covers(k.Application) {
 		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, a.Application())
 	}
-	if java, ok := store.As[interface{ SharesWithJava() bool }](a.store); ok && java.SharesWithJava() {
+	if store.SharesWithJava(a.store) {
 		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= limits.MaxPart {
 			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
 				"whole id: the Java library stores records under it")

@@ -44,23 +44,13 @@ var (
 		"restart them, or wait for store.layered.retention")
 )
 
-// layered is a store with a cache of done keys in front of its database, as in package layeredstore.
-type layered interface {
-	Cached(context.Context, store.Key) (bool, error)
-	Evict(context.Context, store.Key) error
-}
-
 // database returns the store without its cache.
 func (a *Admin) database() store.Store {
 	type index interface {
 		store.Store
 		store.Inspector
 	}
-	type layers interface {
-		report.Cacher
-		Unwrap() store.Store
-	}
-	if l, ok := a.store.(layers); ok {
+	if l, ok := a.store.(store.Cacher); ok {
 		if s, ok := store.As[index](l.Unwrap()); ok {
 			return s
 		}
@@ -73,7 +63,7 @@ const cacheTimeout = 3 * time.Second
 
 // askCache looks a key up in the cache of a layered store. It returns "" if the store has no cache.
 func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
-	l, ok := a.store.(layered)
+	l, ok := a.store.(store.Layered)
 	if !ok {
 		return "", nil
 	}
@@ -90,7 +80,7 @@ func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 
 // evict removes a key from the cache. It returns store.ErrNoRecord if there is no cache or the key was not in it.
 func (a *Admin) evict(ctx context.Context, e Entry) error {
-	l, ok := a.store.(layered)
+	l, ok := a.store.(store.Layered)
 	if !ok || e.Status == Dead { // a dead key cannot be cached as done
 		return store.ErrNoRecord
 	}
@@ -113,8 +103,8 @@ const anyMemory = "*"
 
 // foreignCaches finds, in the consumers' status reports, the caches of done keys that this Admin cannot clear.
 func (a *Admin) foreignCaches(nodes map[string]*report.Report, application string) (f foreignCaches) {
-	var own report.Cache
-	if c, ok := store.As[report.Cacher](a.store); ok {
+	var own store.Cache
+	if c, ok := store.As[store.Cacher](a.store); ok {
 		own = c.Cache()
 	}
 	var reported, alive, sharedNow, sharedLately bool
@@ -134,7 +124,7 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || (!alive && sharedLately))
-	if _, clears := a.store.(layered); own.Memory != "" && !clears && !reported {
+	if _, clears := a.store.(store.Layered); own.Memory != "" && !clears && !reported {
 		f.memories = []string{anyMemory}
 		f.retention = own.Retention
 	}

@@ -59,9 +59,7 @@ func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 // OmitsDone reports whether listing the selection s omits done keys, because the store keeps compact records. Only keys
 // that were done in the last 30 seconds are listed then. If the store does not answer, the result is false.
 func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
-	compact, ok := store.As[interface {
-		HasCompactRecords(context.Context) (bool, error)
-	}](a.store)
+	compact, ok := store.As[store.Compactor](a.store)
 	if !ok || (s.Status != "" && s.Status != Done) || s.Error != "" {
 		return false
 	}

@@ -32,12 +32,6 @@ func (g *Guard) Stats() Stats {
 	return s
 }
 
-// Gauger is a part of a consumer that has gauges: a guard, a layered store, a filter, a sweeper or a reconciler.
-type Gauger interface {
-	// Gauges returns the current numbers, always with the same names. It does no I/O and is safe for concurrent use.
-	Gauges() []store.Gauge
-}
-
 // Gauges returns the numbers of [Guard.Stats] for metrics and tools, with those of the store and of
 // [Options].Gaugers. If two have the same name, the first is kept.
 func (g *Guard) Gauges() []store.Gauge {
@@ -78,7 +72,7 @@ func (g *Guard) sendReport(ctx context.Context) {
 	for _, gauge := range g.Gauges() {
 		s.Gauges[gauge.Name] = gauge.Value
 	}
-	if layers, ok := store.As[report.Cacher](g.store); ok {
+	if layers, ok := store.As[store.Cacher](g.store); ok {
 		s.Cache = layers.Cache()
 	}
 	call, done := g.deadlines.Limit(ctx)

@@ -68,7 +68,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	if own, ok := store.As[Gauger](s); ok {
+	if own, ok := store.As[store.Gauger](s); ok {
 		o.Gaugers = append(slices.Clip(o.Gaugers), own)
 	}
 	draining := make(chan struct{})
@@ -80,14 +80,12 @@ func New(s store.Store, o Options) (*Guard, error) {
 	// After an outage an owner needs the rest of a call that times out, a pause, and a second call. Two more
 	// seconds let its client reconnect.
 	g.grace = 2*o.CallTimeout + protocol.MaxRenewPause + 2*time.Second
-	if _, inMemory := s.(interface{ Instant() }); inMemory { // such a store never blocks and is never down
+	if _, inMemory := s.(store.Instant); inMemory { // such a store never blocks and is never down
 		g.deadlines = deadline.New(0)
 		g.grace = 0
 		g.options.Linger = 0
 	}
-	if java, ok := store.As[interface{ SharesWithJava() bool }](s); ok {
-		g.withJava = java.SharesWithJava()
-	}
+	g.withJava = store.SharesWithJava(s)
 	g.runObserver, _ = o.Observer.(RunObserver)
 	g.transactor, _ = s.(store.Transactor)
 	g.inspector, _ = store.As[store.Inspector](s)

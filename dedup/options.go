@@ -14,9 +14,9 @@ import (
 
 // Options are the settings of a [Guard] that do not depend on the topic. Zero fields take their defaults.
 type Options struct {
-	Observer Observer     // optional: gets every delivery, and losses if it is a LossObserver
-	Logger   *slog.Logger // nil means slog.Default()
-	Gaugers  []Gauger     // optional: your sweeper and reconciler, to show their numbers in metrics and tools
+	Observer Observer       // optional: gets every delivery, and losses if it is a LossObserver
+	Logger   *slog.Logger   // nil means slog.Default()
+	Gaugers  []store.Gauger // optional: your sweeper and reconciler, for their numbers in metrics and tools
 
 	CallTimeout   time.Duration // time limit of one store call; default 1 s
 	ClaimTimeout  time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s

@@ -15,7 +15,20 @@
 // After the AttemptRetention, or the Retention of a done or dead record, the record counts as
 // absent, whether or not the store has removed it.
 //
-// Five more interfaces are optional: [Inspector], [Monitor], [Transactor], [StepTransactor] and [Sweeper]. See [As].
+// # Optional interfaces
+//
+// The library asks a store for these interfaces and for no others. [As] finds them through wrappers.
+//
+//   - [Inspector] reads, lists and deletes records, for operators, caches and the reconciler.
+//   - [Monitor] keeps heartbeats and metadata, which reveal lost records and changed key settings.
+//   - [Transactor] commits a record together with the handler's changes, and [StepTransactor] does so for a step.
+//   - [Sweeper] deletes expired records, where the server does not do that itself.
+//   - [Checker] tests the server before a listener starts.
+//   - [Gauger] has numbers for metrics.
+//   - [Wrapper] passes calls on to another store.
+//   - [Cacher] and [Layered] describe and clear a cache in front of the database.
+//   - [Instant] and [LockWaiter] say how long calls can block.
+//   - [JavaSharer] and [Compactor] say which format the records have.
 //
 // # Contract
 //

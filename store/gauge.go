@@ -6,3 +6,9 @@ type Gauge struct {
 	Help  string // one sentence
 	Value float64
 }
+
+// Gauger is a part of a consumer that has gauges: a guard, a layered store, a filter, a sweeper or a reconciler.
+type Gauger interface {
+	// Gauges returns the current numbers, always with the same names. It does no I/O and is safe for concurrent use.
+	Gauges() []Gauge
+}

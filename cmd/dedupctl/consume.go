@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // recordTime is how long dedupctl waits at shutdown for the result of a killed command to reach the store.
@@ -146,7 +147,7 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 
 // anyListener is what the listeners of RocketMQ and Kafka have in common.
 type anyListener interface {
-	dedup.Gauger
+	store.Gauger
 	Ready() <-chan struct{}
 	Probes() http.Handler
 	Stats() dedup.Stats

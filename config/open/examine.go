@@ -182,7 +182,7 @@ func checkReplication(ctx context.Context, db *sql.DB) admin.Finding {
 func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
 	s, closeStore, err := sqliteRecords(ctx, c)
 	if err == nil {
-		err = errors.Join(explained(s.(interface{ Check(context.Context) error }).Check(ctx), sqliteCauses), closeStore())
+		err = errors.Join(explained(s.(store.Checker).Check(ctx), sqliteCauses), closeStore())
 	}
 	return storeServer{"sqlite", "SQLite", storeUnusable}.findings(err)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -116,8 +115,8 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 }
 
 // Cache describes the consumers' in-memory cache to package admin.
-func (b behindMemory) Cache() report.Cache {
-	return report.Cache{Retention: b.retention, Memory: "consumers"}
+func (b behindMemory) Cache() store.Cache {
+	return store.Cache{Retention: b.retention, Memory: "consumers"}
 }
 
 // inBackground calls run in a goroutine, and returns a function that cancels it and waits for it.

@@ -50,7 +50,7 @@ func works(t *testing.T, c config.Config) {
 	if err := closeStore(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if _, isRedis := store.As[interface{ Check(context.Context) error }](s); !isRedis {
+	if _, isRedis := store.As[store.Checker](s); !isRedis {
 		return
 	}
 	if _, err := one.Complete(ctx, k, owner, time.Minute); err == nil {

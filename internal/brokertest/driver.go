@@ -47,7 +47,7 @@ type Options struct {
 
 // Consumer is a running member of the group.
 type Consumer interface {
-	dedup.Gauger
+	store.Gauger
 	// Stop lets the running handlers finish, commits the offsets and leaves the group.
 	Stop() error
 }

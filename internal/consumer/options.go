@@ -60,9 +60,9 @@ func (o Options) Validate(listener string, s store.Store) error {
 		refuse(err != nil, "%sKey: %w", where, err)
 		refuse(t.MissingKey > key.MissingDeadLetter,
 			"%sMissingKey is %v, want key.MissingDefault, key.MissingRetry or key.MissingDeadLetter", where, t.MissingKey)
-		refuse(t.KeyWithoutTag && sharesWithJava(s), "%sKeyWithoutTag: leave it out: the Java consumers that share "+
+		refuse(t.KeyWithoutTag && store.SharesWithJava(s), "%sKeyWithoutTag: leave it out: the Java consumers that share "+
 			"the records have the tag in their keys, and would run finished messages again", where)
-		err = CheckFingerprint(t.Fingerprint, sharesWithJava(s))
+		err = CheckFingerprint(t.Fingerprint, store.SharesWithJava(s))
 		refuse(err != nil, "%sFingerprint: %w", where, err)
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
@@ -109,7 +109,7 @@ func (o Options) Policies(yield func(field string, p dedup.Policy) bool) {
 
 // warnings returns a sentence for each setting that works but is probably a mistake.
 func (o Options) warnings(s store.Store) (warnings []string) {
-	if o.Application != "" && o.Application != o.Group && !sharesWithJava(s) {
+	if o.Application != "" && o.Application != o.Group && !store.SharesWithJava(s) {
 		warnings = append(warnings, "Options.Application is not the consumer group: groups with the same Application "+
 			"and store skip each other's messages; leave it empty unless they are to share the work")
 	}
@@ -138,7 +138,7 @@ func (o Options) TopicWithoutKey() string {
 
 func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	o.Application = cmp.Or(o.Application, o.Group)
-	if o.Namespace != "" && !sharesWithJava(s) { // The Java library's keys have no namespace.
+	if o.Namespace != "" && !store.SharesWithJava(s) { // The Java library's keys have no namespace.
 		o.Application = o.Namespace + "%" + o.Application
 	}
 	if o.Key == nil {
@@ -149,14 +149,9 @@ func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	o.Guard.Linger = cmp.Or(o.Guard.Linger, settings.Linger)
 	// A database waits for a locked row before it answers that the key is busy. With a shorter timeout the guard
 	// would take that wait for an outage.
-	if db, ok := store.As[interface{ LockTimeout() time.Duration }](s); ok {
+	if db, ok := store.As[store.LockWaiter](s); ok {
 		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, db.LockTimeout()+time.Second)
 		o.Guard.ClaimTimeout = cmp.Or(o.Guard.ClaimTimeout, 2*o.Guard.CallTimeout)
 	}
 	return o
-}
-
-func sharesWithJava(s store.Store) bool {
-	java, ok := store.As[interface{ SharesWithJava() bool }](s)
-	return ok && java.SharesWithJava()
 }

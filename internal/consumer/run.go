@@ -51,7 +51,7 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 	if c.expectsTx.Load() && len(topics) > 0 && !slices.ContainsFunc(topics, allowsTx) {
 		return c.CheckTx(topics[0])
 	}
-	if s, ok := store.As[interface{ Check(context.Context) error }](c.store); ok {
+	if s, ok := store.As[store.Checker](c.store); ok {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
 		if err := s.Check(ctx); err != nil {

@@ -15,12 +15,6 @@ import (
 // cacheTimeout limits each call to the cache. It is short because consumers must go on when the cache is down.
 const cacheTimeout = 100 * time.Millisecond
 
-// layered is a store with a cache in front. How keys are built must be saved in the cache too, because the cache
-// keeps its records when the database is emptied or replaced.
-type layered interface {
-	CachedMetadata() (store.Monitor, time.Duration)
-}
-
 // keyStore wraps a store to catch a changed key function, which would let duplicates through. It fails a topic's
 // claims until it has saved how the topic's keys are built and found no conflict with earlier consumers.
 type keyStore struct {
@@ -40,13 +34,14 @@ func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySett
 		return s
 	}
 	r.keys = &keyStore{Store: s, application: r.application, metadata: r.metadata, setting: setting}
-	if l, ok := store.As[layered](s); ok {
+	// The key setting is saved in the cache too, which keeps its records when the database is emptied or replaced.
+	if l, ok := store.As[store.Layered](s); ok {
 		r.keys.cache, r.keys.cacheRetention = l.CachedMetadata()
 	}
 	switch s := s.(type) {
 	case store.Transactor:
 		return keyTransactor{r.keys, s}
-	case interface{ Instant() }:
+	case store.Instant:
 		return instantKeyStore{r.keys}
 	}
 	return r.keys

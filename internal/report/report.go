@@ -51,22 +51,7 @@ type State struct {
 	Gauges  map[string]float64       `json:"gauges,omitempty"`  // see store.Gauge
 	Longest map[string]time.Duration `json:"longest,omitempty"` // the oldest running handlers, by key
 	Ended   bool                     `json:"ended,omitempty"`   // the process has shut down cleanly
-	Cache   Cache                    `json:"cache,omitzero"`    // zero if the store has no cache
-}
-
-// Cache describes the cache of done keys that a consumer asks before its database.
-type Cache struct {
-	Retention time.Duration `json:"retention"`        // how long the cache remembers a key
-	Memory    string        `json:"memory,omitempty"` // the ID of an in-memory cache; "" for Redis
-}
-
-// Shared reports whether there is a cache that other processes can reach.
-func (c Cache) Shared() bool { return c.Retention > 0 && c.Memory == "" }
-
-// Cacher is a store with a [Cache].
-type Cacher interface {
-	// Cache describes the store's cache.
-	Cache() Cache
+	Cache   store.Cache              `json:"cache,omitzero"`    // zero if the store has no cache
 }
 
 // A running process writes its report at least every idleEvery, and counts as gone after aliveFor without a write.

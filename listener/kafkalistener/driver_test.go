@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -212,7 +211,7 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.L
 
 // consumer is a running Listener or Transform.
 type consumer struct {
-	dedup.Gauger
+	store.Gauger
 	cancel context.CancelFunc
 	ended  chan struct{}
 	err    error

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Transform reads records, and publishes the ones that it makes of them, each once: Kafka commits
@@ -36,7 +36,7 @@ type Transform struct {
 	Logger *slog.Logger // nil means slog.Default()
 
 	// Metrics is optional. Run calls it once with its gauges: offset resets, and reasons why no records come.
-	Metrics func(dedup.Gauger) error
+	Metrics func(store.Gauger) error
 }
 
 const (

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -18,11 +17,11 @@ import (
 type transformDriver struct{ *driver }
 
 func (d transformDriver) Start(_ store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
-	gauges := make(chan dedup.Gauger, 1)
+	gauges := make(chan store.Gauger, 1)
 	c := runInBackground(func(ctx context.Context) error {
 		return kafkalistener.Transform{
 			Group: d.group, ID: d.group, Topics: []string{d.Name(orders)}, Logger: o.Guard.Logger,
-			Metrics: func(g dedup.Gauger) error { gauges <- g; return nil },
+			Metrics: func(g store.Gauger) error { gauges <- g; return nil },
 			Make: func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
 				return []*kgo.Record{d.record(deadLetters, messageOf(r))}, h(ctx, messageOf(r))
 			},

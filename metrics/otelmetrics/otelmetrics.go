@@ -60,7 +60,7 @@ func (o *Observer) Observe(ctx context.Context, e dedup.Event) {
 }
 
 // Gauges adds the gauges of a listener or a guard, which include those of its store. Call it once.
-func (o *Observer) Gauges(of dedup.Gauger) error {
+func (o *Observer) Gauges(of store.Gauger) error {
 	err := o.register(of.Gauges(), func(observe observation) {
 		for _, g := range of.Gauges() {
 			observe(g.Name, g.Value)

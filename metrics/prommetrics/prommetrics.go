@@ -61,7 +61,7 @@ func (o *Observer) Observe(_ context.Context, e dedup.Event) {
 
 // Gauges registers the gauges of a listener or a guard, which include those of its store. It returns an
 // error if they are registered already.
-func (o *Observer) Gauges(of dedup.Gauger) error {
+func (o *Observer) Gauges(of store.Gauger) error {
 	err := o.registry.Register(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
 		for _, g := range of.Gauges() {
 			out <- sample(g, nil)

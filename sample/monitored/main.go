@@ -58,7 +58,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 
 	observer, err := prommetrics.New(registry, "billing", "orders")
 	check(err)
-	options := dedup.Options{Observer: observer, Gaugers: []dedup.Gauger{reconciler}}
+	options := dedup.Options{Observer: observer, Gaugers: []store.Gauger{reconciler}}
 	options.Gaugers = append(options.Gaugers, sweeper) // a listener brings its own sweeper, and its Run also watches
 	l := must(dedup.New(records, options))             // with a broker: a listener with Options{Guard: options}
 	check(observer.Gauges(l))

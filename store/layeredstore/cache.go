@@ -59,7 +59,7 @@ type doneKey struct {
 func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{key: k, owner: t} }
 
 func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
-	_, instant := layer.(interface{ Instant() })
+	_, instant := layer.(store.Instant)
 	return &cache{
 		layer: layer, inspector: inspector, index: index, instant: instant,
 		retention: retention, writeDelay: maxWriteDelay, start: time.Now(),

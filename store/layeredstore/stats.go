@@ -28,7 +28,7 @@ func (s *Store) Gauges() []store.Gauge {
 		{Name: "recent_failures_total", Help: "Keys that the layer in front did not answer.", Value: float64(n.Failures)},
 	}
 	for _, part := range []any{s.filter, s.index} {
-		if g, ok := part.(interface{ Gauges() []store.Gauge }); ok {
+		if g, ok := part.(store.Gauger); ok {
 			all = append(all, g.Gauges()...)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -47,7 +46,7 @@ type Store struct {
 	cache       *cache
 	filter      interface{ Seen(store.Key) bool }
 	reads       sampler // decides whether Transact reads the index before it begins a transaction
-	description report.Cache
+	description store.Cache
 
 	readFirst, falseAlarms atomic.Uint64 // for Stats
 }
@@ -81,7 +80,7 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 		errs = append(errs, errors.New("the cache is nil: only with Options.Filter can it be left out"))
 	} else if !inspects {
 		errs = append(errs, errors.New("the cache is not a store.Inspector: use redisstore or memstore"))
-	} else if java, ok := store.As[interface{ SharesWithJava() bool }](front); ok && java.SharesWithJava() {
+	} else if store.SharesWithJava(front) {
 		errs = append(errs, errors.New("the cache shares its records with the Java original, which can give two keys"+
 			" the same name; make it with redisstore.New"))
 	}
@@ -205,7 +204,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 }
 
 // Cache describes the cache for tools, which must clear it when they let a done key run again.
-func (s *Store) Cache() report.Cache { return s.description }
+func (s *Store) Cache() store.Cache { return s.description }
 
 // Cached reports whether the cache calls k done.
 func (s *Store) Cached(ctx context.Context, k store.Key) (bool, error) {

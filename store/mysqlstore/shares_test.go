@@ -24,7 +24,7 @@ func TestStoresTellThatTheJavaOriginalSharesTheirRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for s, want := range map[interface{ SharesWithJava() bool }]bool{own: false, java: true, ownShards: false, javaShards: true} {
+	for s, want := range map[store.JavaSharer]bool{own: false, java: true, ownShards: false, javaShards: true} {
 		if got := s.SharesWithJava(); got != want {
 			t.Errorf("%T: got %v, want %v", s, got, want)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
@@ -168,7 +167,7 @@ func (d *driver) deadLetter(_ context.Context, m anylistener.Message, _ error) e
 func (d *driver) Operator(store.Store, brokertest.Options) brokertest.Operator { return nil }
 
 type consumer struct {
-	dedup.Gauger
+	store.Gauger
 	stop func() error
 }
 

@@ -37,7 +37,7 @@ func TestAsFindsTheOutermostStoreWithTheAbility(t *testing.T) {
 		"a wrapper around nothing":   {wrapper{nil}, false, false},
 		"no store":                   {nil, false, false},
 	} {
-		sharer, found := store.As[interface{ SharesWithJava() bool }](c.store)
+		sharer, found := store.As[store.JavaSharer](c.store)
 		if found != c.found || (found && sharer.SharesWithJava() != c.java) {
 			t.Errorf("%s: got %v, %v, want found %v", name, sharer, found, c.found)
 		}
