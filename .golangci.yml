@@ -26,13 +26,17 @@ linters:
     depguard:
       rules:
         # These rules list everything that the packages may import.
+        base:
+          list-mode: strict
+          files: ["${config-path}/internal/base/**", "!$test"]
+          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/]
         store-contract:
           list-mode: strict
           files: ["${config-path}/store/*.go", "!$test"]
-          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits]
+          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits]
         pure-logic-without-io:
           list-mode: strict
-          files: ["${config-path}/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]
+          files: ["${config-path}/dedup/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]
           allow:
             - crypto/sha256
             - encoding/binary
@@ -42,7 +46,8 @@ linters:
             - slices
             - sync$
             - time
-            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits
             - github.com/rocketmq-dedup/rocketmq-dedup-go/store$
         keys-know-no-broker:
           list-mode: strict
@@ -52,10 +57,10 @@ linters:
           list-mode: strict
           files:
             - "${config-path}/{admin,admin/console,dedup}/*.go"
-            - "${config-path}/internal/*/*.go"
+            - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{demo,testserver}/**"
+            - "!${config-path}/internal/{demo,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 
@@ -64,15 +69,15 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/store/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,steps,writeback}/**"
+            - "${config-path}/{dedup/internal,internal/records}/**"
             - "!$test"
           deny:
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup, desc: imports point downward}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$, desc: imports point downward}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key, desc: imports point downward}
         below-the-consumer:
           list-mode: lax
           files:
-            - "${config-path}/{dedup,store}/**"
-            - "${config-path}/internal/{breaker,deadline,keywait,limits,lossdetector,pool,protocol,report,steps,writeback}/**"
+            - "${config-path}/{dedup,internal/records,store}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: imports point downward}
@@ -105,12 +110,12 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
         no-test-libraries:
           list-mode: lax
-          files: [$all, "!**test/*.go", "!${config-path}/internal/testserver/**", "!$test"]
+          files: [$all, "!**test/*.go", "!${config-path}/internal/testkit/testserver/**", "!$test"]
           deny:
             - {pkg: testing, desc: only for tests and packages named ...test}
             - {pkg: github.com/anishathalye/porcupine, desc: only for tests and packages named ...test}
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: only for tests and packages named ...test}
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver, desc: only for tests}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver, desc: only for tests}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest, desc: only for tests}
   exclusions:
     rules:

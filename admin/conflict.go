@@ -5,8 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -16,7 +15,7 @@ func fingerprintOf(r store.Record) store.Fingerprint {
 }
 
 func (m *Message) conflictsWith(r store.Record) bool {
-	return protocol.Conflicts(m.Fingerprint, cmp.Or(r.Fingerprint, steps.RequiredFingerprint(r.Steps, m.Number)))
+	return m.Fingerprint.ConflictsWith(cmp.Or(r.Fingerprint, steps.RequiredFingerprint(r.Steps, m.Number)))
 }
 
 // conflictError refuses the replay of a conflicting message. The replay would replace the record of another message,

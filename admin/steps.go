@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+import "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 
 // Step is a step that a handler has saved for an unfinished key; see dedup.Step. Its texts are safe to print.
 type Step struct {

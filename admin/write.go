@@ -9,9 +9,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // recordPrefix matches the prefixes that package redisstore accepts.

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Sweep is the section for deleting expired records from a database. Its fields are those of

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // checkKey warns if a topic's "key" setting would miss duplicates or skip distinct messages. With records shared

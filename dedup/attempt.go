@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -107,7 +108,7 @@ func (a *attempt) cappedDelay(err error) time.Duration {
 	if IsPermanent(err) {
 		return 0
 	}
-	return min(protocol.RequestedDelay(err), max(a.maxDelay, limits.MinDuration))
+	return min(retry.RequestedDelay(err), max(a.maxDelay, limits.MinDuration))
 }
 
 // check returns an error if a delivery is invalid, cancelled, or made from inside the handler of the same key.

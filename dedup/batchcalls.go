@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 )
 
 // maxParallelCalls limits how many per-message store calls or Verifier calls one batch makes at once.

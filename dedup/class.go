@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 type classedError struct {
@@ -62,7 +62,7 @@ func ClassOf(err error) string {
 		switch from, _, _ := strings.Cut(name, "."); from {
 		case "errors", "fmt", "dedup", "listener": // the error types of these packages say nothing about the cause
 		default:
-			if name != "protocol.DelayedError" {
+			if name != "retry.DelayedError" {
 				return name
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"unsafe"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 )
 
 // Errors that only tests need to tell apart.

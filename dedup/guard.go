@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/breaker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/deadline"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/keywait"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/lossdetector"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/pool"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/report"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/writeback"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/breaker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/lossdetector"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/writeback"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

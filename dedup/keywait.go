@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/breaker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/breaker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,7 +39,7 @@ func (w *keyWait) elapsed(now time.Duration) time.Duration {
 
 // waitForKey pauses a delivery that could not run, usually because its key is busy, and reports whether to try
 // again. If the wait times out or is interrupted, it adds the reason to the error in m.Result.
-func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine) (retry bool) {
+func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine) (runAgain bool) {
 	wait := &d.wait
 	r := &m.Result
 	limit := d.waitLimit(r.Err)
@@ -66,7 +67,7 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	err := g.waiters.Wait(ctx, &d.Key, poll, left)
 	var minPause time.Duration
 	if r.Attempt > 0 { // The handler or the Verifier may have been called.
-		minPause = protocol.FailurePause
+		minPause = retry.FailurePause
 	}
 	for end := now + min(minPause, left); err == nil && g.now() < end; {
 		err = g.waiters.Wait(ctx, &d.Key, poll, end-g.now())

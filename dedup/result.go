@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -188,7 +189,7 @@ func RetryAfter(err error, d time.Duration) error {
 	if err == nil || d <= 0 {
 		return err
 	}
-	return &protocol.DelayedError{Err: err, Delay: d}
+	return &retry.DelayedError{Err: err, Delay: d}
 }
 
 // errorKind classifies a handler's error, for example as permanent. shared says that one call had several messages.
@@ -198,7 +199,7 @@ func errorKind(err error, shared bool) protocol.ErrorKind {
 		return protocol.AlreadyDone
 	case IsPermanent(err):
 		return protocol.PermanentError
-	case IsNotStarted(err) && protocol.RequestedDelay(err) == 0:
+	case IsNotStarted(err) && retry.RequestedDelay(err) == 0:
 		return protocol.NotStarted
 	case shared:
 		return protocol.NotAtFault

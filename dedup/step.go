@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 )
 
 // Errors of steps that must not run again and have no result. Both are marked as [Permanent].
@@ -185,4 +185,4 @@ type stepError struct {
 
 func (e *stepError) Error() string        { return fmt.Sprintf("dedup: step %.200q: %v", e.name, e.err) }
 func (e *stepError) Unwrap() error        { return e.err }
-func (e *stepError) Is(target error) bool { return target == protocol.ErrStep }
+func (e *stepError) Is(target error) bool { return target == retry.ErrStep }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/breaker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/breaker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 )
 
 // waitForStore retries the runs' claims during a store outage, all in one call whenever the circuit breaker allows.

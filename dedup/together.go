@@ -3,8 +3,8 @@ package dedup
 import (
 	"context"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // deliverTogether calls the batch handler once for all messages whose keys it can claim. Messages suspected of

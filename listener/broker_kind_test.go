@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -53,7 +53,7 @@ func onBrokers(t *testing.T, test func(*testing.T, brokerKind)) {
 }
 
 // onRmqtest runs a test on rmqtest. That is enough where the test relies only on broker behaviour that rmqtest's
-// contract tests or the suite in internal/brokertest check on real brokers.
+// contract tests or the suite in internal/testkit/brokertest check on real brokers.
 func onRmqtest(t *testing.T, test func(*testing.T, brokerKind)) { runOn(t, inProcess, test) }
 
 // runOn runs a test on its usual broker, or on both if DEDUP_TEST_FULL is 1.

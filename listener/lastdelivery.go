@@ -9,10 +9,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -37,7 +37,7 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 		}
 	}
 	if slices.ContainsFunc(waiting, func(it *item) bool { return it.Result.Attempt > 0 }) {
-		sleep.For(ctx, protocol.FailurePause) // The handler or the Verifier may just have failed.
+		sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
 	}
 	if len(waiting) > 0 {
 		l.core.Process(ctx, waiting, l.options.Parallel)

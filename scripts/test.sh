@@ -31,11 +31,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 #
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
-uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testserver))(/|$)'
+uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testkit/testserver))(/|$)'
 # The tests of these packages mostly wait, and they have their brokers to themselves.
 own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
-cpu_bound='/(internal/protocol|scripts)(/|$)'
+cpu_bound='/(dedup/internal/protocol|scripts)(/|$)'
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 

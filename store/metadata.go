@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 )
 
 // Metadata is a short text that a [Monitor] keeps for operators. Entries with the same Group are read together.

@@ -39,6 +39,9 @@ type ClaimResult struct {
 // Zero means none.
 type Fingerprint uint64
 
+// ConflictsWith reports whether f and other belong to different messages. Zero matches every fingerprint.
+func (f Fingerprint) ConflictsWith(other Fingerprint) bool { return f != 0 && other != 0 && f != other }
+
 // CompleteResult tells which record Complete found. The zero CompleteResult is invalid.
 type CompleteResult uint8
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 )
 
 // Store keeps one record per [Key]. Its methods take many keys at once and write each answer

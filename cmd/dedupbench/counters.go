@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 // counters reads the running totals of this process and of the servers. Those of a server include its other clients.

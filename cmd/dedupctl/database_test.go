@@ -11,7 +11,7 @@ import (
 	_ "github.com/go-sql-driver/mysql" // to look at the records
 	_ "modernc.org/sqlite"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
 )
 
 func (t *tool) doctor() *cobra.Command {

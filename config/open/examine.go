@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
 )
 
 // storeServer holds the texts that dedupctl doctor uses in its findings about a store's server.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -133,7 +133,7 @@ func isFinal(d *dedup.Delivery, r *Topic, f key.Func, err error) bool {
 	switch {
 	case dedup.IsPermanent(err):
 		return true
-	case dedup.IsNotStarted(err), protocol.RequestedDelay(err) > 0:
+	case dedup.IsNotStarted(err), retry.RequestedDelay(err) > 0:
 		return false
 	case err != nil && d.Ordered && r.MissingKey == key.MissingDefault:
 		// A built-in function fails in the same way each time, so retries would only block the queue.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -148,7 +148,7 @@ func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 	if it.Result.Outcome != dedup.Failed || it.Result.Dead() || ctx.Err() != nil {
 		return false
 	}
-	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, protocol.ErrStep) && !it.Result.Shadow)
+	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, retry.ErrStep) && !it.Result.Shadow)
 	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || (needsStore && c.Health.StoreIsDown(ctx))
 }
 
@@ -192,7 +192,7 @@ func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indi
 	}
 	err := h.Batch(ctx, messages...)
 	if len(messages) > 1 && (dedup.IsAlreadyDone(err) || dedup.IsNotStarted(err) || dedup.IsPermanent(err)) {
-		return dedup.RetryAfter(unmarkedError{err}, protocol.RequestedDelay(err))
+		return dedup.RetryAfter(unmarkedError{err}, retry.RequestedDelay(err))
 	}
 	return err
 }

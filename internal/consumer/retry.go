@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Action is what a listener that counts retries by itself does with a message after a delivery.
@@ -44,11 +44,11 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 		return DeadLetter, 0
 	case interrupted, r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err), !countsAsFailure && r.Attempt > 0:
 		// The handler or the Verifier may have been called.
-		return Wait, max(protocol.FailurePause, RequestedDelay(r))
+		return Wait, max(retry.FailurePause, RequestedDelay(r))
 	case !countsAsFailure:
 		return Wait, max(min(r.RetryAfter, longPause), shortPause, RequestedDelay(r))
 	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0 && !r.Shadow && !r.Unprotected:
-		return Retry, protocol.FailurePause // The earlier steps are saved, so another run repeats nothing.
+		return Retry, retry.FailurePause // The earlier steps are saved, so another run repeats nothing.
 	case *retries >= len(pauses):
 		return DeadLetter, 0
 	}
@@ -59,7 +59,7 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 // RequestedDelay returns the capped delay that a handler has asked for with [dedup.RetryAfter], or 0. A duplicate in
 // the same batch has that delay, too.
 func RequestedDelay(r *dedup.Result) time.Duration {
-	return min(r.RetryAfter, protocol.RequestedDelay(r.Err))
+	return min(r.RetryAfter, retry.RequestedDelay(r.Err))
 }
 
 // MaxRetryAfter returns the cap for [dedup.RetryAfter]. It tries each candidate delay, assumes that every retry waits

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
 )
 
 const (

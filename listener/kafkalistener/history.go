@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 )
 
 // The history has one state for each topic: the topic ID if the group has read the topic, or one of these values.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // Broker is a running name server and broker. Its methods may be called by any

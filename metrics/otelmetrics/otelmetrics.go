@@ -16,7 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/metrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

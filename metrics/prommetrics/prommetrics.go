@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/metrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 )
 
 func TestPrometheusAnswersEveryQueryOfTheDashboardAndTheAlerts(t *testing.T) {

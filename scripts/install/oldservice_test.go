@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 )
 
 // oldModule is the go.mod of a service with the lowest versions that docs/getting-started.md names.

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Options are the settings of a [Store]. The zero value uses the defaults.

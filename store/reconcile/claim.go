@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -3,7 +3,7 @@ package rmq
 import (
 	"log/slog"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

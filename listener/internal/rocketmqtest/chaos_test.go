@@ -19,8 +19,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/brokertest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 )
 
 // longEnv is the environment variable that selects the long forms of the tests of order.

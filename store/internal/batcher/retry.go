@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 // Backoff sleeps before a retry. The delay is minDelay after try 0, doubles with each try up to

@@ -1,0 +1,65 @@
+package protocol
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Outcome is what became of one delivery.
+type Outcome uint8
+
+// The outcomes of a delivery.
+const (
+	Ran Outcome = iota + 1
+	Skipped
+	Deferred
+	Failed
+)
+
+var outcomeNames = [...]string{"invalid", "ran", "skipped", "deferred", "failed"}
+
+// String is the outcome in lower case, as in events and metrics.
+func (o Outcome) String() string {
+	if int(o) < len(outcomeNames) {
+		return outcomeNames[o]
+	}
+	return fmt.Sprintf("Outcome(%d)", uint8(o))
+}
+
+// Finished reports whether the message may be acknowledged.
+func (o Outcome) Finished() bool { return o == Ran || o == Skipped }
+
+// Result describes how one delivery ended. It has the same fields as dedup.Result, which documents them.
+type Result struct {
+	Outcome        Outcome
+	Err            error
+	RetryAfter     time.Duration
+	Attempt        int
+	CompleteResult store.CompleteResult
+
+	Unprotected    bool
+	Shadow         bool
+	Unrecorded     bool
+	Cancelled      bool
+	ExpiryRestored bool
+	Conflict       bool
+}
+
+// Errors of the protocol. Package dedup exports and documents those that users need.
+var (
+	ErrLeaseLost      = errors.New("dedup: lease lost")
+	ErrMaxConsumeTime = errors.New("dedup: max consume time exceeded")
+	ErrBusy           = errors.New("dedup: key is busy")
+	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may return from an outage", ErrBusy)
+	ErrDeadLettered   = errors.New("dedup: the message is a dead letter")
+	ErrConflict       = errors.New("dedup: conflict: another message with this key has a different fingerprint")
+	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the " +
+		"dead-letter queue without a run")
+	ErrDraining   = errors.New("dedup: draining")
+	ErrUnverified = errors.New("dedup: the Verifier could not tell whether the work is done")
+	ErrNoResult   = errors.New("dedup: the store returned neither a result nor an error")
+	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
+)

@@ -1,0 +1,37 @@
+// Package retry has what the engine, the listeners and the stores share about trying again.
+package retry
+
+import (
+	"errors"
+	"time"
+)
+
+// ErrStep is found by errors.Is in every error that a step returns.
+var ErrStep = errors.New("dedup: a step has failed")
+
+// FailurePause is the shortest pause before a handler or a Verifier is called again after a failure that uses no retry.
+const FailurePause = time.Second
+
+// DelayedError is the error that dedup.RetryAfter returns.
+type DelayedError struct {
+	Err   error
+	Delay time.Duration
+}
+
+func (e *DelayedError) Error() string { return e.Err.Error() }
+func (e *DelayedError) Unwrap() error { return e.Err }
+
+// RequestedDelay returns the longest delay of all DelayedErrors that err wraps or joins, or 0 if there is none.
+func RequestedDelay(err error) (longest time.Duration) {
+	switch err := err.(type) {
+	case *DelayedError:
+		return max(err.Delay, RequestedDelay(err.Err))
+	case interface{ Unwrap() error }:
+		return RequestedDelay(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, one := range err.Unwrap() {
+			longest = max(longest, RequestedDelay(one))
+		}
+	}
+	return longest
+}

@@ -1,0 +1,169 @@
+// Package health tells operators what goes wrong between a listener and its broker: offsets that were out
+// of range, queues that are blocked, and reasons why the consumer gets no messages. It also keeps the history
+// of topics by which a listener finds such events, and notices a changed key setting. Use this when you write a
+// listener, so that every broker has the same log lines, metrics and findings. Start with [NewReporter].
+package health
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Position is where a consumer group stands in one queue or partition.
+type Position struct {
+	Topic, Queue string
+	Offset       int64 // the offset of the next message that the group reads
+	Oldest       int64 // the offset of the oldest message that the broker still has
+	End          int64 // the offset that the next new message gets
+}
+
+// OutOfRange reports whether the offset lies outside the queue, and returns where the group must go on.
+// An offset past the end moves to the end: to rewind would repeat messages whose records have expired.
+func (p Position) OutOfRange() (report.Reset, bool) {
+	r := report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.Offset, To: p.Oldest, Cause: report.Trimmed}
+	if p.Offset > p.End {
+		r.To = p.End
+		r.Cause = report.Truncated
+	}
+	return r, p.Offset < p.Oldest || p.Offset > p.End
+}
+
+// Recreated returns the reset for a queue that was deleted and created again.
+func (p Position) Recreated() report.Reset {
+	return report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.Offset, To: p.Oldest, Cause: report.Recreated}
+}
+
+// Lost returns the reset for a queue that the group reads again because its offset is gone.
+func (p Position) Lost() report.Reset {
+	return report.Reset{Topic: p.Topic, Queue: p.Queue, From: p.End, To: p.Oldest, Cause: report.Lost}
+}
+
+// Findings returns a problem for each queue in which the consumer group's offset is out of range.
+func Findings(group string, positions []Position) (all []diag.Finding) {
+	for _, p := range positions {
+		if r, out := p.OutOfRange(); out {
+			r.Group = group
+			why, fix := r.Advice()
+			all = append(all, diag.Found("offsets", "%v", r).If(true, diag.Problem, why, fix))
+		}
+	}
+	return all
+}
+
+// MissingOffsets returns the problem that a consumer group has read a topic before but has no offsets for it now.
+// The advice names the given command, which is the broker's tool for setting offsets.
+func MissingOffsets(group, topic, command string) diag.Finding {
+	return diag.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, diag.Problem,
+		"unless the topic is new, consumers refuse to start, or read all of it again with consume_from: first",
+		"say where to go on with "+command)
+}
+
+const storeTimeout = 3 * time.Second
+
+// Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.
+type Reporter struct {
+	application, group string
+	metadata           store.Monitor // nil if the store cannot keep metadata
+	keys               *keyStore     // nil until ProtectKeys, and if the store cannot keep metadata
+	log                *slog.Logger
+
+	saving  sync.Mutex                // guards unsaved, and is held while the store is called
+	unsaved map[string]store.Metadata // metadata that the store has not taken yet, by group and name
+
+	mu        sync.Mutex // guards the fields below
+	resets    int64
+	offsets   int64
+	lastReset time.Time
+	blocked   map[string]int // the number of messages whose retry cannot be sent, by queue
+	problems  []diag.Finding
+}
+
+// NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
+func NewReporter(application, group string, s store.Store, log *slog.Logger) *Reporter {
+	r := &Reporter{
+		application: application, group: group, log: log, unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
+	}
+	r.metadata, _ = store.As[store.Monitor](s)
+	return r
+}
+
+// Reset logs and counts an offset that was out of range, and saves it in the store for dedupctl doctor.
+// It fills in Application and Group, and waits up to three seconds for the store.
+func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {
+	reset.Application = r.application
+	reset.Group = r.group
+	why, fix := reset.Advice()
+	r.log.ErrorContext(ctx, fmt.Sprintf("dedup: an offset was out of range or missing: %s: %s", why, fix),
+		"consumerGroup", r.group, "topic", reset.Topic, "queue", reset.Queue, "cause", string(reset.Cause),
+		"offsets", reset.Offsets(), "from", reset.From, "to", reset.To)
+	r.save(ctx, reset.Metadata())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.resets++
+	r.offsets += reset.Offsets()
+	r.lastReset = time.Now()
+}
+
+// Block counts a queue as blocked until unblock is called. Call it when the broker refuses a retry or a dead
+// letter from that queue. The name must include the topic. Calling unblock again does nothing.
+func (r *Reporter) Block(queue string) (unblock func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocked[queue]++
+	return sync.OnceFunc(func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.blocked[queue]--
+		if r.blocked[queue] == 0 {
+			delete(r.blocked, queue)
+		}
+	})
+}
+
+// SetProblems replaces the reasons why the consumer cannot get some or all of its messages. It logs those
+// that are new, and ignores findings below [diag.Problem].
+func (r *Reporter) SetProblems(findings []diag.Finding) {
+	problems := slices.DeleteFunc(slices.Clone(findings), func(f diag.Finding) bool { return f.Level != diag.Problem })
+	r.mu.Lock()
+	before := r.problems
+	r.problems = problems
+	r.mu.Unlock()
+	for _, p := range problems {
+		if !slices.Contains(before, p) {
+			r.log.Error(fmt.Sprintf("dedup: %s: %s: %s", p.What, p.Why, p.Fix), "consumerGroup", r.group)
+		}
+	}
+	if len(before) > 0 && len(problems) == 0 {
+		r.log.Info("dedup: the consumer can get all its messages again", "consumerGroup", r.group)
+	}
+}
+
+// Gauges returns the numbers for metrics.
+func (r *Reporter) Gauges() []store.Gauge {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return []store.Gauge{
+		{Name: "offset_resets_total", Help: "Offsets that were out of range.", Value: float64(r.resets)},
+		{Name: "offset_reset_distance_total", Help: "How far those offsets were moved.", Value: float64(r.offsets)},
+		{
+			Name: "offset_reset_timestamp_seconds", Help: "Unix time of the latest offset reset, or 0.",
+			Value: float64(max(r.lastReset.Unix(), 0)),
+		},
+		{
+			Name: "blocked_queues", Help: "Queues or partitions whose retry or dead letter the broker refuses.",
+			Value: float64(len(r.blocked)),
+		},
+		{
+			Name: "broker_problems", Help: "Reasons why the consumer cannot get some or all of its messages.",
+			Value: float64(len(r.problems) + r.keys.conflicts()),
+		},
+	}
+}

@@ -1,0 +1,68 @@
+package health_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+// unreachable takes no notes while down is true.
+type unreachable struct {
+	*memstore.Store
+	down bool
+}
+
+func (s *unreachable) PutMetadata(ctx context.Context, notes []store.Metadata) error {
+	if s.down {
+		return errors.New("the store is unreachable")
+	}
+	return s.Store.PutMetadata(ctx, notes)
+}
+
+func TestWhatTheStoreMissedIsSavedWhenItIsBack(t *testing.T) {
+	memory, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &unreachable{Store: memory, down: true}
+	ctx := t.Context()
+	r := health.NewReporter("billing", "billing", s, slog.New(slog.DiscardHandler))
+	r.SaveHistory(ctx, "orders", map[string]string{"state": "old"})
+	r.SaveHistory(ctx, "orders", map[string]string{"state": "new"})
+	r.Reset(ctx, health.Position{Topic: "orders", Queue: "0", Offset: 31}.Recreated())
+	r.Flush(ctx)
+	s.down = false
+	r.Flush(ctx)
+	if got, err := r.LoadHistory(ctx, "orders"); err != nil || got["state"] != "new" {
+		t.Errorf("got %v, %v; want the latest history", got, err)
+	}
+	if got, err := report.Resets(ctx, s); err != nil || len(got) != 1 || got[0].Offsets() != 31 {
+		t.Errorf("got %v, %v; want one reset by 31", got, err)
+	}
+}
+
+func TestTheAlertsAboutBrokersUseGaugesThatExist(t *testing.T) {
+	alerts, err := os.ReadFile("../../../metrics/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	gauges := health.NewReporter("billing", "billing", nil, slog.Default()).Gauges()
+	names := regexp.MustCompile(`dedup_((offset_reset|blocked_queues|broker_problems)\w*)`).FindAllSubmatch(alerts, -1)
+	if len(names) != 3 {
+		t.Errorf("got %d such alerts, want 3", len(names))
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(gauges, func(g store.Gauge) bool { return g.Name == string(name[1]) }) {
+			t.Errorf("no gauge is called %s", name[1])
+		}
+	}
+}

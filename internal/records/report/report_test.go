@@ -1,0 +1,130 @@
+//go:build go1.26
+
+package report_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+func Example() {
+	ctx := context.Background()
+	records, _ := memstore.New(memstore.Options{})
+	w := report.NewWriter(records, "billing", store.NewOwner())
+	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Prevented: 1})
+	_ = w.Send(ctx, report.State{})
+
+	all, _ := report.Read(ctx, records)
+	fmt.Println(all[0].Application, all[0].Topics["orders"].Prevented, all[0].Alive())
+	// Output: billing 1 true
+}
+
+// unreliable loses requests or replies.
+type unreliable struct {
+	store.Monitor
+	request, reply error
+	posts          int
+}
+
+func (u *unreliable) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	if u.posts++; u.request != nil {
+		return u.request
+	}
+	return errors.Join(u.Monitor.PutMetadata(ctx, entries), u.reply)
+}
+
+func bubble(t *testing.T, test func(*testing.T, *unreliable, *report.Writer)) {
+	synctest.Test(t, func(t *testing.T) {
+		records, _ := memstore.New(memstore.Options{})
+		s := &unreliable{Monitor: records}
+		test(t, s, report.NewWriter(s, "billing", store.NewOwner()))
+	})
+}
+
+func sum(t *testing.T, s store.Monitor) (c report.Counts, latest report.Report) {
+	t.Helper()
+	all, err := report.Read(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, latest = range all {
+		for _, counts := range latest.Topics {
+			c = c.Plus(counts)
+		}
+	}
+	return c, latest
+}
+
+func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
+	bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
+		lost := errors.New("lost")
+		k := store.Key{Application: "billing", Topic: "orders", ID: "1"}
+		w.AddMetadata(k, report.MetaError, "timeout", time.Hour)
+		for _, fault := range [][2]error{{lost, nil}, {nil, lost}, {lost, nil}, {lost, nil}, {nil, lost}, {}} {
+			time.Sleep(25 * time.Minute)
+			s.request = fault[0]
+			s.reply = fault[1]
+			w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
+			_ = w.Send(t.Context(), report.State{})
+		}
+		if c, latest := sum(t, s); c.Ran != 6 || latest.LastMinute["orders"].Ran != 1 || latest.Minutes[30][0] != 1 {
+			t.Errorf("got %+v and %+v, want 6 runs, one of them in the last minute", c, latest)
+		}
+		if entries, _ := s.GetMetadata(t.Context(), []string{report.KeyGroup(k)}); len(entries) != 1 {
+			t.Errorf("got %v, want the class of the error", entries)
+		}
+	})
+}
+
+func TestAnIdleProcessWritesSeldomAndASilentOneIsGone(t *testing.T) {
+	bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
+		for range 60 {
+			_ = w.Send(t.Context(), report.State{})
+			time.Sleep(time.Second)
+		}
+		if _, latest := sum(t, s); s.posts != 12 || !latest.Alive() {
+			t.Errorf("got %d writes, alive %v, want 12 and alive", s.posts, latest.Alive())
+		}
+		time.Sleep(20 * time.Second)
+		if _, latest := sum(t, s); latest.Alive() {
+			t.Error("a process that is silent for 20 s counts as alive")
+		}
+	})
+}
+
+func TestNoTopicAndNoGaugeMakesAReportTooLong(t *testing.T) {
+	for _, name := range []string{"t", strings.Repeat("t", 249), strings.Repeat("\x00", 300), strings.Repeat("t", 1e5)} {
+		bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
+			for range 60 {
+				for i := range 100 {
+					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Prevented: 1e6})
+				}
+				if err := w.Send(t.Context(), report.State{Gauges: map[string]float64{"x": math.NaN()}}); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute)
+			}
+			if c, _ := sum(t, s); c.Ran != 60*100*1e6 {
+				t.Errorf("got %d runs, want all", c.Ran)
+			}
+		})
+	}
+}
+
+func BenchmarkCount(b *testing.B) {
+	w := report.NewWriter(nil, "billing", store.NewOwner())
+	b.ReportAllocs()
+	for b.Loop() {
+		w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
+	}
+}

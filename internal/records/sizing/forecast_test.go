@@ -1,0 +1,114 @@
+package sizing_test
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
+)
+
+const day = 24 * time.Hour
+
+// load returns the runs in the minute that began at this age.
+type load func(age time.Duration) int64
+
+func since(start time.Duration, perMinute int64) load {
+	return func(age time.Duration) int64 {
+		if age >= start {
+			return 0
+		}
+		return perMinute
+	}
+}
+
+// dailyPeak has 1,000 runs a minute on average, and three times as many in the four hours around now.
+func dailyPeak(age time.Duration) int64 {
+	if (age+2*time.Hour)%day < 4*time.Hour {
+		return 3000
+	}
+	return 600
+}
+
+// reportsOf returns what one process has saved about these topics up to now, which is at the end of a minute.
+func reportsOf(now time.Time, topics map[string]load) (all []report.Report) {
+	for hour := now.Truncate(time.Hour).Add(-day); hour.Before(now); hour = hour.Add(time.Hour) {
+		r := report.Report{Hour: hour, Topics: map[string]report.Counts{}, LastMinute: map[string]report.Counts{}}
+		for topic, ran := range topics {
+			r.LastMinute[topic] = report.Counts{Ran: ran(0), Skipped: 5000}
+			for i := range r.Minutes {
+				if age := now.Sub(hour.Add(time.Duration(i) * time.Minute)); age > 0 {
+					r.Minutes[i][0] += ran(age)
+					r.Topics[topic] = r.Topics[topic].Plus(report.Counts{Ran: ran(age), Skipped: 5000})
+				}
+			}
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func TestForecast(t *testing.T) {
+	t.Parallel()
+	// A record has one byte, so 1,000 runs a minute take 60,000 bytes an hour and 1,440,000 a day.
+	const (
+		always = 1000 * day
+		aDay   = 1_440_000
+	)
+	retentions := map[string]time.Duration{"day": day, "week": 7 * day, "short": 10 * time.Minute}
+	for name, c := range map[string]struct {
+		topics             map[string]load
+		used, limit, share float64
+		peak               float64
+		full               time.Duration
+	}{
+		"no consumers":                {nil, 500, 1000, 1, 500, 0},
+		"steady at 60 %":              {map[string]load{"day": since(always, 1000)}, aDay, aDay / 0.6, 1, aDay, 0},
+		"steady beside other data":    {map[string]load{"day": since(always, 1000)}, 9 * aDay, 9.2 * aDay, 1, 9 * aDay, 0},
+		"steady for a week":           {map[string]load{"week": since(always, 1000)}, 7 * aDay, 8 * aDay, 1, 7 * aDay, 0},
+		"steady with short retention": {map[string]load{"short": since(15*time.Minute, 1000)}, 10_000, 12_000, 1, 10_000, 0},
+		"at the daily peak":           {map[string]load{"day": dailyPeak}, aDay, aDay / 0.6, 1, 1.17 * aDay, 0},
+		"begun an hour ago":           {map[string]load{"day": since(time.Hour, 1000)}, 60_000, 21 * 60_000, 1, aDay, 20 * time.Hour},
+		"begun beside other data":     {map[string]load{"day": since(time.Hour, 1000)}, aDay + 60_000, 1.5 * aDay, 1, 2 * aDay, 11 * time.Hour},
+		"two days of a week":          {map[string]load{"week": since(2*day, 1000)}, 2 * aDay, 5 * aDay, 1, 7 * aDay, 3 * day},
+		"one of three masters":        {map[string]load{"day": since(time.Hour, 3000)}, 60_000, 1.1 * aDay, 1.0 / 3, aDay, 0},
+		"each topic has its retention": {
+			map[string]load{"day": since(time.Hour, 1000), "short": since(time.Hour, 9000)},
+			150_000, 1.2 * aDay, 1, aDay + 90_000, 0,
+		},
+		"the rate has doubled": {
+			map[string]load{"day": func(age time.Duration) int64 { return 1000 + since(time.Hour, 1000)(age) }},
+			aDay + 60_000, 1.5 * aDay, 1, 2 * aDay, 11 * time.Hour,
+		},
+		"a past burst expires too late": {
+			map[string]load{"day": func(age time.Duration) int64 {
+				return since(2*time.Hour, 13_000)(age) - since(time.Hour, 12_000)(age)
+			}},
+			840_000, aDay, 1, 2_160_000, 10 * time.Hour,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			now := time.Date(2026, 3, 14, 9, 34, 59, 0, time.UTC)
+			f := sizing.NewForecast(reportsOf(now, c.topics), now, func(topic string) []sizing.Part {
+				return []sizing.Part{{Bytes: 1, Lifetime: retentions[topic]}}
+			})
+			peak, full := f.Peak(c.used, c.limit, c.share)
+			if math.Abs(peak-c.peak) > 0.02*c.peak || (full-c.full).Abs() > c.full/50 {
+				t.Errorf("got a peak of %.0f and full after %v, want %.0f and %v", peak, full, c.peak, c.full)
+			}
+		})
+	}
+}
+
+func TestConsumersThatAreGoneAddNoRecords(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	reports := reportsOf(now, map[string]load{"t": since(time.Hour, 1000)})
+	reports[len(reports)-1].Age = time.Minute
+	f := sizing.NewForecast(reports, now, func(string) []sizing.Part { return []sizing.Part{{Bytes: 1, Lifetime: day}} })
+	if got := f.Rate(); got != 0 {
+		t.Errorf("got a rate of %v, want 0", got)
+	}
+}

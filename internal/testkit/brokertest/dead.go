@@ -1,0 +1,177 @@
+package brokertest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// deadLetterScenarios check that operators can see and replay messages that have used up their retries.
+func deadLetterScenarios() []scenario {
+	return []scenario{
+		{name: "a dead letter is shown, and runs when it is replayed or sent again", short: true, run: deadLettersAreShown},
+		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
+		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
+		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
+		{name: "steps resume after the fingerprint expression has changed", run: changedFingerprint},
+	}
+}
+
+func deadLettersAreShown(f *Fixture) {
+	var fixed atomic.Bool
+	f.Options.Policy = dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 3 * time.Second}
+	f.Handle = func(ctx context.Context, m Message, _ int) error {
+		switch id := m.Headers[IDHeader]; {
+		case fixed.Load():
+			return nil
+		case id == "panics":
+			panic(ErrHandler)
+		case id == "hangs":
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return ErrHandler
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	ids := []string{"fails", "panics", "hangs"}
+	f.Send(Orders, Order("fails"), Order("panics"), Order("hangs"))
+	for _, id := range ids {
+		f.AwaitDeadLetter(id)
+	}
+	f.AwaitRuns(1+f.Options.Retries, ids...)
+	dead, _, err := f.admin().Select(f.Context(), admin.Selection{Status: admin.Dead})
+	f.Must(err)
+	if len(dead) != len(ids) {
+		f.Fatalf("got the dead keys %v, want %v", dead, ids)
+	}
+	for _, e := range dead {
+		if e.Record.ExpiresIn < settings.Retention-time.Hour {
+			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, settings.Retention)
+		}
+	}
+	fixed.Store(true)
+	f.Send(Orders, Order("fails"), f.AwaitDeadLetter("panics"))
+	f.Replay("hangs")
+	f.AwaitRuns(2+f.Options.Retries, ids...)
+}
+
+// retryAfter checks that a message does not come again before the delay of dedup.RetryAfter is over. The delay is
+// longer than the usual retry delay of every driver. Only a minimum is checked, so a slow machine cannot fail it.
+func retryAfter(f *Fixture) {
+	const delay = 6 * time.Second
+	var failedAt atomic.Pointer[time.Time]
+	f.Handle = func(context.Context, Message, int) error {
+		now := time.Now()
+		if before := failedAt.Swap(&now); before != nil && now.Sub(*before) < delay {
+			f.Errorf("the message came again after %v, want %v or more", now.Sub(*before), delay)
+		}
+		return dedup.RetryAfter(ErrHandler, delay)
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("limited"))
+	f.AwaitDeadLetter("limited")
+	f.AwaitRuns(1+f.Options.Retries, "limited")
+}
+
+func unmarkedDeadLetter(f *Fixture) {
+	f.Store = refusesMarks{f.Store}
+	f.Handle = FailByKey
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("dead"))
+	f.AwaitDeadLetter("dead")
+	f.AwaitRuns(1+f.Options.Retries, "dead")
+	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
+}
+
+func changedAmount(f *Fixture) {
+	f.Options.Fingerprint = key.JSON("amount")
+	order := func(id, body string) Message { return Message{Body: []byte(body), Headers: Order(id).Headers} }
+	first := order("A1", `{"amount":10}`)
+	changed := order("A1", `{"amount":99}`)
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, first)
+	f.AwaitRuns(1, "A1")
+	f.Send(Orders, changed, order("A1", `{"amount":10,"resent":true}`), order("behind", `{"amount":1}`))
+	wantUnchanged(f, f.AwaitDeadLetter("A1"), changed)
+	f.AwaitRuns(1, "A1", "behind")
+	f.AwaitLog("level=ERROR", "conflict=true", "A1")
+	if dead := f.Read(DeadLetters); len(dead) != 1 {
+		f.Errorf("got %d dead letters, want 1", len(dead))
+	}
+	if f.Operator(f.Store, f.Options) != nil {
+		replayConflict(f, "A1")
+	}
+}
+
+// changedFingerprint gives the message a new fingerprint in every delivery, and in the search for its replay.
+func changedFingerprint(f *Fixture) {
+	f.Options.Retries = 1
+	f.Options.Fingerprint = func(*key.Message) (string, error) { return rand.Text(), nil }
+	f.Handle = func(ctx context.Context, _ Message, _ int) error {
+		_, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { return f.count("lock"), nil })
+		return errors.Join(err, ErrHandler)
+	}
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("A1"))
+	f.AwaitDeadLetter("A1")
+	f.AwaitRuns(1+f.Options.Retries, "A1")
+	if f.Operator(f.Store, f.Options) != nil { // Otherwise a replay is a new message.
+		f.Replay("A1")
+		f.Await("the replay", func() bool { return f.Runs()["A1"] > 1+f.Options.Retries })
+	}
+	f.AwaitRuns(1, "lock")
+}
+
+// replayConflict checks that the one conflicting message of a done key is shown, and can be replayed only after the key
+// is forgotten.
+func replayConflict(f *Fixture, id string) {
+	a := f.admin()
+	var messages []admin.Message
+	f.Await("the conflict to be listed", func() bool {
+		messages, _ = a.Messages(f.Context(), store.Key{ID: id}, 0) // It fails until the consumer has reported its topic.
+		messages = slices.DeleteFunc(messages, func(m admin.Message) bool { return !m.Conflict })
+		return len(messages) == 1
+	})
+	apply := func(action admin.Action, status admin.Status) (failed error) {
+		e, err := a.Get(f.Context(), messages[0].Key)
+		f.Must(err)
+		if e.Status != status {
+			f.Fatalf("before %s: got the status %s, want %s", action, e.Status, status)
+		}
+		c := admin.Change{Action: action, Who: "test", Reason: "refunded", MessageID: messages[0].ID, Wait: waitTimeout}
+		f.Must(a.Apply(f.Context(), c, []admin.Entry{e}, func(r admin.Result) { failed = r.Err }))
+		return failed
+	}
+	if err := apply(admin.Replay, admin.Done); err == nil || !strings.Contains(err.Error(), "forget the key") {
+		f.Fatalf("replay of a conflict: got %v, want a refusal", err)
+	}
+	f.Must(apply(admin.Forget, admin.Done))
+	f.Must(apply(admin.Replay, admin.Absent))
+	f.AwaitRuns(2, id)
+}
+
+// refusesMarks is a store that fails when a key is to be recorded as a dead letter.
+type refusesMarks struct{ store.Store }
+
+func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {
+	if claims[0].Owner.IsDead() {
+		claims[0].Err = errors.New("the store is unreachable")
+		return
+	}
+	s.Store.Claim(ctx, claims)
+}

@@ -1,0 +1,252 @@
+package brokertest
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+)
+
+// topicScenarios create, resize, trim and delete the subscribed topic, and check that no message is skipped
+// unreported.
+func topicScenarios(b Broker) []scenario {
+	all := []scenario{
+		{name: "a first start skips old messages, a restart skips none", short: true, trims: true, run: firstStart},
+		{name: "concurrent first starts skip old messages", trims: true, run: concurrentFirstStarts},
+		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
+		{name: "a topic grows and is trimmed while the group is down", short: true, trims: true, run: growsWhileDown},
+		{name: "retention removes unread messages", short: true, trims: true, run: trimmedWhileDown},
+		{name: "an offset past the end does not rewind", short: true, run: pastTheEnd},
+		{name: "a topic is created again with fewer messages", short: true, run: recreatedUnderConsumer(20)},
+		{name: "a topic is created again with more messages", short: true, run: recreatedUnderConsumer(50)},
+		{name: "a topic is created again while the group is down", short: true, run: recreatedWhileDown},
+		{name: "a member joins just after a topic was created again", short: true, run: joinAfterRecreation},
+		{name: "a topic is missing at the start", short: true, run: missingAtStart},
+		{name: "a topic is deleted under a consumer", run: deletedUnderConsumer},
+	}
+	if b.Shrinks {
+		all = append(all, scenario{name: "a topic shrinks over unread messages", short: true, run: shrinks})
+	}
+	return all
+}
+
+// createOldTopic creates a topic with two queues, deletes its first messages as retention does, and then sends ten
+// more.
+func createOldTopic(f *Fixture) (old []string) {
+	f.Create(Orders, 2)
+	f.SendOrders("deleted", 4, 0, 1)
+	f.Trim(Orders)
+	return f.SendOrders("old", 10, 0, 1)
+}
+
+func firstStart(f *Fixture) {
+	old := createOldTopic(f)
+	f.Must(f.Consume().Stop())
+	waiting := f.SendOrders("waiting", 10, 0, 1)
+	f.Consume()
+	f.AwaitRuns(1, waiting...)
+	f.AwaitRuns(0, old...)
+	f.WantNoReset()
+}
+
+func concurrentFirstStarts(f *Fixture) {
+	old := createOldTopic(f)
+	var starts backport.WaitGroup
+	errs := make([]error, 3)
+	for i := range errs {
+		starts.Go(func() { _, errs[i] = f.TryConsume() })
+	}
+	starts.Wait()
+	f.Must(errors.Join(errs...))
+	f.AwaitRuns(1, f.SendOrders("new", 10, 0, 1)...)
+	f.AwaitRuns(0, old...)
+}
+
+func growsUnderConsumer(f *Fixture) {
+	f.Create(Orders, 1)
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("before", 3)...)
+	f.Resize(Orders, 3)
+	f.AwaitRuns(1, f.SendOrders("after", 20, 1, 2)...)
+	f.WantNoReset()
+}
+
+// growsWhileDown checks that queues added while the group is stopped are read from their oldest message, even if the
+// group has never received a message.
+func growsWhileDown(f *Fixture) {
+	f.Create(Orders, 1)
+	f.Must(f.Consume().Stop())
+	f.Resize(Orders, 3)
+	f.SendOrders("deleted", 4, 1, 2)
+	f.Trim(Orders)
+	waiting := f.SendOrders("waiting", 20, 1, 2)
+	f.Consume()
+	f.AwaitRuns(1, waiting...)
+}
+
+// consumeAndStop creates a topic with one queue, sends and consumes n messages, and stops the consumer.
+func consumeAndStop(f *Fixture, n int) (finished []string) {
+	f.Create(Orders, 1)
+	c := f.Consume()
+	finished = f.SendOrders("finished", n)
+	f.AwaitRuns(1, finished...)
+	f.Must(c.Stop())
+	return finished
+}
+
+func trimmedWhileDown(f *Fixture) {
+	consumeAndStop(f, 3)
+	f.SendOrders("deleted", 5)
+	f.Trim(Orders)
+	waiting := f.SendOrders("waiting", 95)
+	f.WantProblem(f.Driver.Name(Orders), "by 5,")
+	c := f.Consume()
+	f.AwaitRuns(1, waiting...)
+	f.WantReset(c, Orders, report.Trimmed, 5)
+}
+
+func pastTheEnd(f *Fixture) {
+	finished := consumeAndStop(f, 10)
+	f.ExpireRecords()
+	f.Commit(17)
+	f.WantProblem(f.Driver.Name(Orders), "by 7,")
+	c := f.Consume()
+	f.WantReset(c, Orders, report.Truncated, 7)
+	f.AwaitRuns(1, f.SendOrders("new", 20)...)
+	f.AwaitRuns(1, finished...)
+}
+
+func recreatedUnderConsumer(n int) func(*Fixture) {
+	return func(f *Fixture) {
+		f.Create(Orders, 1)
+		c := f.Consume()
+		f.AwaitRuns(1, f.SendOrders("before", 31)...)
+		f.Delete(Orders)
+		f.Create(Orders, 1)
+		f.AwaitRuns(1, f.SendOrders("after", n)...)
+		f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "cause="+string(report.Recreated))
+		f.Must(c.Stop())
+		waiting := f.SendOrders("waiting", 5)
+		f.Consume()
+		f.AwaitRuns(1, waiting...)
+	}
+}
+
+func recreatedWhileDown(f *Fixture) {
+	consumeAndStop(f, 31)
+	f.Delete(Orders)
+	f.Create(Orders, 1)
+	waiting := f.SendOrders("waiting", 20)
+	f.Consume()
+	f.AwaitRuns(1, waiting...)
+	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "cause="+string(report.Recreated))
+}
+
+func joinAfterRecreation(f *Fixture) {
+	f.Create(Orders, 2)
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("before", 30, 0, 1)...)
+	f.Delete(Orders)
+	f.Create(Orders, 2)
+	after := f.SendOrders("after", 6, 0, 1)
+	f.Consume()
+	f.AwaitRuns(1, after...)
+}
+
+// missingAtStart starts a consumer before its topic exists. The listener may refuse to start, or wait for the topic
+// and then read all of it.
+func missingAtStart(f *Fixture) {
+	f.WantProblem(f.Driver.Name(Orders))
+	c, err := f.TryConsume()
+	if err != nil {
+		if !strings.Contains(err.Error(), f.Driver.Name(Orders)) {
+			f.Fatalf("got %v, want an error that names the topic", err)
+		}
+		f.Create(Orders, 2)
+		c = f.Consume()
+	} else {
+		f.AwaitGauge(c, "broker_problems", 1)
+		f.Create(Orders, 2)
+	}
+	f.AwaitRuns(1, f.SendOrders("first", 20, 0, 1)...)
+	f.AwaitGauge(c, "broker_problems", 0)
+}
+
+func deletedUnderConsumer(f *Fixture) {
+	f.Create(Orders, 1)
+	c := f.Consume()
+	f.AwaitRuns(1, f.SendOrders("before", 3)...)
+	f.Delete(Orders)
+	f.AwaitGauge(c, "broker_problems", 1)
+	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "does not exist")
+	f.Create(Orders, 1)
+	f.AwaitRuns(1, f.SendOrders("after", 5)...)
+	f.AwaitGauge(c, "broker_problems", 0)
+}
+
+func shrinks(f *Fixture) {
+	f.Create(Orders, 4)
+	f.Must(f.Consume().Stop())
+	cutOff := f.SendOrders("cut off", 7, 3)
+	f.Resize(Orders, 2)
+	c := f.Consume()
+	f.AwaitRuns(1, f.SendOrders("readable", 4, 0, 1)...)
+	f.AwaitGauge(c, "broker_problems", 1)
+	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "7 messages")
+	f.WantProblem(f.Driver.Name(Orders), "7 messages")
+	f.Resize(Orders, 4)
+	f.AwaitRuns(1, cutOff...)
+	f.AwaitGauge(c, "broker_problems", 0)
+}
+
+// groupTopicScenarios check that retries and dead letters work after their topic is resized, trimmed or deleted.
+func groupTopicScenarios(b Broker) (all []scenario) {
+	for _, t := range []Topic{Retries, DeadLetters} {
+		add := func(name string, trims bool, change func(*Fixture, Consumer)) {
+			all = append(all, scenario{name: string(t) + " " + name, trims: trims, run: func(f *Fixture) {
+				f.Handle = FailByKey
+				f.Create(Orders, 1)
+				f.Create(t, 2)
+				c := f.Consume()
+				failMessages(f, "before")
+				change(f, c)
+				failMessages(f, "after")
+			}})
+		}
+		add("grow", false, func(f *Fixture, _ Consumer) { f.Resize(t, 4) })
+		if b.Shrinks {
+			add("shrink", false, func(f *Fixture, _ Consumer) { f.Resize(t, 1) })
+		}
+		add("are deleted under a consumer", false, func(f *Fixture, _ Consumer) { f.Delete(t) })
+		add("are created again", false, func(f *Fixture, _ Consumer) {
+			f.Delete(t)
+			f.Create(t, 2)
+		})
+		add("are missing at the start", false, func(f *Fixture, c Consumer) {
+			f.Must(c.Stop())
+			f.Delete(t)
+			f.Consume()
+		})
+		add("are trimmed", true, func(f *Fixture, c Consumer) {
+			f.Must(c.Stop())
+			f.Send(t, Order("deleted"))
+			f.Trim(t)
+			c = f.Consume()
+			if t == Retries {
+				f.WantReset(c, t, report.Trimmed, 1)
+			}
+		})
+	}
+	return all
+}
+
+// failMessages sends messages whose handler fails, and checks that they are retried and one becomes a dead letter.
+func failMessages(f *Fixture, when string) {
+	f.Helper()
+	retried := f.SendOrders("retry "+when, 8)
+	dead := f.SendOrders("dead "+when, 1)
+	f.AwaitRuns(2, retried...)
+	f.AwaitDeadLetter(dead[0])
+	f.AwaitRuns(1+f.Options.Retries, dead...)
+}

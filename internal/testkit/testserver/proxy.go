@@ -1,0 +1,272 @@
+package testserver
+
+import (
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+)
+
+// Proxy sits between clients and one TCP server. Its methods cause faults while it runs;
+// without a fault it forwards everything at once. All methods are safe for concurrent
+// use.
+//
+// A reply is what the proxy reads from the server at one time. This is exactly one reply
+// if a connection has one request at a time and replies are a few hundred bytes long. On
+// a MySQL connection, the greeting is the first reply, the answer to the login the second,
+// and the answer to the first statement the third.
+type Proxy struct {
+	t      testing.TB
+	addr   string
+	target string
+	done   chan struct{} // closed when the test ends
+	wg     backport.WaitGroup
+
+	mu     sync.Mutex // guards all below
+	listen net.Listener
+	conns  map[net.Conn]struct{}
+	faults faults
+}
+
+type faults struct {
+	swallow       int // how many more replies to drop
+	cut           int // how many more replies to replace by closing the connection
+	halveRequests int // how many more requests to cut off in the middle
+	halveReplies  int // how many more replies to cut off in the middle
+	hole          bool
+	delay         time.Duration
+}
+
+// NewProxy starts a proxy of target, a host:port, on a free loopback port. It
+// is closed, and its goroutines have ended, when the test ends.
+func NewProxy(t testing.TB, target string) *Proxy {
+	t.Helper()
+	p := &Proxy{
+		t: t, addr: loopback(freePort(t)), target: target,
+		done: make(chan struct{}), conns: map[net.Conn]struct{}{},
+	}
+	p.open()
+	t.Cleanup(p.close)
+	return p
+}
+
+// Addr is the host:port to connect to instead of the target.
+func (p *Proxy) Addr() string { return p.addr }
+
+// SwallowReplies drops the next n replies: the client keeps waiting, and the connection
+// stays open.
+func (p *Proxy) SwallowReplies(n int) { p.set(func(f *faults) { f.swallow = n }) }
+
+// CutReplies drops the next n replies and closes the connection instead.
+func (p *Proxy) CutReplies(n int) { p.set(func(f *faults) { f.cut = n }) }
+
+// BreakReplies cuts the next n replies in the middle: the client gets the first half, then
+// the connection ends. A pipeline thus gets only some of its answers.
+func (p *Proxy) BreakReplies(n int) { p.set(func(f *faults) { f.halveReplies = n }) }
+
+// BreakRequests cuts the next n requests in the middle: the server gets the first half,
+// then the connection ends.
+func (p *Proxy) BreakRequests(n int) { p.set(func(f *faults) { f.halveRequests = n }) }
+
+// BlackHole makes the proxy accept connections and requests without forwarding or
+// answering them. A connection that was made meanwhile stays dead.
+func (p *Proxy) BlackHole(on bool) { p.set(func(f *faults) { f.hole = on }) }
+
+// Delay makes every reply d late, one after the other. Zero ends it.
+func (p *Proxy) Delay(d time.Duration) { p.set(func(f *faults) { f.delay = d }) }
+
+// Cut ends all connections at once; new ones are accepted.
+func (p *Proxy) Cut() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		c.Close() // The goroutines that forward the connection then end.
+	}
+}
+
+// Refuse ends all connections and refuses new ones until it is turned off.
+func (p *Proxy) Refuse(on bool) {
+	p.mu.Lock()
+	open := p.listen != nil
+	if on && open {
+		p.listen.Close() // This ends the accept loop.
+		p.listen = nil
+	}
+	p.mu.Unlock()
+	if on {
+		p.Cut()
+	} else if !open {
+		p.open()
+	}
+}
+
+// Heal ends all faults, Refuse included. Connections that are dead stay so.
+func (p *Proxy) Heal() {
+	p.set(func(f *faults) { *f = faults{} })
+	p.Refuse(false)
+}
+
+func (p *Proxy) set(change func(*faults)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(&p.faults)
+}
+
+func (p *Proxy) open() {
+	p.t.Helper()
+	l, err := net.Listen("tcp", p.addr)
+	must(p.t, err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listen = l
+	p.wg.Go(func() { p.accept(l) })
+}
+
+func (p *Proxy) close() {
+	close(p.done)
+	p.Refuse(true)
+	p.wg.Wait()
+}
+
+func (p *Proxy) accept(l net.Listener) {
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return // Refuse has closed the listener.
+		}
+		if p.track(c, l) {
+			p.wg.Go(func() { p.serve(c) })
+		}
+	}
+}
+
+// track remembers a client connection so that Proxy.Cut can close it. If the listener that accepted it has been
+// closed meanwhile, track closes the connection and returns false.
+func (p *Proxy) track(c net.Conn, l net.Listener) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l != p.listen {
+		c.Close()
+		return false
+	}
+	p.conns[c] = struct{}{}
+	return true
+}
+
+func (p *Proxy) untrack(c net.Conn) {
+	c.Close() // Closing a connection twice is harmless.
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.conns, c)
+}
+
+func (p *Proxy) serve(client net.Conn) {
+	defer p.untrack(client)
+	if p.current().hole {
+		_, _ = io.Copy(io.Discard, client) // The copy ends when the client or Cut closes the connection.
+		return
+	}
+	server, err := net.Dial("tcp", p.target)
+	if err != nil {
+		return // The client's connection is closed, as a real proxy would do.
+	}
+	p.mu.Lock()
+	p.conns[server] = struct{}{}
+	p.mu.Unlock()
+	defer p.untrack(server)
+	p.wg.Go(func() {
+		forward(server, client, p.request)
+		server.Close() // This also ends the forwarding of replies.
+	})
+	forward(client, server, p.reply)
+	client.Close() // This also ends the forwarding of requests.
+}
+
+func (p *Proxy) current() faults {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.faults
+}
+
+type action uint8
+
+const (
+	pass action = iota
+	drop
+	disconnect
+	truncate
+)
+
+// forward copies data from src to dst until one of them is closed. For each chunk, decide says whether to pass
+// it on, drop it, truncate it or disconnect.
+func forward(dst, src net.Conn, decide func() action) {
+	buf := make([]byte, 64<<10)
+	for {
+		n, err := src.Read(buf)
+		if n > 0 {
+			switch decide() {
+			case disconnect:
+				return
+			case truncate:
+				_, _ = dst.Write(buf[:n/2]) // The connection is closed next, so an error does not matter.
+				return
+			case pass:
+				if _, err := dst.Write(buf[:n]); err != nil {
+					return
+				}
+			}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (p *Proxy) request() action {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f := &p.faults
+	switch {
+	case f.hole:
+		return drop
+	case f.halveRequests > 0:
+		f.halveRequests--
+		return truncate
+	}
+	return pass
+}
+
+func (p *Proxy) reply() action {
+	act, delay := p.nextReplyFault()
+	if delay > 0 {
+		select {
+		case <-time.After(delay):
+		case <-p.done:
+			return disconnect
+		}
+	}
+	return act
+}
+
+func (p *Proxy) nextReplyFault() (action, time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f := &p.faults
+	switch {
+	case f.hole:
+		return drop, 0
+	case f.swallow > 0:
+		f.swallow--
+		return drop, 0
+	case f.cut > 0:
+		f.cut--
+		return disconnect, 0
+	case f.halveReplies > 0:
+		f.halveReplies--
+		return truncate, 0
+	}
+	return pass, f.delay
+}

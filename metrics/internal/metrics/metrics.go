@@ -1,0 +1,156 @@
+// Package metrics counts deliveries for packages prommetrics and otelmetrics. Both count with a [Table], so they
+// show the same numbers.
+package metrics
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Prefix begins the name of every metric.
+const Prefix = "dedup_"
+
+// Counter is one number that is counted for each topic.
+type Counter struct {
+	Name, Help string
+	Outcome    string // the label outcome; "" if it has none
+}
+
+// The index of each counter in the array counters.
+const (
+	ran = iota
+	skipped
+	deferred
+	failed
+	prevented
+	dead
+	storeErrors
+	unprotected
+	unrecorded
+	cancelled
+	keyless
+	conflicts
+)
+
+const (
+	deliveries     = "deliveries_total"
+	deliveriesHelp = "Deliveries that have ended."
+)
+
+var counters = [...]Counter{
+	ran:         {deliveries, deliveriesHelp, "ran"},
+	skipped:     {deliveries, deliveriesHelp, "skipped"},
+	deferred:    {deliveries, deliveriesHelp, "deferred"},
+	failed:      {deliveries, deliveriesHelp, "failed"},
+	prevented:   {"duplicates_prevented_total", "Deliveries skipped because their key was done.", ""},
+	dead:        {"dead_lettered_total", "Deliveries that became dead letters or used up their last retry.", ""},
+	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
+	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},
+	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the store wait.", ""},
+	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than the max consume time.", ""},
+	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
+	conflicts:   {"conflicts_total", "Deliveries whose key was known with another fingerprint.", ""},
+}
+
+// Counters returns the counters of a [Table]. Counters with the same name are adjacent.
+func Counters() []Counter { return slices.Clone(counters[:]) }
+
+// The two histograms that adapters keep for each topic.
+const (
+	ClaimTime     = "claim_duration"
+	ClaimTimeHelp = "Time to claim a key, retries and outages included."
+	RunTime       = "run_duration"
+	RunTimeHelp   = "Time in the handler and the Verifier."
+)
+
+// Buckets returns the upper bounds of both histograms, in seconds.
+func Buckets() []float64 {
+	return []float64{.0005, .001, .0025, .005, .01, .025, .1, .25, 1, 2.5, 10, 60, 600}
+}
+
+// MaxTopics is how many topics a [Table] tells apart. Further ones count as "(others)".
+const MaxTopics = 1000
+
+// Table counts events by topic. T is what an adapter keeps for each topic. It is safe for concurrent use.
+type Table[T any] struct {
+	prepare func(topic string) T
+	adding  sync.Mutex                         // serializes the adding of topics
+	rows    atomic.Pointer[map[string]*row[T]] // copied on write, so counting needs no lock
+}
+
+type row[T any] struct {
+	counts [len(counters)]atomic.Int64
+	own    T
+}
+
+// NewTable returns a table that has rows of zeros for these topics. It calls prepare once for each topic.
+func NewTable[T any](prepare func(topic string) T, topics ...string) *Table[T] {
+	t := &Table[T]{prepare: prepare}
+	t.rows.Store(&map[string]*row[T]{})
+	for _, topic := range topics {
+		t.add(topic)
+	}
+	return t
+}
+
+// Count counts a delivery and returns the adapter's value for its topic. For a known topic it allocates nothing.
+func (t *Table[T]) Count(e *dedup.Event) *T {
+	r := (*t.rows.Load())[e.Key.Topic]
+	if r == nil {
+		r = t.add(e.Key.Topic)
+	}
+	count := func(counter int, when bool) {
+		if when {
+			r.counts[counter].Add(1)
+		}
+	}
+	count(ran, e.Outcome == dedup.Ran)
+	count(skipped, e.Outcome == dedup.Skipped)
+	count(deferred, e.Outcome == dedup.Deferred)
+	count(failed, e.Outcome == dedup.Failed)
+	count(prevented, e.Prevented)
+	count(unprotected, e.Unprotected && !e.Shadow)
+	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
+	count(cancelled, e.Cancelled)
+	count(keyless, e.Fallback || e.Key.ID == "")
+	count(conflicts, e.Conflict)
+	if e.Err != nil {
+		_, ofStore := backport.AsType[*store.Error](e.Err)
+		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
+		count(dead, e.Dead() || errors.Is(e.Err, dedup.ErrExhausted))
+	}
+	return &r.own
+}
+
+func (t *Table[T]) add(topic string) *row[T] {
+	t.adding.Lock()
+	defer t.adding.Unlock()
+	rows := *t.rows.Load()
+	topic = strings.ToValidUTF8(topic, "?")
+	if rows[topic] == nil && len(rows) >= MaxTopics {
+		topic = "(others)"
+	}
+	if rows[topic] == nil {
+		rows = maps.Clone(rows)
+		rows[topic] = &row[T]{own: t.prepare(topic)}
+		t.rows.Store(&rows)
+	}
+	return rows[topic]
+}
+
+// Each calls visit with every count.
+func (t *Table[T]) Each(visit func(topic string, c Counter, n int64)) {
+	for topic, r := range *t.rows.Load() {
+		for i, c := range counters {
+			visit(topic, c, r.counts[i].Load())
+		}
+	}
+}

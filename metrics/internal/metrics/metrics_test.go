@@ -1,0 +1,108 @@
+package metrics_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/metrics"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func nothing(string) struct{} { return struct{}{} }
+
+func Example() {
+	table := metrics.NewTable(nothing)
+	k := store.Key{Application: "billing", Topic: "orders", ID: "A1"}
+	table.Count(&dedup.Event{Key: k, Result: dedup.Result{Outcome: dedup.Skipped}, Prevented: true})
+	table.Each(func(topic string, c metrics.Counter, n int64) {
+		if n > 0 {
+			fmt.Println(topic, c.Name, n)
+		}
+	})
+	// Output:
+	// orders deliveries_total 1
+	// orders duplicates_prevented_total 1
+}
+
+func TestEachEventHasItsCounters(t *testing.T) {
+	for want, r := range map[string]dedup.Result{
+		"ran":                          {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
+		"ran unprotected_total":        {Outcome: dedup.Ran, Unprotected: true},
+		"ran unrecorded_total":         {Outcome: dedup.Ran, Unrecorded: true},
+		"skipped":                      {Outcome: dedup.Skipped},
+		"deferred":                     {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
+		"deferred store_errors_total":  {Outcome: dedup.Deferred, Err: &store.Error{}},
+		"deferred dead_lettered_total": {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
+		"failed dead_lettered_total":   {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
+		"failed cancelled_total":       {Outcome: dedup.Failed, Cancelled: true},
+		"skipped conflicts_total":      {Outcome: dedup.Skipped, Conflict: true},
+		"deferred dead_lettered_total conflicts_total": {Outcome: dedup.Deferred, Err: dedup.ErrConflict, Conflict: true},
+		"ran keyless_total":                            {Outcome: dedup.Ran},
+	} {
+		table := metrics.NewTable(nothing)
+		table.Count(&dedup.Event{Key: store.Key{Topic: "t", ID: "1"}, Result: r, Fallback: strings.Contains(want, "keyless")})
+		var got []string
+		table.Each(func(_ string, c metrics.Counter, n int64) {
+			if n > 0 {
+				got = append(got, cmp.Or(c.Outcome, c.Name))
+			}
+		})
+		if strings.Join(got, " ") != want {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+}
+
+func TestTopicsAreBoundedAndValidText(t *testing.T) {
+	topics := 0
+	table := metrics.NewTable(func(topic string) int {
+		if topics++; !utf8.ValidString(topic) {
+			t.Errorf("got the label %q, which Prometheus refuses", topic)
+		}
+		return 0
+	})
+	for i := range 2 * metrics.MaxTopics {
+		table.Count(&dedup.Event{Key: store.Key{Topic: fmt.Sprint("\xff", i)}})
+	}
+	if topics != metrics.MaxTopics+1 {
+		t.Errorf("got %d topics, want MaxTopics and one for the others", topics)
+	}
+}
+
+func TestEachAlertFiresAndNoneInAHealthyHour(t *testing.T) {
+	promtool := filepath.Join(testserver.Shared(t, "DEDUP_TEST_PROMETHEUS"), "promtool")
+	if out, err := exec.Command(promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestEachAlertHasATestAndARunbook(t *testing.T) {
+	read := func(file string) string {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read("../../alerts.yml"), -1) {
+		for file, want := range map[string]string{
+			"testdata/alerts_test.yml":    `alertname="` + alert[1] + `"`,
+			"../../../docs/monitoring.md": "### " + alert[1] + "\n",
+			"../../alerts.yml":            "monitoring.md#" + strings.ToLower(alert[1]) + "\n",
+		} {
+			if !strings.Contains(read(file), want) {
+				t.Errorf("%s lacks %q", file, want)
+			}
+		}
+	}
+}
