@@ -1,6 +1,7 @@
 // Command gate checks the rules of this repository that golangci-lint does not know. Run it in the root folder:
 //
 //   - api.txt lists the exported names, and there are not too many.
+//   - One statement does one thing.
 //   - The tests, files and headings that Markdown files cite exist.
 //   - The code in README.md and docs compiles, each page has a Chinese translation, and the table of settings
 //     matches package config.
@@ -23,7 +24,7 @@ func main() {
 	if *write {
 		errs = append(errs, writeAPI("."), writeSettings("."))
 	}
-	for _, check := range []func(dir string) ([]string, error){checkAPI, checkLinks, checkPages} {
+	for _, check := range []func(dir string) ([]string, error){checkAPI, checkLinks, checkPages, checkStatements} {
 		findings, err := check(".")
 		errs = append(errs, err)
 		for _, finding := range findings {
