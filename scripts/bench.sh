@@ -95,7 +95,7 @@ END
   publish dedupbench-layers docs/layers.md <"$work/layers"
 
   # go test prints one line for each run; awk takes the median, the lowest and the highest.
-  (cd listener/kafkalistener &&
+  (cd listener/kafkalistener/internal/e2e &&
     go test -run '^$' -bench '^BenchmarkConsume$' -benchtime "$((messages * 10))x" -count "${DEDUP_BENCH_RUNS:-5}" .) |
     sed -nE 's/^BenchmarkConsume.([a-z]+)[^ \t]*[ \t]+[0-9]+[ \t]+([0-9.]+) ns.*/\1 \2/p' | sort -k 1,1r -k 2,2g |
     awk 'BEGIN { print "| consumer | records/s | low–high |\n|---|--:|--:|" }

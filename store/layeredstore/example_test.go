@@ -4,29 +4,17 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 // The second delivery of a message is answered from memory.
 func Example() {
 	ctx := context.Background()
-	dir, err := os.MkdirTemp("", "layeredstore-example-")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	index, err := sqlitestore.Open(ctx, filepath.Join(dir, "dedup.db"), sqlitestore.Options{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer index.Close()
+	index := openDatabase() // Use a store of mysqlstore or sqlitestore.
 	recent, err := memstore.New(memstore.Options{})
 	if err != nil {
 		log.Fatal(err)

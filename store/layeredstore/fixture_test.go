@@ -166,3 +166,12 @@ type cacheStore interface {
 	store.Store
 	store.Inspector
 }
+
+// openDatabase returns the database of the example.
+func openDatabase() layeredstore.Index {
+	s, err := memstore.New(memstore.Options{})
+	if err != nil {
+		panic(err)
+	}
+	return &index{Store: s}
+}

@@ -1,4 +1,4 @@
-package kafkalistener_test
+package e2e_test
 
 import (
 	"context"

@@ -1,26 +1,22 @@
 //go:build go1.26
 
-package filter_test
+package e2e_test
 
 import (
 	"context"
 	"database/sql"
 	"log/slog"
 	"math/rand/v2"
-	"path/filepath"
+	"reflect"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 // Two consumers share tables and restart in the middle. Their filters are made for a tenth of the keys, so
@@ -29,11 +25,13 @@ func TestEachKeyRunsOnceWhileFiltersAreReplaced(t *testing.T) {
 	t.Parallel()
 	t.Run("MariaDB", func(t *testing.T) {
 		t.Parallel()
-		runOnce(t, 10_000, onMariaDB(t, testserver.Shared(t, "DEDUP_TEST_MARIADB")))
+		index, db, table := onMariaDB(t)
+		runOnce(t, 10_000, place{index, db, table + "_runs"})
 	})
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
-		runOnce(t, 500, onSQLite(t))
+		index, db := onSQLite(t)
+		runOnce(t, 500, place{index, db, "runs"})
 	})
 }
 
@@ -44,56 +42,12 @@ type place struct {
 	runs  string // has one column, id
 }
 
-func onMariaDB(t *testing.T, address string) place {
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	connector, err := mysql.NewConnector(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	db := sql.OpenDB(mysqlstore.Connector(connector))
-	db.SetMaxOpenConns(40)
-	db.SetMaxIdleConns(40)
-	table := "test_" + store.NewOwner().String()
-	s, err := mysqlstore.New(db, mysqlstore.Options{Table: table})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = s.Wait(context.Background()) // which never fails
-		if _, err := db.Exec("DROP TABLE IF EXISTS " + table + ", " + table + "_runs"); err != nil {
-			t.Error(err)
-		}
-		_ = db.Close()
-	})
-	if err := s.Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return place{s, db, table + "_runs"}
-}
-
-func onSQLite(t *testing.T) place {
-	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{Synchronous: "NORMAL"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = s.Close() })
-	db, err := sql.Open("sqlite", "file://"+path+"?_pragma=busy_timeout(20000)")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
-	return place{s, db, "runs"}
-}
-
 // runOnce sends two copies of each key in any order, and wants each to run once.
 func runOnce(t *testing.T, keys int, p place) {
 	if _, err := p.db.ExecContext(t.Context(), "CREATE TABLE "+p.runs+" (id INTEGER NOT NULL)"); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _, _ = p.db.Exec("DROP TABLE " + p.runs) }) // The next run has another name.
 	messages := rand.Perm(2 * keys)
 	for _, half := range [][]int{messages[:keys], messages[keys:]} {
 		var consumers sync.WaitGroup
@@ -117,7 +71,7 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 		t.Error(err)
 		return
 	}
-	m.Hurry(100 * time.Millisecond)
+	measureEvery(m, 100*time.Millisecond)
 	recent, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Error(err)
@@ -155,9 +109,16 @@ func consume(t *testing.T, p place, keys int, messages []int) {
 	t.Logf("%+v, %+v", s.Stats(), m.Stats())
 }
 
+// measureEvery gives a manager a shorter interval than its options allow.
+func measureEvery(m *filter.Manager, interval time.Duration) {
+	field := reflect.ValueOf(m).Elem().FieldByName("options").FieldByName("Every")
+	*(*time.Duration)(field.Addr().UnsafePointer()) = interval
+}
+
 // transact takes a message again until it is done, as the broker would send it.
 func transact(t *testing.T, s *layeredstore.Store, runs string, id int) {
-	r := store.TxRequest{Key: key(id), Retention: day}
+	k := store.Key{Application: "billing", Topic: "orders", ID: strconv.Itoa(id)}
+	r := store.TxRequest{Key: k, Retention: retention}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		r.Owner = store.NewOwner()
 		v, err := s.Transact(t.Context(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {

@@ -1,4 +1,4 @@
-package reconcile_test
+package e2e_test
 
 import (
 	"errors"
@@ -43,7 +43,8 @@ func TestAPassOverRecordsOfTheOriginalInRedisFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := reconciler(t, s, newWorld(), reconcile.Options{})
+	b := &business{store: s}
+	r := newReconciler(t, s, reconcile.Options{Verifier: b.Verify, Retry: b.Retry})
 	if got, err := r.Pass(t.Context()); got.Failed != 1 || !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %+v, %v, want a failure that wraps ErrUnsupported", got, err)
 	}

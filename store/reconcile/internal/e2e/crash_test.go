@@ -1,6 +1,6 @@
 //go:build go1.26
 
-package reconcile_test
+package e2e_test
 
 import (
 	"context"
@@ -67,16 +67,16 @@ func (m *mortal) FencingToken(ctx context.Context, k store.Key, t store.Owner) (
 func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 	t.Helper()
 	m := &mortal{listed: b.store, left: calls, after: after}
-	w := newWorld()
-	w.verify = func(ctx context.Context, k store.Key) (f store.Finding, err error) {
+	o := reconcile.Options{}
+	o.Verifier = func(ctx context.Context, k store.Key) (f store.Finding, err error) {
 		m.at(func() { f, err = b.Verify(ctx, k) })
 		return f, err
 	}
-	w.retry = func(ctx context.Context, k store.Key) (err error) {
+	o.Retry = func(ctx context.Context, k store.Key) (err error) {
 		m.at(func() { err = b.Retry(ctx, k) })
 		return err
 	}
-	r := reconciler(t, m, w, reconcile.Options{})
+	r := newReconciler(t, m, o)
 	var process sync.WaitGroup
 	process.Go(func() {
 		if _, err := r.Pass(t.Context()); err != nil {
@@ -158,10 +158,10 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 				ctx, leave := context.WithCancel(t.Context())
 				var all sync.WaitGroup
 				for range 2 {
-					w := newWorld()
-					w.verify = slowly
-					w.retry = b.Retry
-					r := reconciler(t, b.store, w, reconcile.Options{Overdue: time.Minute, Every: time.Minute, RetryAgain: 100})
+					o := reconcile.Options{Overdue: time.Minute, Every: time.Minute, RetryAgain: 100}
+					o.Verifier = slowly
+					o.Retry = b.Retry
+					r := newReconciler(t, b.store, o)
 					all.Go(func() {
 						if err := r.Run(ctx); err != nil {
 							t.Error(err)
@@ -192,7 +192,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify sto
 	}
 	token := store.NewOwner()
 	v, err := single.Of(b.store).Claim(t.Context(), store.Claim{
-		Key: keyOf(id), Owner: token, Lease: time.Hour, AttemptRetention: horizon, // as if it were renewed
+		Key: keyOf(id), Owner: token, Lease: time.Hour, AttemptRetention: attemptRetention, // as if it were renewed
 	})
 	if err != nil || v.State != store.Claimed {
 		return

@@ -1,6 +1,6 @@
 //go:build go1.26
 
-package layeredstore_test
+package e2e_test
 
 import (
 	"context"
@@ -36,12 +36,12 @@ func (l *load) key() store.Key {
 }
 
 func claims(b *testing.B, s store.Store, _ string, k store.Key) {
-	r := request(k)
+	r := store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour}
 	ctx := context.Background()
 	one := single.Of(s)
 	v, err := one.Claim(ctx, r)
 	if err == nil && v.State == store.Claimed {
-		_, err = one.Complete(ctx, k, r.Owner, keepTime)
+		_, err = one.Complete(ctx, k, r.Owner, retention)
 	}
 	if err != nil {
 		b.Error(err)
@@ -49,7 +49,7 @@ func claims(b *testing.B, s store.Store, _ string, k store.Key) {
 }
 
 func inserts(b *testing.B, s store.Store, table string, k store.Key) {
-	r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime}
+	r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: retention}
 	_, err := s.(store.Transactor).Transact(context.Background(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO "+table+" (id) VALUES (?)", k.ID)
 		return err

@@ -1,6 +1,6 @@
 //go:build go1.26
 
-package reconcile_test
+package e2e_test
 
 import (
 	"context"
@@ -147,10 +147,10 @@ func (b *business) round(t *testing.T) (all reconcile.Stats) {
 	var fleet sync.WaitGroup
 	var mu sync.Mutex
 	for range 2 {
-		w := newWorld()
-		w.verify = b.Verify
-		w.retry = b.Retry
-		r := reconciler(t, b.store, w, reconcile.Options{Overdue: overdue, Timeout: 20 * time.Second})
+		o := reconcile.Options{Overdue: overdue, Timeout: 20 * time.Second}
+		o.Verifier = b.Verify
+		o.Retry = b.Retry
+		r := newReconciler(t, b.store, o)
 		fleet.Go(func() {
 			got, err := r.Pass(t.Context())
 			if err != nil {
