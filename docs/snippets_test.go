@@ -1,5 +1,3 @@
-//go:build go1.26
-
 // Package docs_test holds the Go code of these pages, so that it is compiled. The gate
 // looks for each block of a page in the Go files of the repository.
 package docs_test
@@ -171,7 +169,11 @@ func filtered(ctx context.Context, index *mysqlstore.Store, recent store.Store) 
 	records, err := layeredstore.New(index, recent, layeredstore.Options{Filter: orders})
 	check(err)
 	var wg sync.WaitGroup
-	wg.Go(func() { check(orders.Run(ctx)) })
+	wg.Add(1)
+	go func() {
+		defer wg.Done()
+		check(orders.Run(ctx))
+	}()
 	defer wg.Wait()
 	_, err = listener.NewDedupConcurrentListener("billing", records, listener.Options{})
 	check(err)
@@ -263,7 +265,11 @@ func swept(ctx context.Context, records *mysqlstore.Store) {
 
 func watched(ctx context.Context, l *listener.DedupConcurrentListener) {
 	var watching sync.WaitGroup
-	watching.Go(func() { check(l.Watch(ctx)) })
+	watching.Add(1)
+	go func() {
+		defer watching.Done()
+		check(l.Watch(ctx))
+	}()
 	defer watching.Wait()
 }
 

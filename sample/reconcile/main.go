@@ -84,7 +84,11 @@ func main() {
 	r, err := reconcile.New(records, reconcile.Options{Application: "billing", Verifier: s.verify, Retry: s.resend})
 	check(err)
 	var wg sync.WaitGroup
-	wg.Go(func() { check(r.Run(ctx)) })
+	wg.Add(1)
+	go func() {
+		defer wg.Done()
+		check(r.Run(ctx))
+	}()
 	check(l.Run(ctx, c))
 	wg.Wait()
 	check(s.producer.Shutdown())

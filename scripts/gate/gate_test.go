@@ -102,11 +102,11 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 	const table = "| a |\n|---|\n| b |\n"
 	dir := tree(t, map[string]string{
 		"a.go":              "package a\n\nfunc a() {\n\tprintln(1) // one\n\tprintln(2)\n\tprintln(3)\n}\n",
-		"README.md":         strings.Repeat("word ", 901) + "\n## Links\nfree\n",
-		"README.zh.md":      "主题\n## 更多\n",
+		"README.md":         strings.Repeat("word ", 901) + "\n## Links\n(docs/code.md) (docs/table.md) (docs/ours.md)\n",
+		"README.zh.md":      "主题\n## 更多\n(docs/code.zh.md) (docs/table.zh.md) (docs/ours.zh.md)\n",
 		"docs/code.md":      "```go\nprintln(1)\n…\nprintln(3)\n```\n```go\nprintln(1)\nprintln(3)\n```\n",
 		"docs/code.zh.md":   "```go\nprintln(1) // 一\nprintln(2)\n```\n```go\nprintln(3)\n```\n",
-		"docs/lonely.md":    "",
+		"docs/lonely.md":    "```go\n// errors.AsType\nprintln(2)\n```\n",
 		"docs/table.md":     "# T\n" + table,
 		"docs/table.zh.md":  "# 表\n" + table + "| c |\n",
 		"docs/ours.md":      "# T\n<!-- x:begin -->\n" + table + "<!-- x:end -->\n",
@@ -116,6 +116,8 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 	want := []string{
 		"README.zh.md says 主题: write Topic, Tag, Broker, NameServer, 死信 or 控制台",
 		"docs/code.md: no Go file has the code that begins with println(1)",
+		"docs/lonely.md uses errors.AsType, which Go 1.24 lacks",
+		"README.md has no link to docs/lonely.md",
 		"docs/lonely.md has no Chinese translation",
 		`docs/table.md and its Chinese translation differ: nothing more there, "| c |" here`,
 		"README.md has 901 words before its links, want 900 at most",
@@ -134,8 +136,10 @@ func TestTheTableOfSettingsIsThatOfTheCode(t *testing.T) {
 	dir := tree(t, map[string]string{
 		"config/doc.go": "// Package config is here.\n//\n//\tkey   default   meaning\n//\tname  required  who $1 is\n" +
 			"//\ta.b   5s        one | two,\n//\t                or three\npackage config\n",
-		settingsPage: begin + end,
-		settingsTwin: begin + "| `a.b` | `1s` | 一 |\n" + end,
+		"README.md":    "(" + settingsPage + ")",
+		"README.zh.md": "(" + settingsTwin + ")",
+		settingsPage:   begin + end,
+		settingsTwin:   begin + "| `a.b` | `1s` | 一 |\n" + end,
 	})
 	if err := writeSettings(dir); err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 const maxWords = 900
 
 // checkPages checks the user documentation: each Go code block also occurs in a Go file (and so compiles),
-// README.md is short, each page has a Chinese translation of the same structure and with the usual terms, and the
-// table of settings matches the code.
+// README.md is short and links every page, each page has a Chinese translation of the same structure and with the
+// usual terms, and the table of settings matches the code.
 func checkPages(dir string) ([]string, error) {
 	code, pages, err := readTree(dir)
 	if err != nil {
@@ -33,12 +33,18 @@ func checkPages(dir string) ([]string, error) {
 		}
 		text := pages[page]
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
+			if call := afterGo124.FindString(block[1]); call != "" {
+				findings = append(findings, page+" uses "+call+", which Go 1.24 lacks")
+			}
 			for part := range strings.SplitSeq(normalize(block[1]), "\n…\n") {
 				if !occursIn(code, part) {
 					first, _, _ := strings.Cut(strings.Trim(part, "\n"), "\n")
 					findings = append(findings, page+": no Go file has the code that begins with "+first)
 				}
 			}
+		}
+		if readme := readmeOf(page); strings.HasPrefix(page, "docs/") && !strings.Contains(pages[readme], "("+page) {
+			findings = append(findings, readme+" has no link to "+page)
 		}
 		if word := literalWord.FindString(text); word != "" {
 			findings = append(findings, page+" says "+word+": write Topic, Tag, Broker, NameServer, 死信 or 控制台")
@@ -61,9 +67,21 @@ var (
 	comment   = regexp.MustCompile(`(^|\s+)//.*`)
 	generated = regexp.MustCompile(`(?s)<!-- (\S+):begin -->.*?<!-- \S+:end -->`)
 
+	// afterGo124 matches the newer functions that our own code uses. A page may quote a file that needs a newer Go, so
+	// go vet does not find them all.
+	afterGo124 = regexp.MustCompile(`\.Go\(func\(\) \{|errors\.AsType|synctest\.Test`)
+
 	// literalWord matches word-for-word translations that Chinese engineers do not use for these things.
 	literalWord = regexp.MustCompile(`主题|标签|消息代理|代理节点|名称服务器|搁置|网页`)
 )
+
+// readmeOf returns the README in the language of a page.
+func readmeOf(page string) string {
+	if strings.HasSuffix(page, ".zh.md") {
+		return "README.zh.md"
+	}
+	return "README.md"
+}
 
 // normalize removes comments, blank lines and indentation from Go code, so that a page may comment
 // a code block differently than the Go file does.
