@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 func TestADuplicateThatWaitsIsAcknowledgedWithTheFirst(t *testing.T) {
@@ -52,7 +53,7 @@ func TestADrainSendsWaitingDuplicatesToTheGate(t *testing.T) {
 		if got := r.Stats().Waiting; got != 1 {
 			t.Errorf("waiting: got %d, want 1", got)
 		}
-		if err := shutdownAfter(r, time.Minute, c); err != nil {
+		if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
 			t.Error(err)
 		}
 		answered.Wait()

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 // accepted calls play for every listener among many that its constructor accepts, and
@@ -23,7 +24,7 @@ func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *test
 	t.Helper()
 	played := 0
 	for _, table := range [][]time.Duration{
-		listener.DefaultDelayLevels(), testLevels(), {time.Second}, {time.Minute, 5 * time.Second},
+		listener.DefaultDelayLevels(), pushtest.BrokerLevels(), {time.Second}, {time.Minute, 5 * time.Second},
 	} {
 		for _, retries := range []int32{1, 2, 3, 16} {
 			for _, p := range policies {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -118,39 +116,6 @@ func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {
 		if err != nil || got.Expression != want || got.Type != consumer.TAG || again != got {
 			t.Errorf("%q: got %v, then %v, %v; want the tags %q", given, got, again, err, want)
 		}
-	}
-}
-
-func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	for name, c := range map[string]struct {
-		failure error
-		runs    int64
-	}{"retry": {errBoom, 3}, "dead letter": {dedup.Permanent(errBoom), 1}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newEnv(t, inProcess, 1)
-			s.send("order")
-			s.rmq.RefuseSendBack(1000)
-			s.rmq.RefuseReplies(rmqtest.SendMessage, 1000, 16)
-			var runs atomic.Int64
-			m := s.join(listener.Options{MaxReconsumeTimes: 2}, func(context.Context, *primitive.MessageExt) error {
-				runs.Add(1)
-				return c.failure
-			})
-			eventually(t, "the queue is blocked", func() bool {
-				return slices.ContainsFunc(m.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 })
-			})
-			if got := runs.Load(); got != 1 {
-				t.Errorf("got %d runs while the broker refused, want 1", got)
-			}
-			s.rmq.ClearFaults()
-			eventually(t, "it is a dead letter", func() bool { return s.dead() == 1 })
-			if got := runs.Load(); got != c.runs {
-				t.Errorf("got %d runs, want %d", got, c.runs)
-			}
-		})
 	}
 }
 

@@ -18,15 +18,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// shutdownAfter drains r for at most limit and returns its error.
-func shutdownAfter(r *fixture, limit time.Duration, c listener.Stopper) error {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	return r.Shutdown(ctx, c)
-}
 
 func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -39,7 +33,7 @@ func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 		done := make(chan consumer.ConsumeResult, 1)
 		go func() { result, _ := consume(t, cb, orders("1", "2", "3")...); done <- result }()
 		synctest.Wait()
-		if err := shutdownAfter(r, 5*time.Second, &stopper{}); !errors.Is(err, dedup.ErrDraining) {
+		if err := pushtest.ShutdownAfter(r, 5*time.Second, &stopper{}); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		if got := <-done; got != retry {
@@ -63,7 +57,7 @@ func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 		cb := r.Each(r.handler())
 		go consume(t, cb, orders("1")...)
 		synctest.Wait()
-		shutdownAfter(r, 5*time.Second, &stopper{})
+		pushtest.ShutdownAfter(r, 5*time.Second, &stopper{})
 		synctest.Wait()
 		if cause.Load() != dedup.ErrDraining {
 			t.Errorf("cause: got %v, want ErrDraining", cause.Load())
@@ -87,7 +81,7 @@ func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := shutdownAfter(r, time.Second, c); !errors.Is(err, dedup.ErrDraining) {
+		if err := pushtest.ShutdownAfter(r, time.Second, c); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		answered.Wait()
@@ -109,7 +103,7 @@ func TestAMessageThatFailsDuringADrainIsSentBackAtOnce(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := shutdownAfter(r, time.Minute, c); err != nil {
+		if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
 			t.Error(err)
 		}
 		answered.Wait()
@@ -149,7 +143,7 @@ func TestAContextOfOnesOwnEndsWithTheDrainToo(t *testing.T) {
 					cancel(errBoom)
 				}
 				synctest.Wait()
-				if err := shutdownAfter(r, time.Second, &stopper{}); errors.Is(err, dedup.ErrDraining) == c.first {
+				if err := pushtest.ShutdownAfter(r, time.Second, &stopper{}); errors.Is(err, dedup.ErrDraining) == c.first {
 					t.Errorf("shutdown: got %v", err)
 				}
 				answered.Wait()
@@ -168,7 +162,7 @@ func TestTheGateOpensWhateverTheConsumerDoes(t *testing.T) {
 				r := newFixture(t, listener.Options{})
 				go func() {
 					defer func() { _ = recover() }() // the consumer's own
-					r.Shutdown(t.Context(), stopFunc(stop))
+					r.Shutdown(t.Context(), pushtest.StopFunc(stop))
 				}()
 				time.Sleep(time.Millisecond)
 				want(t, r.Each(r.handler()), retry, 0, orders("1")...) // or waits for ever
@@ -210,7 +204,3 @@ func (s *slowStopper) Shutdown() error {
 	s.stopped.Store(true)
 	return nil
 }
-
-type stopFunc func()
-
-func (f stopFunc) Shutdown() error { f(); return nil }

@@ -3,82 +3,36 @@ package listener_test
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
 	"log"
-	"os"
-	"path/filepath"
 
-	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Tx runs the handler in a transaction of the database that has both its records and
-// the orders: an order is there exactly if its record is. With MySQL and MariaDB only
-// the constructor of the store differs; sample/recipes/orm has handlers that use sqlx and GORM.
+// Tx runs the handler in a transaction of the database that has both the records and the orders, so an order is saved
+// exactly if its record is. sample/recipes/orm has handlers that use sqlx and GORM.
 func ExampleDedupConcurrentListener_Tx() {
-	ctx := context.Background()
-	dir, err := os.MkdirTemp("", "listener-example-")
+	var records store.Store // a mysqlstore or sqlitestore in the database of the orders
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no")})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
-	db, err := openOrders(ctx, filepath.Join(dir, "orders.db"))
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer db.Close()
-	records, err := sqlitestore.New(ctx, db, sqlitestore.Options{})
-	if err != nil {
+	save := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (?)", m.Body)
+		return err // An error rolls back the order and the record, and the message comes again.
+	}
+	if err := c.Subscribe("orders", listener.Tags(), l.Tx(save)); err != nil {
 		log.Fatal(err)
 	}
-	defer records.Close()
-	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key: key.JSON("no"), Guard: quiet(),
-	})
-	if err != nil {
+	if err := l.Run(context.Background(), c); err != nil {
 		log.Fatal(err)
 	}
-
-	closed := true
-	callback := l.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
-		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (?)", m.Body); err != nil {
-			return err
-		}
-		if closed {
-			closed = false
-			return errors.New("warehouse is closed") // takes the order back
-		}
-		return nil
-	}) // l.SubscribeTx(pushConsumer, "orders", selector, handler)
-
-	// The broker delivers the message, once more because it has failed, and a copy.
-	for range 3 {
-		result, _ := callback(ctx, example(`{"no":7}`))
-		fmt.Println("acknowledged:", result == consumer.ConsumeSuccess, "orders:", countOrders(ctx, db))
-	}
-	// Output:
-	// acknowledged: false orders: 0
-	// acknowledged: true orders: 1
-	// acknowledged: true orders: 1
-}
-
-func openOrders(ctx context.Context, file string) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(file)+"?_pragma=busy_timeout(5000)")
-	if err != nil {
-		return nil, err
-	}
-	_, err = db.ExecContext(ctx, "CREATE TABLE orders (body BLOB NOT NULL)") // with no index that keeps copies out
-	return db, err
-}
-
-func countOrders(ctx context.Context, db *sql.DB) (n int) {
-	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM orders").Scan(&n); err != nil {
-		log.Fatal(err)
-	}
-	return n
 }

@@ -3,7 +3,6 @@ package listener
 import (
 	"context"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -23,8 +22,3 @@ var ClientLogger = clientLogger
 
 // Warnings are the conflicts that the constructor logs.
 func (o Options) Warnings() []string { return o.warnings(true) }
-
-// Start starts a consumer as Run does, but without the check of the store and the background tasks.
-func (l *base) Start(c rocketmq.PushConsumer) error {
-	return l.client.Load().start(context.Background(), c, l.subscribedTopics(c))
-}

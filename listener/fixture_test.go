@@ -2,24 +2,44 @@ package listener_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
+	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-var errBoom = errors.New("boom")
+// These are short names for the helpers of package pushtest.
+var (
+	errBoom        = pushtest.ErrBoom
+	delivered      = pushtest.Delivered
+	orders         = pushtest.Orders
+	consume        = pushtest.Consume
+	want           = pushtest.Want
+	succeed        = pushtest.Succeed
+	eventually     = pushtest.Eventually
+	skipIfShort    = pushtest.SkipIfShort
+	skipRacyClient = pushtest.SkipRacyClient
+)
+
+func TestMain(m *testing.M) {
+	if os.Getenv(keepClientLogger) == "" {
+		rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
+	}
+	pushtest.Main(m, 8)
+}
 
 // fixture is a listener on a fresh store that takes the key from KEYS, and what its
 // callbacks and its observer saw.
@@ -95,46 +115,12 @@ func (r *fixture) wantRan(t *testing.T, want ...string) {
 	}
 }
 
-func delivered(topic, id string, reconsumed int32) *primitive.MessageExt {
-	m := &primitive.MessageExt{ReconsumeTimes: reconsumed, OffsetMsgId: "offset-" + id}
-	m.Topic = topic
-	m.Body = []byte("body of " + id)
-	m.WithKeys([]string{id})
-	m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, "uniq-"+id)
-	return m
-}
-
-func orders(ids ...string) (msgs []*primitive.MessageExt) {
-	for _, id := range ids {
-		msgs = append(msgs, delivered("orders", id, 0))
-	}
-	return msgs
-}
-
 // again is msgs as the broker delivers them for the second time.
 func again(msgs ...*primitive.MessageExt) []*primitive.MessageExt {
 	for _, m := range msgs {
 		m.ReconsumeTimes++
 	}
 	return msgs
-}
-
-// consume calls cb as the client does and returns its answer and delay level.
-func consume(t *testing.T, cb listener.Callback, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, int) {
-	t.Helper()
-	cctx := primitive.NewConsumeConcurrentlyContext()
-	result, err := cb(primitive.WithConcurrentlyCtx(context.Background(), cctx), msgs...)
-	if err != nil {
-		t.Errorf("the client was given the error %v", err)
-	}
-	return result, cctx.DelayLevelWhenNextConsume
-}
-
-func want(t *testing.T, cb listener.Callback, result consumer.ConsumeResult, level int, msgs ...*primitive.MessageExt) {
-	t.Helper()
-	if got, gotLevel := consume(t, cb, msgs...); got != result || gotLevel != level {
-		t.Errorf("got result %v, level %d; want %v, %d", got, gotLevel, result, level)
-	}
 }
 
 const (

@@ -96,3 +96,9 @@ func TestAnotherGroupChangesNeitherHandlersNorRetries(t *testing.T) {
 		t.Errorf("Subscribe: got %v, want ErrGroup", err)
 	}
 }
+
+// The broker's own answer would be that the group does not exist.
+func TestAGroupWithTheDotsOfAHostNameIsRefused(t *testing.T) {
+	_, err := listener.NewDedupConcurrentListener("cache-web-0.example.com", busy{}, listener.Options{Guard: quiet()})
+	wantError(t, err, "replace other characters")
+}

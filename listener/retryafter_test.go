@@ -4,10 +4,8 @@ package listener_test
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -20,7 +18,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 // delayByKey asks for the delay that the key names, such as "1m". It succeeds for other keys.
@@ -90,20 +87,6 @@ func TestRetryAfterInAWrappedCallback(t *testing.T) {
 			}), retry, c.level, orders(c.keys...)...)
 		})
 	}
-}
-
-func TestRetryAfterInATransaction(t *testing.T) {
-	s, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "dedup.db"), sqlitestore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	l, err := listener.NewDedupConcurrentListener("billing", s, listener.Options{Key: key.Keys(), Guard: quiet()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cb := l.Tx(func(ctx context.Context, _ *sql.Tx, m *primitive.MessageExt) error { return delayByKey(ctx, m) })
-	want(t, cb, retry, 5, orders("1m")...)
 }
 
 func TestADuplicateDoesNotRunBeforeRetryAfterEvenOnItsLastDelivery(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -171,7 +172,7 @@ func TestADrainSendsWaitingMessagesToTheGateAtOnce(t *testing.T) {
 				}
 				time.Sleep(20 * time.Second)
 				began := time.Now()
-				if err := shutdownAfter(r, time.Minute, c); err != nil {
+				if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
 					t.Errorf("got %v, want a drain in time", err)
 				}
 				if took := time.Since(began); took > 3*time.Second {

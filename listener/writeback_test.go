@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -92,12 +93,12 @@ func TestADrainRecordsWhatItCanAndReportsTheRest(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				began := time.Now()
 				time.AfterFunc(c.outage, func() { l.lost.Store(false) })
-				stop := stopFunc(func() {
+				stop := pushtest.StopFunc(func() {
 					if took := time.Since(began); took > time.Second {
 						t.Errorf("the consumer stopped after %v: it has nothing to wait for", took)
 					}
 				})
-				err := shutdownAfter(r, 30*time.Second, stop)
+				err := pushtest.ShutdownAfter(r, 30*time.Second, stop)
 				if (c.left == "" && err != nil) || (c.left != "" && (err == nil || !strings.Contains(err.Error(), c.left))) {
 					t.Errorf("got %v, want %q", err, c.left)
 				}

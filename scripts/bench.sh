@@ -108,7 +108,8 @@ END
   publish kafka docs/benchmarks.md <"$work/kafka"
 
   # Each row of this benchmark is a median already. It has ns/op, trips, tx/s and x-plain.
-  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${DEDUP_BENCH_TIME:-2s}" ./listener >"$work/modes"
+  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${DEDUP_BENCH_TIME:-2s}" ./listener/internal/e2e \
+    >"$work/modes"
   awk 'BEGIN { print "| | trips | tx/s | x-plain |\n|---|--:|--:|--:|" }
     /^BenchmarkMode/ {
       gsub(/^[^\/]*\/|-[0-9]+$/, "", $1); gsub(/_/, " ", $1)

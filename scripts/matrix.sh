@@ -63,7 +63,7 @@ test_mysql() {
   mapfile -t folders < <(dirname "${files[@]}" | sort -u)
   names=$(grep -hoP '^func \KTest\w+' "${files[@]}" | paste -s -d '|')
   go_test -parallel 4 -run "^($names|TestMySQL.*)\$" "${folders[@]}" || code=1
-  go_test -run 'ChaosOverMySQL|UnderChaos|LongOutage/MySQL' ./listener || code=1
+  go_test -run 'ChaosOverMySQL|UnderChaos|LongOutage/MySQL' ./listener/internal/e2e || code=1
   return $code
 }
 

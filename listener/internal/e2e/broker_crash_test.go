@@ -1,0 +1,219 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// hangingConsumerEnv is the environment variable that makes the test binary a consumer
+// to be killed: its place as JSON.
+const hangingConsumerEnv = "LISTENER_TEST_VICTIM"
+
+// runChild has this process join the place that task is, as JSON. It ends with its standard
+// input, should nobody kill it.
+func runChild(task string, join func(deployment) error) {
+	var p deployment
+	err := json.Unmarshal([]byte(task), &p)
+	if err == nil {
+		err = join(p)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
+	os.Exit(0)
+}
+
+// joinAndHang prints the body of each message whose callback it has begun, and never
+// returns from it.
+func (p deployment) joinAndHang() error {
+	records, err := p.openRecords()
+	if err != nil {
+		return err
+	}
+	_, err = newMember(p, "victim", records, listener.Options{}, func(m *member) error {
+		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
+			func(_ context.Context, m *primitive.MessageExt) error {
+				fmt.Println(string(m.Body))
+				select {}
+			})
+	})
+	return err
+}
+
+// childProcess is the other process.
+type childProcess struct {
+	*exec.Cmd
+	mu    sync.Mutex
+	begun []string // guarded by mu
+	ended chan struct{}
+}
+
+func (s *testEnv) startHangingConsumer() *childProcess {
+	s.t.Helper()
+	task, err := json.Marshal(s.deployment)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return s.startProcess(hangingConsumerEnv + "=" + string(task))
+}
+
+// startProcess starts the test binary with one variable more.
+func (s *testEnv) startProcess(variable string) *childProcess {
+	s.t.Helper()
+	v := &childProcess{Cmd: exec.Command(os.Args[0]), ended: make(chan struct{})}
+	v.Env = append(os.Environ(), variable)
+	v.Stderr = os.Stderr
+	out, err := v.StdoutPipe()
+	if err == nil {
+		_, err = v.StdinPipe()
+	}
+	if err == nil {
+		err = v.Start()
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	go v.read(out)
+	s.t.Cleanup(v.kill)
+	return v
+}
+
+func (v *childProcess) read(out io.Reader) {
+	defer close(v.ended)
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		v.mu.Lock()
+		v.begun = append(v.begun, lines.Text())
+		v.mu.Unlock()
+	}
+}
+
+// running are the bodies whose callbacks it has begun.
+func (v *childProcess) running() []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return append([]string(nil), v.begun...)
+}
+
+// kill is kill -9, once.
+func (v *childProcess) kill() {
+	_ = v.Process.Kill() // an error means that it was killed before
+	<-v.ended
+	_ = v.Wait()
+}
+
+// It kills a process, which does not go with a broker inside the test's own: the
+// record must be with a server, and the real broker notices the death.
+func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
+	t.Parallel()
+	s := newEnv(t, realBroker, 4)
+	v := s.startHangingConsumer()
+	// The survivor takes no queue before the kill. While a queue moves, both could receive one message, and the
+	// retries of that duplicate would be counted below. Afterwards it takes all queues, because a broker that handles
+	// a heartbeat after the death lists the victim for two more minutes.
+	var alone atomic.Bool
+	share := func(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+		if alone.Load() {
+			return all
+		}
+		return nil
+	}
+	s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
+		consumer.WithStrategy(share))
+	var keys []string
+	eventually(t, "the victim is in some callbacks", func() bool {
+		keys = append(keys, fmt.Sprintf("order-%d", len(keys)))
+		s.send(keys[len(keys)-1])
+		return len(v.running()) >= 3
+	})
+	alone.Store(true)
+	v.kill()
+	killed := time.Now()
+	eventually(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
+	s.wantRuns(t, 1, keys...)
+	for _, id := range v.running() {
+		later := slices.DeleteFunc(s.deliveries(id), func(d seenDelivery) bool { return d.at.Before(killed) })
+		if len(later) > 2 {
+			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease: %+v",
+				id, len(later), s.deliveries(id))
+		}
+		second := func(e dedup.Event) bool { return e.Key.ID == id && e.Attempt == 2 }
+		if s.count(second) != 1 {
+			t.Errorf("%s: the run of the killed consumer was not counted as an attempt", id)
+		}
+	}
+}
+
+// reportingConsumerEnv is the environment variable that makes the test binary a consumer for
+// package killtest: its place as JSON.
+const reportingConsumerEnv = "LISTENER_TEST_REPORTER"
+
+func (p deployment) joinAndReport() error {
+	records, err := p.openRecords()
+	if err != nil {
+		return err
+	}
+	o := listener.Options{Guard: dedup.Options{Observer: dedup.ObserverFunc(killtest.Observe)}}
+	_, err = newMember(p, "reporter", records, o, func(m *member) error {
+		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
+			func(_ context.Context, m *primitive.MessageExt) error {
+				return killtest.Handle(m.Body, m.Queue.QueueId, m.QueueOffset)
+			})
+	}, consumer.WithConsumeGoroutineNums(8))
+	return err
+}
+
+func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"Redis", "MariaDB"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			s := newEnv(t, realBroker, 4)
+			s.Alone = true
+			if kind == "MariaDB" {
+				s.Table = "test_" + store.NewOwner().String()
+				s.keepRecordsInMySQL(testserver.Shared(t, "DEDUP_TEST_MARIADB"))
+				defer s.dropTable()
+			}
+			task, err := json.Marshal(s.deployment)
+			if err != nil {
+				t.Fatal(err)
+			}
+			killtest.Run(t, killtest.Case{
+				Env: reportingConsumerEnv + "=" + string(task), Group: s.Group, Topic: s.Topic,
+				Records: s.records.(store.Inspector), Send: s.send,
+			})
+		})
+	}
+}
+
+func (s *testEnv) dropTable() {
+	_, db, err := s.openMySQL()
+	if err == nil {
+		defer db.Close()
+		_, err = db.Exec("DROP TABLE " + s.Table)
+	}
+	if err != nil {
+		s.t.Error(err)
+	}
+}

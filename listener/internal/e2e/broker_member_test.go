@@ -1,0 +1,160 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// lease is that of all members that do not ask for another: a crash blocks a
+// key for a short time, and a busy machine renews early enough.
+const lease = 3 * time.Second
+
+// member is one push consumer of a group and its listener.
+type member struct {
+	*listener.DedupConcurrentListener
+	name   string
+	client rocketmq.PushConsumer
+	left   bool
+}
+
+// newMember joins the group at p. subscribe is called before the start.
+func newMember(
+	p deployment, name string, records store.Store, o listener.Options, subscribe func(*member) error,
+	more ...consumer.Option,
+) (*member, error) {
+	if o.Key == nil {
+		o.Key = key.Keys()
+	}
+	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
+	o.DelayLevels = p.Levels
+	o.Namespace = p.Namespace
+	o.NoWatch = true
+	o.NoSweep = true
+	o.Guard.Logger = slog.New(slog.DiscardHandler)
+	l, err := listener.NewDedupConcurrentListener(p.Group, records, o)
+	if err != nil {
+		return nil, err
+	}
+	m := &member{DedupConcurrentListener: l, name: name}
+	options := append([]consumer.Option{
+		consumer.WithNamespace(p.Namespace),
+		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
+		consumer.WithGroupName(p.Group),
+		consumer.WithInstance(p.instance(name)),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+		consumer.WithConsumeMessageBatchMaxSize(max(1, o.BatchSize)),
+		consumer.WithMaxReconsumeTimes(cmp.Or(o.MaxReconsumeTimes, -1)),
+		consumer.WithConsumeTimeout(cmp.Or(o.ConsumeTimeout, 15*time.Minute)),
+	}, more...)
+	if p.Alone {
+		options = append(options, consumer.WithStrategy(allQueues))
+	}
+	if !p.ClientConsumer {
+		options = l.ConsumerOptions(nil, options...)
+	}
+	m.client, err = rocketmq.NewPushConsumer(options...)
+	if err != nil {
+		return nil, err
+	}
+	if err := subscribe(m); err != nil {
+		return nil, err
+	}
+	if p.ClientConsumer || p.OwnStart {
+		return m, m.client.Start()
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- l.Run(context.Background(), m.client) }() // Shutdown ends it.
+	select {
+	case <-l.Ready():
+		return m, nil
+	case err := <-ended:
+		return nil, err
+	}
+}
+
+// allQueues is the rebalance strategy of a member that has no other beside it.
+func allQueues(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+	return all
+}
+
+// instance is the instance name of a member's client.
+func (p deployment) instance(name string) string {
+	return fmt.Sprintf("%s-%s-%d", p.Group, name, os.Getpid())
+}
+
+// join adds a member that runs h for every message of the environment's topic.
+func (s *testEnv) join(o listener.Options, h listener.Handler) *member {
+	s.t.Helper()
+	return s.joinWith(o, func(m *member) error { return s.subscribe(m, s.Topic, h) })
+}
+
+// joinWith adds a member whose subscriptions are its own affair. It leaves when
+// the test ends.
+func (s *testEnv) joinWith(o listener.Options, subscribe func(*member) error, more ...consumer.Option) *member {
+	s.t.Helper()
+	s.members++
+	o.Guard.Observer = &s.recorder
+	m, err := newMember(s.deployment, fmt.Sprintf("member%d", s.members), s.records, o, subscribe, more...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { s.leave(m) })
+	return m
+}
+
+// subscribe has m run h for the messages of topic and the recorder see them.
+func (s *testEnv) subscribe(m *member, topic string, h listener.Handler) error {
+	return m.Subscribe(watched{m.client, &s.recorder, m.name}, topic, consumer.MessageSelector{},
+		s.counted(m.name, h))
+}
+
+// leave drains m, once.
+func (s *testEnv) leave(m *member) {
+	s.t.Helper()
+	if m.left {
+		return
+	}
+	if err := m.drain(30 * time.Second); err != nil {
+		s.t.Errorf("%s leaves: %v", m.name, err)
+	}
+}
+
+// drain stops the client too, but not under the race detector: its Shutdown
+// races with its own rebalance.
+func (m *member) drain(limit time.Duration) error {
+	m.left = true
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	if pushtest.RaceDetector {
+		return m.Shutdown(ctx, pushtest.StopFunc(func() {})) // what the client leaves behind only fails to connect
+	}
+	return m.Shutdown(ctx, m.client)
+}
+
+// failingFirst fails the first runs of every message.
+func failingFirst(times int) listener.Handler {
+	var mu sync.Mutex
+	runs := map[string]int{} // its own count: the recorder may be ahead when equal bodies run at once
+	return func(_ context.Context, m *primitive.MessageExt) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if runs[string(m.Body)]++; runs[string(m.Body)] <= times {
+			return errBoom
+		}
+		return nil
+	}
+}

@@ -1,0 +1,121 @@
+// Package pushtest has the helpers that the tests of the packages listener, push and e2e share. Most of them play the
+// part of the push consumer. It must import no database driver, or that driver would get into the go.sum of users.
+package pushtest
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+// ErrBoom is the error of a handler that fails on purpose.
+var ErrBoom = errors.New("boom")
+
+// Delivered returns a message with the key id, as the client passes it to a callback.
+func Delivered(topic, id string, reconsumed int32) *primitive.MessageExt {
+	m := &primitive.MessageExt{ReconsumeTimes: reconsumed, OffsetMsgId: "offset-" + id}
+	m.Topic = topic
+	m.Body = []byte("body of " + id)
+	m.WithKeys([]string{id})
+	m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, "uniq-"+id)
+	return m
+}
+
+// Orders returns a first delivery of the topic "orders" for each key.
+func Orders(ids ...string) (msgs []*primitive.MessageExt) {
+	for _, id := range ids {
+		msgs = append(msgs, Delivered("orders", id, 0))
+	}
+	return msgs
+}
+
+// Consume calls cb as the client does and returns its answer and delay level.
+func Consume(t *testing.T, cb listener.Callback, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, int) {
+	t.Helper()
+	cctx := primitive.NewConsumeConcurrentlyContext()
+	result, err := cb(primitive.WithConcurrentlyCtx(context.Background(), cctx), msgs...)
+	if err != nil {
+		t.Errorf("the client was given the error %v", err)
+	}
+	return result, cctx.DelayLevelWhenNextConsume
+}
+
+// Want calls cb as the client does, and checks its answer and delay level.
+func Want(t *testing.T, cb listener.Callback, result consumer.ConsumeResult, level int, msgs ...*primitive.MessageExt) {
+	t.Helper()
+	if got, gotLevel := Consume(t, cb, msgs...); got != result || gotLevel != level {
+		t.Errorf("got result %v, level %d; want %v, %d", got, gotLevel, result, level)
+	}
+}
+
+// Succeed is a handler that always succeeds.
+func Succeed(context.Context, *primitive.MessageExt) error { return nil }
+
+// BrokerLevels is messageDelayLevel of the real test broker: 1s 2s … 18s.
+func BrokerLevels() (all []time.Duration) {
+	for n := range 18 {
+		all = append(all, time.Duration(n+1)*time.Second)
+	}
+	return all
+}
+
+// Eventually waits until a condition holds, and fails the test after 90 seconds.
+func Eventually(t testing.TB, what string, is func() bool) {
+	t.Helper()
+	const limit = 90 * time.Second
+	for began := time.Now(); !is(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(began) > limit {
+			t.Fatalf("not within %v: %s", limit, what)
+		}
+	}
+}
+
+// SkipIfShort skips a test that takes several seconds if -short is set.
+func SkipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("SKIPPED: it takes several seconds; run it without -short")
+	}
+}
+
+// SkipRacyClient skips, under the race detector, a test in which the client
+// races with itself.
+func SkipRacyClient(t *testing.T, where string) {
+	t.Helper()
+	if RaceDetector {
+		t.Skip("the client races with itself in ", where)
+	}
+}
+
+// StopFunc stands in for a push consumer when a listener shuts down.
+type StopFunc func()
+
+// Shutdown calls f.
+func (f StopFunc) Shutdown() error {
+	f()
+	return nil
+}
+
+// ShutdownAfter drains l for at most limit and returns its error.
+func ShutdownAfter(l listener.Listener, limit time.Duration, c listener.Stopper) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return l.Shutdown(ctx, c)
+}
+
+// Main runs the tests of a package, n at a time unless -parallel is given. It is for tests that mostly wait.
+func Main(m *testing.M, n int) {
+	flag.Parse()
+	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
+		_ = p.Value.Set(strconv.Itoa(n)) // The flag takes any number.
+	}
+	m.Run()
+}

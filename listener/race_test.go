@@ -1,5 +1,0 @@
-//go:build race
-
-package listener_test
-
-const raceDetector = true
