@@ -520,3 +520,26 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 		t.Errorf("got %d dead letters, want none", len(dead))
 	}
 }
+
+// The client does not report that it has lost a queue. When the queue returns, another member has moved it on.
+func TestAQueueThatReturnsAtALaterOffsetSkipsNoMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		q.handle = func(id string, run int) error {
+			if id == "b" && run == 1 {
+				return errBoom
+			}
+			return nil
+		}
+		_, first := q.member()
+		_, second := q.member()
+		if q.once(first, pulled("a b")) {
+			t.Fatal("the batch is committed although b has failed")
+		}
+		q.consume(second, "a b")
+		if !q.once(first, pulled("a b c d")[2:]) {
+			t.Error("the batch of c and d is not committed")
+		}
+		q.want("a b b c d")
+	})
+}
