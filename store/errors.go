@@ -58,3 +58,25 @@ func ErrorClassOf(err error) ErrorClass {
 	}
 	return MaybeApplied
 }
+
+// Problem is something wrong with a store's server, table or client. [Checker.Check] joins the problems that it finds.
+type Problem struct {
+	Driver string // package name of the store, such as "redisstore"
+	Server string // host:port; may be empty
+	Field  string // the table, or the name of the setting in the documentation of the server or the client
+	Text   string // what is wrong with it
+	Remedy string
+
+	// Advice marks a problem that costs records only if something else fails, too, such as the server. Check leaves
+	// it out.
+	Advice bool
+}
+
+// Error names driver, field, server, problem and remedy.
+func (p *Problem) Error() string {
+	at := ""
+	if p.Server != "" {
+		at = " on " + p.Server
+	}
+	return fmt.Sprintf("%s: %s%s: %s; %s", p.Driver, p.Field, at, p.Text, p.Remedy)
+}

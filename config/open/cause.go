@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // cause maps a kind of server error to the configuration key that the user should check, with an explanation.
@@ -158,7 +158,7 @@ func hasText(texts ...string) func(error) bool {
 
 func redisProblem(field string) func(error) bool {
 	return func(err error) bool {
-		var f *redisstore.Problem
+		var f *store.Problem
 		return errors.As(err, &f) && f.Field == field
 	}
 }

@@ -204,7 +204,7 @@ func mysqlCauses(c config.MySQL) []cause {
 
 func mysqlProblem(field string) func(error) bool {
 	return func(err error) bool {
-		var p *mysqlstore.Problem
+		var p *store.Problem
 		return errors.As(err, &p) && strings.HasPrefix(p.Field, field)
 	}
 }

@@ -11,17 +11,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Problem is something wrong with a server, its table or its pool. It is an error, so
-// that problems can be joined.
-type Problem struct {
-	Field  string // the name of the setting in the server's documentation, or the table
-	Text   string // what is wrong with the setting or table
-	Remedy string
-}
-
-// Error names field, text and remedy.
-func (p *Problem) Error() string {
-	return fmt.Sprintf("mysqlstore: %s: %s; %s", p.Field, p.Text, p.Remedy)
+// newProblem returns a problem of a server, its table or its pool.
+func newProblem(field, text, remedy string) *store.Problem {
+	return &store.Problem{Driver: "mysqlstore", Field: field, Text: text, Remedy: remedy}
 }
 
 // maxLockWait is the highest innodb_lock_wait_timeout, in seconds, that Check accepts.
@@ -31,7 +23,7 @@ const maxLockWait = 5
 const minSelectLimit = 100_000
 
 // Check reads the settings of a connection, compares the table with the expected schema, and runs every
-// statement on test records. It returns nil, or all problems joined: each [*Problem], and errors that stopped
+// statement on test records. It returns nil, or all problems joined: each [*store.Problem], and errors that stopped
 // the check. It does not touch the application's records.
 func (s *Store) Check(ctx context.Context) error {
 	settings, table, err := s.checkSettingsAndTable(ctx)
@@ -62,9 +54,9 @@ func (s *Store) checkSettingsAndTable(ctx context.Context) (settings, table, err
 func asProblem(err error) error {
 	switch {
 	case isReadOnly(err):
-		return &Problem{"read_only", "the server takes no writes: it is a replica", "have the pool connect to the primary"}
+		return newProblem("read_only", "the server takes no writes: it is a replica", "have the pool connect to the primary")
 	case errorNumber(err) == erBinlogFormat:
-		return &Problem{"binlog_format", "it is STATEMENT, so the server refuses writes under READ COMMITTED", rowFormat}
+		return newProblem("binlog_format", "it is STATEMENT, so the server refuses writes under READ COMMITTED", rowFormat)
 	}
 	return err
 }
@@ -82,25 +74,25 @@ func (s *Store) checkSettings(ctx context.Context, conn *sql.Conn) (problems, er
 	}
 	var errs []error
 	if !database.Valid {
-		errs = append(errs, &Problem{"DSN", "it names no database", "add /database after the address"})
+		errs = append(errs, newProblem("DSN", "it names no database", "add /database after the address"))
 	}
 	if !autocommit {
-		errs = append(errs, &Problem{"autocommit", "it is off, so no record would ever be committed",
-			"add autocommit=1 to the DSN, or remove what turns it off"})
+		errs = append(errs, newProblem("autocommit", "it is off, so no record would ever be committed",
+			"add autocommit=1 to the DSN, or remove what turns it off"))
 	}
 	if chain {
-		errs = append(errs, &Problem{"completion_type", "it is CHAIN, so what follows a transaction would not be committed",
-			"add completion_type=0 to the DSN, or remove what sets it"})
+		errs = append(errs, newProblem("completion_type", "it is CHAIN, so what follows a transaction would not be committed",
+			"add completion_type=0 to the DSN, or remove what sets it"))
 	}
 	if wait > maxLockWait {
-		errs = append(errs, &Problem{"innodb_lock_wait_timeout",
+		errs = append(errs, newProblem("innodb_lock_wait_timeout",
 			fmt.Sprintf("it is %d s, so the server may still execute a call long after its caller has given up", wait),
-			"add innodb_lock_wait_timeout=1 to the DSN of this pool"})
+			"add innodb_lock_wait_timeout=1 to the DSN of this pool"))
 	}
 	if selectLimit < minSelectLimit {
-		errs = append(errs, &Problem{"sql_select_limit",
+		errs = append(errs, newProblem("sql_select_limit",
 			fmt.Sprintf("it is %d, so a query could silently leave out records", selectLimit),
-			"add sql_select_limit=1000000 to the DSN of this pool"})
+			"add sql_select_limit=1000000 to the DSN of this pool"))
 	}
 	isolation, err := checkIsolation(ctx, conn)
 	return errors.Join(errors.Join(errs...), isolation), err
@@ -115,8 +107,8 @@ func checkIsolation(ctx context.Context, conn *sql.Conn) (problem, err error) {
 	if err != nil || level != "READ-UNCOMMITTED" {
 		return nil, err
 	}
-	return &Problem{name, "it is " + level + ", so reading a record could show a transaction that is rolled back later",
-		"set it to READ-COMMITTED, or remove what sets it"}, nil
+	return newProblem(name, "it is "+level+", so reading a record could show a transaction that is rolled back later",
+		"set it to READ-COMMITTED, or remove what sets it"), nil
 }
 
 // checkTable compares the existing table with the expected schema.
@@ -127,7 +119,7 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 	}
 	field := "table " + s.options.Table
 	if info != nil && info.view {
-		return &Problem{field, "it is a view", "drop it and call Migrate, or choose another Options.Table"}, nil
+		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table"), nil
 	}
 	obstacles := s.obstacleErrors(info)
 	if obstacles != nil && !s.mayAlter(info) {
@@ -135,7 +127,7 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 	}
 	var errs []error
 	for _, statement := range s.migrationStatements(info) {
-		errs = append(errs, &Problem{field, info.problem(s.layout), "call Migrate, or run: " + statement})
+		errs = append(errs, newProblem(field, info.problem(s.layout), "call Migrate, or run: "+statement))
 	}
 	return errors.Join(errors.Join(errs...), obstacles), nil
 }
@@ -196,8 +188,8 @@ func (s *Store) checkStatements(ctx context.Context) error {
 			return asProblem(err)
 		}
 		if got != step.want {
-			return &Problem{"server", fmt.Sprintf("%s answered %q for a test record, want %q", step.op, got, step.want),
-				"use MySQL 5.6 or later, MariaDB 10.4 or later, or a server that runs their SQL the same way"}
+			return newProblem("server", fmt.Sprintf("%s answered %q for a test record, want %q", step.op, got, step.want),
+				"use MySQL 5.6 or later, MariaDB 10.4 or later, or a server that runs their SQL the same way")
 		}
 	}
 	return nil

@@ -132,11 +132,11 @@ func (s *Store) explainTooLong(err error) error {
 	for _, name := range s.layout.keyColumns {
 		long = append(long, "LENGTH("+name+") > "+strconv.Itoa(maxJavaPart+1))
 	}
-	return &Problem{"table " + s.options.Table,
+	return newProblem("table "+s.options.Table,
 		fmt.Sprintf("it has keys with a part of more than %d bytes, which an index cannot hold; no row was changed",
 			maxJavaPart+1),
-		"wait until they have expired, or let them run again, and call: DELETE FROM " + s.table() + " WHERE " +
-			strings.Join(long, " OR ")}
+		"wait until they have expired, or let them run again, and call: DELETE FROM "+s.table()+" WHERE "+
+			strings.Join(long, " OR "))
 }
 
 // javaParts returns the key as a table shared with Java consumers stores it: parts that are too long are

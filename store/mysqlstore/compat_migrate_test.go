@@ -210,7 +210,7 @@ func TestAnUpgradeThatCannotBeLeavesTheTableAlone(t *testing.T) {
 					s := openCompat(t, db, 0)
 					err := s.Migrate(within(t, ample))
 					wantMentions(t, err, f.words...)
-					var problem *mysqlstore.Problem
+					var problem *store.Problem
 					if !errors.As(err, &problem) {
 						t.Errorf("got %v, want a problem", err)
 					}

@@ -189,7 +189,7 @@ func (s *Store) obstacleErrors(l *tableInfo) error {
 	}
 	var errs []error
 	for _, o := range l.obstacles(s.layout, s.table()) {
-		errs = append(errs, &Problem{"table " + s.options.Table, o.problem, o.remedy})
+		errs = append(errs, newProblem("table "+s.options.Table, o.problem, o.remedy))
 	}
 	return errors.Join(errs...)
 }
@@ -197,7 +197,7 @@ func (s *Store) obstacleErrors(l *tableInfo) error {
 // storeError wraps an error in a classified [store.Error], and closes idle connections if a new connection might
 // avoid the error. The failed operation must already have returned its connection to the pool.
 func (s *Store) storeError(op string, err error) error {
-	if neterr.As[*Problem](err) {
+	if neterr.As[*store.Problem](err) {
 		return err
 	}
 	s.closeIdleConns(err)

@@ -14,8 +14,8 @@ import (
 )
 
 // problems are those that err joins.
-func problems(err error) (all []*mysqlstore.Problem) {
-	var problem *mysqlstore.Problem
+func problems(err error) (all []*store.Problem) {
+	var problem *store.Problem
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {
 			all = append(all, problems(e)...)

@@ -89,13 +89,13 @@ func (s *Sharded) forEachShard(do func(i int, shard *Store) error) error {
 	return errors.Join(errs...)
 }
 
-// withShardAll adds the shard's number to every error that is joined in err, including each [Problem].
+// withShardAll adds the shard's number to every error that is joined in err, including each [store.Problem].
 func withShardAll(i int, err error) error {
 	switch e := err.(type) {
 	case nil:
 		return nil
-	case *Problem:
-		return &Problem{fmt.Sprintf("shard %d: %s", i, e.Field), e.Text, e.Remedy}
+	case *store.Problem:
+		return newProblem(fmt.Sprintf("shard %d: %s", i, e.Field), e.Text, e.Remedy)
 	case *store.Error:
 		return withShard(i, err)
 	case interface{ Unwrap() []error }:

@@ -288,7 +288,7 @@ func TestProblemsNameTheirShard(t *testing.T) {
 	s := newSharded(t, byID(2), migrated(t, db, mysqlstore.Options{}), missing)
 	err = s.Check(within(t, ample))
 	wantMentions(t, err, "shard 1: innodb_lock_wait_timeout", "shard 1: table")
-	var f *mysqlstore.Problem
+	var f *store.Problem
 	if !errors.As(err, &f) {
 		t.Errorf("got %v, want problems", err)
 	}

@@ -14,30 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Problem is something wrong with a server or its client. It is an error, so that
-// problems can be joined.
-type Problem struct {
-	Server string // host:port; empty if the problem concerns the client or the whole cluster
-	Field  string // the name of the setting in the documentation of Redis or go-redis
-	Text   string // what is wrong with the setting
-	Remedy string
-
-	// Advice marks a problem that costs records only if something else fails, too,
-	// such as the server. Check leaves it out.
-	Advice bool
-}
-
-// Error names field, server, problem and remedy.
-func (f *Problem) Error() string {
-	at := ""
-	if f.Server != "" {
-		at = " on " + f.Server
-	}
-	return fmt.Sprintf("redisstore: %s%s: %s; %s", f.Field, at, f.Text, f.Remedy)
-}
-
 // Check runs every script and command on test records, and reads the settings of
-// every master. It returns nil, or all problems joined: each [*Problem] that is not
+// every master. It returns nil, or all problems joined: each [*store.Problem] that is not
 // Advice, and errors that stopped the check. It does not touch the application's
 // records.
 func (s *Store) Check(ctx context.Context) error {
@@ -53,11 +31,16 @@ func (s *Store) Check(ctx context.Context) error {
 
 // Inspect is like [Store.Check], but also returns the problems that are only advice. The error holds the
 // failures that stopped the check.
-func (s *Store) Inspect(ctx context.Context) ([]*Problem, error) {
+func (s *Store) Inspect(ctx context.Context) (all []*store.Problem, err error) {
+	defer func() {
+		for _, p := range all {
+			p.Driver = "redisstore"
+		}
+	}()
 	problems, errServers := s.inspectServers(ctx)
 	scripts, errScripts := s.checkScripts(ctx)
 	if p := s.inspectHandshake(ctx, errScripts); p != nil {
-		return []*Problem{p}, nil
+		return []*store.Problem{p}, nil
 	}
 	fast, errFast := s.inspectFastPath(ctx)
 	if errScripts == nil {
@@ -83,16 +66,16 @@ func (s *Store) checkBuckets(ctx context.Context) error {
 }
 
 // inspectServers returns the problems in the settings of every master.
-func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
+func (s *Store) inspectServers(ctx context.Context) ([]*store.Problem, error) {
 	if s.options.NoInfo {
-		return []*Problem{{
+		return []*store.Problem{{
 			Field:  "INFO",
 			Text:   "it is not used, so eviction and persistence are not checked, and evicted records go unnoticed",
 			Remedy: "make sure that the server has maxmemory-policy noeviction and appendonly yes",
 			Advice: true,
 		}}, nil
 	}
-	var problems []*Problem
+	var problems []*store.Problem
 	var errInfo error
 	if err := s.await(ctx, func() { problems, errInfo = s.inspectInfo(ctx) }); err != nil {
 		return nil, storeError("info", err)
@@ -101,17 +84,17 @@ func (s *Store) inspectServers(ctx context.Context) ([]*Problem, error) {
 }
 
 // inspectInfo reads INFO from every master and returns the problems that it shows.
-func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
+func (s *Store) inspectInfo(ctx context.Context) ([]*store.Problem, error) {
 	var mu sync.Mutex // guards all
-	var all []*Problem
+	var all []*store.Problem
 	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {
 		text, err := client.Info(ctx).Result()
-		var found []*Problem
+		var found []*store.Problem
 		switch {
 		case err == nil:
 			found = s.checkInfo(server, parseInfo(text))
 		case refusesInfo(err):
-			found = []*Problem{{
+			found = []*store.Problem{{
 				Server: server,
 				Field:  "INFO",
 				Text:   fmt.Sprintf("the server refuses this command (%v)", redacted(err)),
@@ -135,7 +118,7 @@ func (s *Store) inspectInfo(ctx context.Context) ([]*Problem, error) {
 	err := cluster.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
 		return inspect(ctx, node.Options().Addr, node)
 	})
-	slices.SortStableFunc(all, func(a, b *Problem) int { return strings.Compare(a.Server, b.Server) })
+	slices.SortStableFunc(all, func(a, b *store.Problem) int { return strings.Compare(a.Server, b.Server) })
 	return all, err
 }
 
@@ -154,7 +137,7 @@ func (s *Store) testKeyName() string {
 }
 
 // checkScripts runs the scripts on a test record, from claim to done, and reports the first wrong reply.
-func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
+func (s *Store) checkScripts(ctx context.Context) ([]*store.Problem, error) {
 	name := s.testKeyName()
 	a := store.NewOwner().String()
 	b := store.NewOwner().String()
@@ -199,7 +182,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
 			return s.checkScripts(ctx) // The server was slow, so the test record may have expired.
 		}
 		if answer[0] != step.want && (step.want != positive || answer[0] <= 0) {
-			return []*Problem{{
+			return []*store.Problem{{
 				Field:  "scripts",
 				Text:   fmt.Sprintf("%s answered %d for a test record, want %d", step.op, answer[0], step.want),
 				Remedy: "use Redis 6.2 or later, or a server that runs its Lua scripts the same way",
@@ -209,7 +192,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*Problem, error) {
 	if !s.noFlags.Load() {
 		return nil, nil
 	}
-	return []*Problem{{
+	return []*store.Problem{{
 		Field:  "redis_version",
 		Text:   "the server is not Redis 7.0 or later, so done keys cannot be recorded when it is full",
 		Remedy: "use Redis 7.0 or later, or keep memory free",

@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func hasFinding(findings []*redisstore.Problem, field string, advice bool) bool {
-	return slices.ContainsFunc(findings, func(f *redisstore.Problem) bool {
+func hasFinding(findings []*store.Problem, field string, advice bool) bool {
+	return slices.ContainsFunc(findings, func(f *store.Problem) bool {
 		return f.Field == field && f.Advice == advice && f.Text != "" && f.Remedy != ""
 	})
 }
@@ -64,7 +64,7 @@ func TestCheckLooksAtTheServer(t *testing.T) {
 				t.Errorf("check: got %v, want %d findings", checked, len(c.findings))
 			}
 			for _, field := range c.findings {
-				var f *redisstore.Problem
+				var f *store.Problem
 				if !hasFinding(findings, field, false) || !errors.As(checked, &f) || !strings.Contains(checked.Error(), field) {
 					t.Errorf("got %v, want one about %s", findings, field)
 				}
@@ -205,7 +205,7 @@ func TestCheckFindsAServerWhoseScriptsDecideOtherwise(t *testing.T) {
 	s := open(t, client)
 	client.AddHook(evictingHook{afterHook{func(error) {}}})
 	err := s.Check(within(t, ample))
-	var f *redisstore.Problem
+	var f *store.Problem
 	if !errors.As(err, &f) || f.Field != "scripts" {
 		t.Errorf("got %v, want a finding about the scripts", err)
 	}

@@ -179,14 +179,14 @@ func (s *Store) probeFastPath(ctx context.Context) error {
 }
 
 // inspectFastPath returns advice to upgrade Redis if the server does not support SET with both NX and GET.
-func (s *Store) inspectFastPath(ctx context.Context) ([]*Problem, error) {
+func (s *Store) inspectFastPath(ctx context.Context) ([]*store.Problem, error) {
 	if s.compat {
 		return nil, nil
 	}
 	if err := s.probeFastPath(ctx); err != nil || s.fastPath.Load() == fastPathSupported {
 		return nil, err
 	}
-	return []*Problem{{
+	return []*store.Problem{{
 		Field:  "SET with NX and GET",
 		Text:   "the server does not take them together, so every claim and complete costs it a script",
 		Remedy: "use Redis 7.0 or later",

@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // inspectHandshake returns a problem if err comes from a proxy that closes the connection at HELLO, which go-redis
 // v9 always sends first. The error alone looks the same as that of a server that expects TLS.
-func (s *Store) inspectHandshake(ctx context.Context, err error) *Problem {
+func (s *Store) inspectHandshake(ctx context.Context, err error) *store.Problem {
 	client, ok := s.client.(interface{ Options() *redis.Options })
 	if !ok || !hungUp(err) || !hangsUpAtHello(ctx, client.Options()) {
 		return nil
 	}
-	return &Problem{
+	return &store.Problem{
 		Server: s.settings.server,
 		Field:  "HELLO",
 		Text:   "the server closes the connection at this command, as twemproxy does, and go-redis v9 always sends it",

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // info holds the fields of a Redis INFO reply by name.
@@ -21,21 +23,21 @@ func parseInfo(text string) info {
 }
 
 // checkInfo returns the problems that the INFO reply of a server shows.
-func (s *Store) checkInfo(server string, i info) []*Problem {
-	all := []*Problem{s.checkClusterMode(i), checkRunID(i)}
+func (s *Store) checkInfo(server string, i info) []*store.Problem {
+	all := []*store.Problem{s.checkClusterMode(i), checkRunID(i)}
 	if i["kvrocks_version"] == "" { // Kvrocks keeps all keys on disk, and calls itself Redis 4.0.
 		all = append(all, s.checkEviction(i), checkVersion(i), checkPersistence(i))
 	}
-	all = slices.DeleteFunc(all, func(p *Problem) bool { return p == nil })
+	all = slices.DeleteFunc(all, func(p *store.Problem) bool { return p == nil })
 	for _, p := range all {
 		p.Server = server
 	}
 	return all
 }
 
-func (s *Store) checkEviction(i info) *Problem {
+func (s *Store) checkEviction(i info) *store.Problem {
 	policy := i["maxmemory_policy"]
-	f := &Problem{
+	f := &store.Problem{
 		Field:  "maxmemory-policy",
 		Text:   fmt.Sprintf("%q removes records when memory is full, and their keys run again", policy),
 		Remedy: "set maxmemory-policy noeviction, or Options.AllowEviction to accept this",
@@ -52,22 +54,22 @@ func (s *Store) checkEviction(i info) *Problem {
 	return f
 }
 
-func (s *Store) checkClusterMode(i info) *Problem {
+func (s *Store) checkClusterMode(i info) *store.Problem {
 	if i["cluster_enabled"] != "1" || s.settings.cluster {
 		return nil
 	}
-	return &Problem{
+	return &store.Problem{
 		Field:  "client",
 		Text:   "the server is a node of a cluster, but the client is not a cluster client",
 		Remedy: "use redis.NewClusterClient",
 	}
 }
 
-func checkRunID(i info) *Problem {
+func checkRunID(i info) *store.Problem {
 	if i["run_id"] != "" {
 		return nil
 	}
-	return &Problem{
+	return &store.Problem{
 		Field:  "run_id",
 		Text:   "INFO does not show it, so a restart or failover is noticed only if it loses a heartbeat",
 		Remedy: "watch restarts and failovers with the server's own monitoring",
@@ -75,7 +77,7 @@ func checkRunID(i info) *Problem {
 	}
 }
 
-func checkVersion(i info) *Problem {
+func checkVersion(i info) *store.Problem {
 	version := i["redis_version"]
 	major, rest, _ := strings.Cut(version, ".")
 	minor, _, _ := strings.Cut(rest, ".")
@@ -84,7 +86,7 @@ func checkVersion(i info) *Problem {
 	if errA == nil && errB == nil && (a > 6 || (a == 6 && b >= 2)) {
 		return nil
 	}
-	return &Problem{
+	return &store.Problem{
 		Field:  "redis_version",
 		Text:   fmt.Sprintf("the version is %q, and 6.2 is the oldest that is tested", version),
 		Remedy: "use Redis 7.0 or later",
@@ -92,11 +94,11 @@ func checkVersion(i info) *Problem {
 	}
 }
 
-func checkPersistence(i info) *Problem {
+func checkPersistence(i info) *store.Problem {
 	if i["aof_enabled"] == "1" {
 		return nil
 	}
-	return &Problem{
+	return &store.Problem{
 		Field:  "appendonly",
 		Text:   "it is off, so a crash of the server loses the latest records, and their keys run again",
 		Remedy: "set appendonly yes, or accept that",
