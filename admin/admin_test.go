@@ -458,9 +458,9 @@ func TestADeadLetterIsStillShownAfterAReconcilerHasLooked(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		asked := make(chan struct{}, 1000)
 		r, err := reconcile.New(s.records, reconcile.Options{
-			Verifier: func(context.Context, store.Key) (store.Finding, error) {
+			Verifier: func(context.Context, store.Key) (store.Verdict, error) {
 				asked <- struct{}{}
-				return store.FindingUnknown, nil
+				return store.VerdictUnknown, nil
 			},
 			Retry: func(context.Context, store.Key) error { return nil },
 		})

@@ -31,7 +31,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringTheClaim(t *testing.T) {
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
 				if attempt > 1 {
 					want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-					d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+					d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 						t.Error("the Verifier was asked")
 						return dedup.NotHappened, nil
 					}
@@ -50,7 +50,7 @@ func TestNothingStartsWhenTheCallerHasGoneDuringVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, nil)
 		ctx, cancel := context.WithCancel(t.Context())
-		leave := func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+		leave := func(ctx context.Context, _ store.Key) (dedup.Verdict, error) {
 			cancel()
 			if ctx.Err() == nil {
 				t.Error("the Verifier is not told that its caller has gone")

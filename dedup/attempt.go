@@ -141,16 +141,16 @@ func (g *Guard) newOwner(message uint64) store.Owner {
 // verify asks the Verifier whether an earlier attempt has already done the work.
 func (g *Guard) verify(ctx context.Context, r *run) {
 	r.started = g.now()
-	var finding Finding
+	var verdict Verdict
 	err := call(context.WithValue(&r.ctx, insideStep{r}, ""), func(ctx context.Context) (err error) {
-		finding, err = r.verifier(ctx, r.key)
+		verdict, err = r.verifier(ctx, r.key)
 		return err
 	})
 	now := g.now()
 	r.runTime = now - r.started
 	r.started = now
 	r.action, _ = r.step(protocol.Input{
-		Kind: protocol.Verified, Now: now, Finding: finding, Err: err, Aborted: ctx.Err(),
+		Kind: protocol.Verified, Now: now, Verdict: verdict, Err: err, Aborted: ctx.Err(),
 	})
 }
 

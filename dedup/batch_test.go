@@ -35,7 +35,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
 		var stolen dedup.Delivery
-		steal := func(context.Context, store.Key) (dedup.Finding, error) {
+		steal := func(context.Context, store.Key) (dedup.Verdict, error) {
 			time.Sleep(time.Second) // all are claimed
 			if _, err := b.one.Complete(t.Context(), stolen.Key, store.NewOwner(), time.Hour); err != nil {
 				t.Error(err)
@@ -64,7 +64,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 func TestAClaimWithLittleLeaseLeftIsGivenBackBeforeItsBatchStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, func(s store.Store) store.Store { return noRenewals{s} })
-		slow := func(context.Context, store.Key) (dedup.Finding, error) {
+		slow := func(context.Context, store.Key) (dedup.Verdict, error) {
 			time.Sleep(2500 * time.Millisecond)
 			return dedup.NotHappened, nil
 		}
@@ -87,7 +87,7 @@ func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: fixedLease(3 * time.Second)}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 			time.Sleep(2500 * time.Millisecond)
 			return dedup.NotHappened, nil
 		}
@@ -100,7 +100,7 @@ func TestAVerifierWithLittleLeaseLeftDoesNotRun(t *testing.T) {
 func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 	var b *fixture
 	var leaked context.Context
-	verify := func(ctx context.Context, k store.Key) (dedup.Finding, error) {
+	verify := func(ctx context.Context, k store.Key) (dedup.Verdict, error) {
 		leaked = ctx
 		if running, ok := dedup.FromContext(ctx); !ok || running.Key != k || running.Attempt != 2 {
 			t.Errorf("running: got %+v, %t", running, ok)

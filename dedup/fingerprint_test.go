@@ -122,7 +122,7 @@ func (s *beforeTakeOver) Claim(ctx context.Context, claims []store.Claim) {
 	s.Store.Claim(ctx, claims)
 }
 
-func happened(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+func happened(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 
 func saveAStepAndFail(ctx context.Context) error {
 	_, err := dedup.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
@@ -332,7 +332,7 @@ func TestAKeyWhoseOnlyStepDidNotStartAcceptsACorrection(t *testing.T) {
 func TestAVerifierCanReportAConflict(t *testing.T) {
 	b := newFixture(t, nil)
 	p := short()
-	p.Verifier = func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+	p.Verifier = func(ctx context.Context, _ store.Key) (dedup.Verdict, error) {
 		if running, _ := dedup.FromContext(ctx); running.Fingerprint != dedup.FingerprintOf("10") {
 			return dedup.Unknown, dedup.ErrConflict
 		}
@@ -436,7 +436,7 @@ func TestAConflictThatAVerifierFindsLeavesTheKeyToTheFirstMessage(t *testing.T) 
 				b := newFixture(t, nil)
 				first := payment("10", keptForAWeek)
 				second := payment("99", keptForAWeek)
-				second.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+				second.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 					return dedup.Unknown, dedup.ErrConflict
 				}
 				leave(t, b, first)

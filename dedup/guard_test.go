@@ -305,7 +305,7 @@ func TestANewMessageRunsAlthoughOthersWithItsKeyFailedTooOften(t *testing.T) {
 func TestTheVerifierIsAskedBeforeATakeOver(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		finding dedup.Finding
+		verdict dedup.Verdict
 		err     error
 		outcome dedup.Outcome
 		reason  error
@@ -320,9 +320,9 @@ func TestTheVerifierIsAskedBeforeATakeOver(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newFixture(t, nil)
 				p := short()
-				p.Verifier = func(_ context.Context, k store.Key) (dedup.Finding, error) {
+				p.Verifier = func(_ context.Context, k store.Key) (dedup.Verdict, error) {
 					time.Sleep(10 * time.Second) // longer than the lease
-					return c.finding, c.err
+					return c.verdict, c.err
 				}
 				d := dedup.Delivery{Key: key("1"), Policy: p}
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
@@ -343,7 +343,7 @@ func TestADeferredTakeOverGivesItsAttemptBack(t *testing.T) {
 		p := short()
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, nil }
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, nil }
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrUnverified)
 		d.Policy.Verifier = nil
 		if r := b.Deliver(t.Context(), d, succeed); r.Attempt != 2 {

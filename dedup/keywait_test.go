@@ -322,7 +322,7 @@ func TestAMessageWithoutRetriesWaitsForWhateverHoldsItUp(t *testing.T) {
 		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short(), MaxWait: time.Minute}
 		asked := 0
-		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 			if asked++; asked < 3 {
 				return dedup.Unknown, nil
 			}
@@ -373,7 +373,7 @@ func TestAWaitingDeliveryAsksAFailingVerifierOnceASecond(t *testing.T) {
 		}(d)
 		calls := 0
 		d.MaxWait = 2500 * time.Millisecond
-		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 			calls++
 			return dedup.Unknown, down
 		}

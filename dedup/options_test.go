@@ -111,7 +111,7 @@ func TestDefaultsFitTogether(t *testing.T) {
 }
 
 func TestAPolicyTakesWhatItLacksFromItsBase(t *testing.T) {
-	verify := func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, nil }
+	verify := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, nil }
 	base := dedup.Policy{
 		Lease: 1, MaxConsumeTime: 2, Retention: 3, AttemptRetention: 4, MaxAttempts: 5, OnStoreDown: dedup.RunUnprotected, StoreWait: 6,
 		BusyWait: 7, Verifier: verify,

@@ -70,12 +70,12 @@ func (m Mode) String() string {
 // use the same function in a reconcile.Reconciler.
 type Verifier = store.Verifier
 
-// Finding is a Verifier's answer. The zero Finding is Unknown.
-type Finding = store.Finding
+// Verdict is a Verifier's answer. The zero Verdict is Unknown.
+type Verdict = store.Verdict
 
 // The answers of a Verifier.
 const (
-	Unknown     = store.FindingUnknown // cannot tell; the message is deferred
+	Unknown     = store.VerdictUnknown // cannot tell; the message is deferred
 	Happened    = store.Happened       // the work is done; the key is recorded as done without a run
 	NotHappened = store.NotHappened    // the work is not done; the handler runs
 )

@@ -76,7 +76,7 @@ func TestANilPointerAsAnErrorFailsOnlyItsMessage(t *testing.T) {
 	var typedNil *fs.PathError // Its methods Error and Unwrap panic.
 	for _, err := range []error{typedNil, fmt.Errorf("open: %w", typedNil)} {
 		withOrder(t, func(o *order) {
-			o.policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, err }
+			o.policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, err }
 			for _, outcome := range []dedup.Outcome{dedup.Failed, dedup.Deferred} {
 				r := o.run(func(context.Context) error { return err })
 				if r.Outcome != outcome || dedup.ClassOf(r.Err) != "panic" {

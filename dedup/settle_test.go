@@ -108,7 +108,7 @@ func TestAClaimThatCannotBeReleasedTellsHowLongItBlocks(t *testing.T) {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 				time.Sleep(d.Policy.Lease)
 				silent.on = c.silent
-				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 					time.Sleep(500 * time.Millisecond)
 					return dedup.Unknown, nil
 				}

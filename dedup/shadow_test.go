@@ -98,7 +98,7 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 		p.Mode = dedup.Shadow
 		p.MaxAttempts = 1
 		p.BusyWait = time.Minute
-		p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, errBoom }
+		p.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, errBoom }
 		return dedup.Delivery{Key: key("1"), Policy: p}
 	}
 	t.Run("a dead key, and one that failed too often", func(t *testing.T) {

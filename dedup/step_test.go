@@ -532,7 +532,7 @@ func TestStepOnceTrustsOnlyItsOwnNotStarted(t *testing.T) {
 // A saved answer would never change, and a claim that ends after the Verifier gives its attempt back.
 func TestAVerifierHasNoSteps(t *testing.T) {
 	eachKind(t, func(o *order, _ string, step stepCaller) {
-		o.policy.Verifier = func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+		o.policy.Verifier = func(ctx context.Context, _ store.Key) (dedup.Verdict, error) {
 			if dedup.StepKey(ctx, "pay") == "" {
 				o.t.Error("got no StepKey, want the one with which to ask the callee")
 			}

@@ -220,7 +220,7 @@ func TestATransactionWaitsForTheStoreToComeBack(t *testing.T) {
 
 func TestATransactionAsksTheVerifierBeforeATakeOver(t *testing.T) {
 	t.Parallel()
-	for finding, outcome := range map[dedup.Finding]dedup.Outcome{
+	for verdict, outcome := range map[dedup.Verdict]dedup.Outcome{
 		dedup.Happened: dedup.Skipped, dedup.NotHappened: dedup.Ran, dedup.Unknown: dedup.Deferred,
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -232,10 +232,10 @@ func TestATransactionAsksTheVerifierBeforeATakeOver(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			p := short()
 			ran := false
-			p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return finding, nil }
+			p.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return verdict, nil }
 			got := l.deliver(t, p, func(context.Context) error { ran = true; return nil })
-			if got.Outcome != outcome || ran != (finding == dedup.NotHappened) {
-				t.Errorf("finding %v: got %v, ran %v, want %v", finding, got.Outcome, ran, outcome)
+			if got.Outcome != outcome || ran != (verdict == dedup.NotHappened) {
+				t.Errorf("verdict %v: got %v, ran %v, want %v", verdict, got.Outcome, ran, outcome)
 			}
 			if outcome.Finished() {
 				want(t, l.deliver(t, p, mustNotRun(t)), dedup.Skipped, nil)

@@ -244,7 +244,7 @@ func TestAfterALossTheVerifierIsAskedAboutFirstAttempts(t *testing.T) {
 				d := dedup.Delivery{Key: key("1"), Policy: short()}
 				d.Policy.Retention = 4 * time.Minute
 				d.Policy.AttemptRetention = time.Minute
-				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) {
+				d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
 					asked.Add(1)
 					return dedup.Happened, nil
 				}
@@ -291,7 +291,7 @@ func TestOneThatStartsAfterALossAsksTheVerifierToo(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		d.Policy.Retention = 2 * time.Hour
 		d.Policy.AttemptRetention = time.Hour
-		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 		want(t, next.deliver(t, d), dedup.Skipped, nil)
 		next.after(time.Hour)
 		want(t, next.deliver(t, ofKey("2", d)), dedup.Ran, nil)

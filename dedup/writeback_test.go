@@ -329,7 +329,7 @@ func TestAFlushOfNothingIsNoError(t *testing.T) {
 }
 
 func mustNotAsk(t *testing.T) dedup.Verifier {
-	return func(context.Context, store.Key) (dedup.Finding, error) {
+	return func(context.Context, store.Key) (dedup.Verdict, error) {
 		t.Error("the Verifier was asked")
 		return dedup.Unknown, nil
 	}

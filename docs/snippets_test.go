@@ -211,11 +211,11 @@ func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.
 }
 
 func verify(ctx context.Context, records *redisstore.Store, charged func(ctx context.Context, order string) (bool, error)) {
-	lookUp := func(ctx context.Context, k store.Key) (store.Finding, error) {
+	lookUp := func(ctx context.Context, k store.Key) (store.Verdict, error) {
 		done, err := charged(ctx, k.ID)
 		switch {
 		case err != nil:
-			return store.FindingUnknown, err
+			return store.VerdictUnknown, err
 		case done:
 			return store.Happened, nil
 		}

@@ -47,7 +47,7 @@ func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cause atomic.Value
 		r := newFixture(t, listener.Options{Policy: dedup.Policy{
-			Verifier: func(ctx context.Context, _ store.Key) (dedup.Finding, error) {
+			Verifier: func(ctx context.Context, _ store.Key) (dedup.Verdict, error) {
 				<-ctx.Done()
 				cause.Store(context.Cause(ctx))
 				return dedup.NotHappened, nil // and would run

@@ -88,7 +88,7 @@ func TestAWaitingMessageRarelyCallsTheVerifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, Policy: dedup.Policy{
-			Verifier: func(context.Context, store.Key) (dedup.Finding, error) { asked++; return dedup.Unknown, nil },
+			Verifier: func(context.Context, store.Key) (dedup.Verdict, error) { asked++; return dedup.Unknown, nil },
 		}})
 		cb := r.Each(r.handler("1"))
 		want(t, cb, retry, 0, delivered("orders", "1", 0))

@@ -99,7 +99,7 @@ func TestDefaultsHaveNoConflicts(t *testing.T) {
 }
 
 func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
-	verifier := func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+	verifier := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 	fits := func() listener.Options { // everything touches, nothing is over
 		return listener.Options{
 			Key: key.MessageID(), MaxReconsumeTimes: 2, DelayLevels: []time.Duration{time.Minute},

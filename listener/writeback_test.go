@@ -64,7 +64,7 @@ func TestAnUnrecordedSuccessComesBackAfterItsLease(t *testing.T) {
 func TestWithAVerifierAnUnrecordedSuccessIsDelayedByItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := brief()
-		p.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Unknown, nil }
+		p.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, nil }
 		r, l := newSwitchableStore(t, listener.Options{Policy: p})
 		cb := r.Each(r.losing(l))
 		want(t, cb, retry, 4, orders("1")...)

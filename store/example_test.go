@@ -29,7 +29,7 @@ func ExampleKey_String() {
 // consumers died: one after it had charged, one before.
 func ExampleVerifier() {
 	charges := map[string]bool{"A1001": true} // a table of a database in a program
-	verify := func(_ context.Context, k store.Key) (store.Finding, error) {
+	verify := func(_ context.Context, k store.Key) (store.Verdict, error) {
 		if charges[k.ID] {
 			return store.Happened, nil
 		}

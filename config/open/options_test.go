@@ -179,7 +179,7 @@ func TestAVerifierMustBelongToATopic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	verify := func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+	verify := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 	o := open.Options{Verifiers: map[string]dedup.Verifier{"orders": verify}}
 	if l, err := open.ListenerOptions(configured(), o); err != nil || l.Topics[0].Policy.Verifier == nil {
 		t.Errorf("got %v, want the topic's verifier", err)

@@ -111,7 +111,7 @@ var wrongPrograms = map[string]wrong{
 	"verifies without looking": {
 		program: func(w *world) {
 			w.handle(w.chargeOnce)
-			w.options.Policy.Verifier = func(context.Context, store.Key) (dedup.Finding, error) { return dedup.Happened, nil }
+			w.options.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 		},
 		want: []string{
 			"crash after claim", `crash before "charge"`, `panic before "charge"`, `refusal of "charge"`,

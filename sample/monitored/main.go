@@ -94,7 +94,7 @@ func charge(order int) error {
 }
 
 // The reconciler is here only for its metrics. sample/reconcile has real versions of these two functions.
-func lookUp(context.Context, store.Key) (store.Finding, error) { return store.FindingUnknown, nil }
+func lookUp(context.Context, store.Key) (store.Verdict, error) { return store.VerdictUnknown, nil }
 func resend(context.Context, store.Key) error                  { return errors.ErrUnsupported }
 
 func must[T any](v T, err error) T {

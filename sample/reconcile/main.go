@@ -43,12 +43,12 @@ func (s shop) saveOrder(ctx context.Context, _ *primitive.MessageExt) error {
 }
 
 // verify reports whether a handler that was interrupted, for example by a crash, had saved its order.
-func (s shop) verify(ctx context.Context, k store.Key) (store.Finding, error) {
+func (s shop) verify(ctx context.Context, k store.Key) (store.Verdict, error) {
 	var saved bool
 	err := s.db.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM orders WHERE no = ?", k.ID).Scan(&saved)
 	switch {
 	case err != nil:
-		return store.FindingUnknown, err
+		return store.VerdictUnknown, err
 	case saved:
 		return store.Happened, nil
 	}

@@ -11,7 +11,7 @@
 //   - [store.Happened]: it records that the key is done.
 //   - [store.NotHappened]: it releases the key and calls Options.Retry, which should get the
 //     work done, for example by sending the message again.
-//   - [store.FindingUnknown]: it releases the key, logs it with its age, and looks again after
+//   - [store.VerdictUnknown]: it releases the key, logs it with its age, and looks again after
 //     another Options.Overdue.
 //
 // # What it promises

@@ -29,7 +29,7 @@ func Example() {
 
 	r, err := reconcile.New(records, reconcile.Options{
 		Application: "billing",
-		Verifier: func(_ context.Context, k store.Key) (store.Finding, error) {
+		Verifier: func(_ context.Context, k store.Key) (store.Verdict, error) {
 			if charged[k.ID] {
 				return store.Happened, nil
 			}

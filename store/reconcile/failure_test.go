@@ -88,7 +88,7 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 	down := &store.Error{Driver: "faulty", Op: "call", Class: store.NotApplied, Err: errors.New("connection refused")}
 	for name, c := range map[string]struct {
 		faulty  faulty
-		finding store.Finding
+		verdict store.Verdict
 		attempt int // that the record has then
 	}{
 		"a claim":                       {faulty{op: "claim", err: down}, store.NotHappened, 1},
@@ -98,7 +98,7 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 		"a fencing token":               {faulty{op: "fencing token", err: down}, store.NotHappened, 1},
 		"a release":                     {faulty{op: "release", err: down}, store.NotHappened, 2},
 		"the answer to a release":       {faulty{op: "release", err: lost, applied: true}, store.NotHappened, 1},
-		"a release after an unknown":    {faulty{op: "release", err: down}, store.FindingUnknown, 2},
+		"a release after an unknown":    {faulty{op: "release", err: down}, store.VerdictUnknown, 2},
 		"a complete":                    {faulty{op: "complete", err: down}, store.Happened, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,7 +106,7 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 				f := c.faulty
 				w := newWorld()
 				f.Store = memory(t)
-				w.answer("A1", c.finding)
+				w.answer("A1", c.verdict)
 				r := reconciler(t, &f, w, reconcile.Options{})
 				abandon(t, f.Store, "A1")
 				time.Sleep(time.Hour)

@@ -22,7 +22,7 @@ const (
 // world is what the user's functions look at, and what was asked of them.
 type world struct {
 	mu      sync.Mutex // guards all below
-	answers map[string]store.Finding
+	answers map[string]store.Verdict
 	asked   map[string]int
 	retried map[string]int
 	verify  store.Verifier                         // instead of the answers, if not nil
@@ -30,10 +30,10 @@ type world struct {
 }
 
 func newWorld() *world {
-	return &world{answers: map[string]store.Finding{}, asked: map[string]int{}, retried: map[string]int{}}
+	return &world{answers: map[string]store.Verdict{}, asked: map[string]int{}, retried: map[string]int{}}
 }
 
-func (w *world) Verify(ctx context.Context, k store.Key) (store.Finding, error) {
+func (w *world) Verify(ctx context.Context, k store.Key) (store.Verdict, error) {
 	w.mu.Lock()
 	w.asked[k.ID]++
 	answer := w.answers[k.ID]
@@ -56,7 +56,7 @@ func (w *world) Retry(ctx context.Context, k store.Key) error {
 	return nil
 }
 
-func (w *world) answer(id string, f store.Finding) {
+func (w *world) answer(id string, f store.Verdict) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answers[id] = f

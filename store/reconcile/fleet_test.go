@@ -22,7 +22,7 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := memory(t)
 				w := newWorld()
-				w.verify = func(_ context.Context, k store.Key) (store.Finding, error) {
+				w.verify = func(_ context.Context, k store.Key) (store.Verdict, error) {
 					time.Sleep(verifying)
 					if k.ID[len(k.ID)-1]%2 == 0 {
 						return store.Happened, nil
@@ -183,22 +183,22 @@ func TestTheReconcilerCompletesAKeyWithTheFingerprintOfItsSteps(t *testing.T) {
 
 func TestAVerifierThatOutlivesItsLeaseLeavesTheKeyToWhoeverTookIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		finding store.Finding
+		verdict store.Verdict
 		want    reconcile.Stats
 		status  store.Status
 	}{
 		"happened":     {store.Happened, reconcile.Stats{Completed: 1}, store.StatusDone},
 		"not happened": {store.NotHappened, reconcile.Stats{Skipped: 1}, store.StatusRunning},
-		"unknown":      {store.FindingUnknown, reconcile.Stats{Unknown: 1}, store.StatusRunning},
+		"unknown":      {store.VerdictUnknown, reconcile.Stats{Unknown: 1}, store.StatusRunning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := memory(t)
 				w := newWorld()
-				w.verify = func(context.Context, store.Key) (store.Finding, error) {
+				w.verify = func(context.Context, store.Key) (store.Verdict, error) {
 					time.Sleep(defaultLease)
 					take(t, s, "A1", store.NewOwner())
-					return c.finding, nil
+					return c.verdict, nil
 				}
 				r := reconciler(t, s, w, reconcile.Options{})
 				abandon(t, s, "A1")

@@ -112,8 +112,8 @@ func (p *pass) handleRecord(ctx context.Context, rec *store.Record) error {
 		p.stats.Skipped++
 		return nil
 	}
-	finding, reason := p.verify(ctx, rec.Key)
-	switch finding {
+	verdict, reason := p.verify(ctx, rec.Key)
+	switch verdict {
 	case store.Happened:
 		return c.complete(ctx)
 	case store.NotHappened:

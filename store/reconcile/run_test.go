@@ -124,11 +124,11 @@ func TestAPassTakesNoMoreThanPerPassAndTheNextGoesOnThere(t *testing.T) {
 
 func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 	for name, c := range map[string]struct {
-		finding store.Finding
+		verdict store.Verdict
 		heeds   bool // the Verifier heeds its context
 		status  store.Status
 	}{
-		"of a question":                     {store.FindingUnknown, true, store.StatusRetrying},
+		"of a question":                     {store.VerdictUnknown, true, store.StatusRetrying},
 		"of one answered with happened":     {store.Happened, false, store.StatusDone},
 		"of one answered with not happened": {store.NotHappened, false, store.StatusRetrying},
 		"of one that comes to nothing":      {store.NotHappened, true, store.StatusRetrying},
@@ -138,13 +138,13 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 				s := memory(t)
 				w := newWorld()
 				ctx, cancel := context.WithCancel(t.Context())
-				w.verify = func(ctx context.Context, _ store.Key) (store.Finding, error) {
+				w.verify = func(ctx context.Context, _ store.Key) (store.Verdict, error) {
 					cancel()
 					if c.heeds {
 						<-ctx.Done()
-						return c.finding, ctx.Err()
+						return c.verdict, ctx.Err()
 					}
-					return c.finding, nil
+					return c.verdict, nil
 				}
 				for _, id := range ids(10) {
 					abandon(t, s, id)

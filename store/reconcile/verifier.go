@@ -12,21 +12,21 @@ import (
 var errUndecided = errors.New("the Verifier cannot tell whether the work is done")
 
 // verify asks the user's Verifier, with a timeout, whether a key's work happened. If unknown, it returns an error.
-func (r *Reconciler) verify(ctx context.Context, k store.Key) (store.Finding, error) {
+func (r *Reconciler) verify(ctx context.Context, k store.Key) (store.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
-	var finding store.Finding
+	var verdict store.Verdict
 	err := catchPanic(func() (err error) {
-		finding, err = r.options.Verifier(ctx, k)
+		verdict, err = r.options.Verifier(ctx, k)
 		return err
 	})
 	switch {
 	case err != nil:
-		return store.FindingUnknown, err
-	case finding == store.Happened, finding == store.NotHappened:
-		return finding, nil
+		return store.VerdictUnknown, err
+	case verdict == store.Happened, verdict == store.NotHappened:
+		return verdict, nil
 	}
-	return store.FindingUnknown, errUndecided
+	return store.VerdictUnknown, errUndecided
 }
 
 // retry calls Options.Retry with a timeout.

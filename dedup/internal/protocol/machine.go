@@ -111,7 +111,7 @@ const (
 	Claimed               // the store answered a claim: Sent, and ClaimResult or Err
 	Aborted               // the delivery is refused before its claim is sent: Err
 	Resumed               // a wait for the store has ended: Turn, Aborted, or neither if it timed out
-	Verified              // the Verifier answered: Finding or Err
+	Verified              // the Verifier answered: Verdict or Err
 	Begin                 // the handler is about to be called
 	RunCounted            // the store answered the call that counts this run: ClaimResult or Err
 	Returned              // the handler returned: Err, ErrorKind
@@ -135,7 +135,7 @@ type Input struct {
 	Aborted        error         // set if the caller has given up; nothing is retried or started then
 	Err            error
 	ClaimResult    store.ClaimResult // Claimed and OtherMessage come with the fingerprint of the saved steps, if any
-	Finding        store.Finding
+	Verdict        store.Verdict
 	CompleteResult store.CompleteResult
 	ErrorKind      ErrorKind // how the handler marked its error
 }

@@ -20,7 +20,7 @@ type simDelivery struct {
 	ticks    time.Duration // when the next tick comes
 	held     time.Duration // when the call was sent that last granted or renewed its lease
 	told     store.State   // the last verdict that reached it
-	found    store.Finding // of its Verifier
+	found    store.Verdict // of its Verifier
 	waiting  bool          // for the rest of its batch
 	handler  *simHandler
 	counted  bool   // among the held
@@ -86,7 +86,7 @@ func (d *simDelivery) step(in Input) {
 			d.counter = 0
 		}
 	case Verified:
-		d.found = in.Finding
+		d.found = in.Verdict
 	}
 	d.perform(d.next(in))
 }
@@ -236,14 +236,14 @@ func (d *simDelivery) answered() {
 func (d *simDelivery) verify() {
 	s := d.p.s
 	d.p.soon(s.upTo(2*time.Second), func() {
-		in := Input{Kind: Verified, Finding: store.NotHappened}
+		in := Input{Kind: Verified, Verdict: store.NotHappened}
 		switch {
 		case s.faults && s.chance(10):
-			in.Finding = store.FindingUnknown
+			in.Verdict = store.VerdictUnknown
 		case s.faults && s.chance(10):
 			in.Err = errHandler
 		case d.key.effects > 0:
-			in.Finding = store.Happened
+			in.Verdict = store.Happened
 		}
 		d.step(in)
 	})

@@ -103,10 +103,10 @@ func (m *Machine) verified(in Input) Action {
 		return m.refuseConflict(in.Now)
 	case in.Err != nil:
 		return m.releaseUnused(in.Now, fmt.Errorf("%w: %w", ErrUnverified, in.Err))
-	case in.Finding == store.Happened:
+	case in.Verdict == store.Happened:
 		m.Result.Outcome = Skipped
 		return m.complete(in.Now)
-	case in.Finding != store.NotHappened:
+	case in.Verdict != store.NotHappened:
 		return m.releaseUnused(in.Now, ErrUnverified)
 	}
 	return m.begin(in)

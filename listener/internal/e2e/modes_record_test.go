@@ -115,12 +115,12 @@ func (m *orderDB) abandon(no string, after bool) {
 }
 
 // verify looks the order up.
-func (m *orderDB) verify(ctx context.Context, k store.Key) (store.Finding, error) {
+func (m *orderDB) verify(ctx context.Context, k store.Key) (store.Verdict, error) {
 	var status string
 	err := m.db.QueryRowContext(ctx, "SELECT status FROM "+m.orders+" WHERE no = ?", k.ID).Scan(&status)
 	switch {
 	case err != nil:
-		return store.FindingUnknown, err
+		return store.VerdictUnknown, err
 	case status == "booked":
 		return store.Happened, nil
 	}

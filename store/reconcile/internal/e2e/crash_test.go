@@ -68,7 +68,7 @@ func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 	t.Helper()
 	m := &mortal{listed: b.store, left: calls, after: after}
 	o := reconcile.Options{}
-	o.Verifier = func(ctx context.Context, k store.Key) (f store.Finding, err error) {
+	o.Verifier = func(ctx context.Context, k store.Key) (f store.Verdict, err error) {
 		m.at(func() { f, err = b.Verify(ctx, k) })
 		return f, err
 	}
@@ -147,7 +147,7 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &business{store: memory(t), effects: map[string]int{}}
 				dice := rand.New(rand.NewPCG(seed, 0))
-				slowly := func(ctx context.Context, k store.Key) (store.Finding, error) {
+				slowly := func(ctx context.Context, k store.Key) (store.Verdict, error) {
 					b.mu.Lock()
 					late := time.Duration(dice.Int64N(int64(2 * defaultLease)))
 					b.mu.Unlock()

@@ -29,12 +29,12 @@ type business struct {
 	queue   []store.Key     // messages
 }
 
-func (b *business) Verify(_ context.Context, k store.Key) (store.Finding, error) {
+func (b *business) Verify(_ context.Context, k store.Key) (store.Verdict, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.hidden[k.ID]:
-		return store.FindingUnknown, nil
+		return store.VerdictUnknown, nil
 	case b.effects[k.ID] > 0:
 		return store.Happened, nil
 	}

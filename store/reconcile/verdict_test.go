@@ -32,17 +32,17 @@ func TestEachFindingResolvesItsKey(t *testing.T) {
 			reconcile.Stats{Completed: 1}, store.StatusDone, 0},
 		"not happened": {finds(store.NotHappened, nil),
 			reconcile.Stats{Retried: 1}, store.StatusRetrying, 1},
-		"unknown": {finds(store.FindingUnknown, nil),
+		"unknown": {finds(store.VerdictUnknown, nil),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"a finding without a name": {finds(7, nil),
+		"a verdict without a name": {finds(7, nil),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"happened, and an error": {finds(store.Happened, errors.New("half an answer")),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"not happened, and an error": {finds(store.NotHappened, errors.New("half an answer")),
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"a panic": {func(context.Context, store.Key) (store.Finding, error) { panic("no such table") },
+		"a panic": {func(context.Context, store.Key) (store.Verdict, error) { panic("no such table") },
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
-		"no answer in time": {func(ctx context.Context, _ store.Key) (store.Finding, error) {
+		"no answer in time": {func(ctx context.Context, _ store.Key) (store.Verdict, error) {
 			<-ctx.Done()
 			return store.Happened, ctx.Err()
 		}, reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
@@ -71,8 +71,8 @@ func TestEachFindingResolvesItsKey(t *testing.T) {
 	}
 }
 
-func finds(f store.Finding, err error) store.Verifier {
-	return func(context.Context, store.Key) (store.Finding, error) { return f, err }
+func finds(f store.Verdict, err error) store.Verifier {
+	return func(context.Context, store.Key) (store.Verdict, error) { return f, err }
 }
 
 // One function serves consumers and reconcilers only as long as the types are one.
@@ -81,15 +81,15 @@ func TestConsumersAndReconcilersHaveOneVerifier(t *testing.T) {
 	type pair [2]reflect.Type
 	for _, types := range []pair{
 		{reflect.TypeFor[dedup.Verifier](), reflect.TypeFor[store.Verifier]()},
-		{reflect.TypeFor[dedup.Finding](), reflect.TypeFor[store.Finding]()},
-		{reflect.TypeOf(dedup.Unknown), reflect.TypeOf(store.FindingUnknown)},
+		{reflect.TypeFor[dedup.Verdict](), reflect.TypeFor[store.Verdict]()},
+		{reflect.TypeOf(dedup.Unknown), reflect.TypeOf(store.VerdictUnknown)},
 	} {
 		if types[0] != types[1] {
 			t.Errorf("%v and %v are two types, want one", types[0], types[1])
 		}
 	}
-	for in, here := range map[store.Finding]store.Finding{
-		dedup.Unknown: store.FindingUnknown, dedup.Happened: store.Happened, dedup.NotHappened: store.NotHappened,
+	for in, here := range map[store.Verdict]store.Verdict{
+		dedup.Unknown: store.VerdictUnknown, dedup.Happened: store.Happened, dedup.NotHappened: store.NotHappened,
 	} {
 		if in != here {
 			t.Errorf("package dedup says %d, package reconcile %d, want one answer", in, here)
