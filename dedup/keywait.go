@@ -57,7 +57,7 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	}
 	poll := maxPoll
 	if errors.Is(r.Err, ErrBusy) {
-		poll = min(minPoll<<min(wait.pauses, 9), max(r.RetryAfter, minPoll))
+		poll = min(retry.Backoff(wait.pauses, minPoll, maxPoll), max(r.RetryAfter, minPoll))
 	}
 	wait.graceEnds = 0
 	if r.Err == protocol.ErrGrace {

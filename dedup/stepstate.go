@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
@@ -296,13 +295,14 @@ func (s *stepState) retry(ctx context.Context, call func(context.Context) error)
 	config := &s.run.machine.Config
 	ctx = context.WithoutCancel(ctx)
 	began := g.now()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+	for try := 0; ; try++ {
 		limited, done := g.deadlines.Limit(ctx)
 		err := call(limited)
 		done()
 		if err == nil {
 			return
 		}
+		pause := protocol.StorePause(try)
 		limit := config.RecordWait
 		if s.run.ctx.parent.Err() != nil {
 			limit = min(limit, config.ClaimTimeout)

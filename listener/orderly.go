@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -190,7 +191,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	l.core.Process(ctx, h.batch.Items, 1)
 	it.Source.ReconsumeTimes = reconsumed
 
-	pauses := []time.Duration{min(firstPause<<min(h.failures, 5), maxPause)}
+	pauses := []time.Duration{retry.Backoff(h.failures, firstPause, maxPause)}
 	if managed := l.client.Load(); managed != nil && managed.settings.SuspendCurrentQueueTimeMillis > 0 {
 		pauses[0] = managed.settings.SuspendCurrentQueueTimeMillis
 	}

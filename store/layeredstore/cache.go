@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
@@ -35,7 +36,7 @@ type cache struct {
 
 	start       time.Time    // the origin of bypassUntil, which has to be a number to be atomic
 	bypassUntil atomic.Int64 // nanoseconds after start until which the cache is bypassed
-	bypass      atomic.Int64 // the length of the latest bypass; 0 if the cache has answered since
+	bypasses    atomic.Int64 // how often the cache was bypassed since its last answer
 
 	asked, known, failures atomic.Uint64 // for Stats
 
@@ -113,8 +114,8 @@ func (r *cache) lookUp(ctx context.Context, queries []store.DoneQuery) (done int
 	case failures > 0:
 		r.failures.Add(uint64(failures))
 		r.backOff()
-	case r.bypass.Load() != 0:
-		r.bypass.Store(0)
+	case r.bypasses.Load() != 0:
+		r.bypasses.Store(0)
 	}
 	return done
 }
@@ -126,9 +127,9 @@ func (r *cache) bypassed() bool { return int64(time.Since(r.start)) < r.bypassUn
 func (r *cache) backOff() {
 	until := r.bypassUntil.Load()
 	if now := int64(time.Since(r.start)); now >= until { // otherwise another failure has started a bypass already
-		pause := min(max(2*r.bypass.Load(), int64(minBypass)), int64(maxBypass))
-		if r.bypassUntil.CompareAndSwap(until, now+pause) {
-			r.bypass.Store(pause)
+		pause := retry.Backoff(int(r.bypasses.Load()), minBypass, maxBypass)
+		if r.bypassUntil.CompareAndSwap(until, now+int64(pause)) {
+			r.bypasses.Add(1)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
@@ -108,7 +109,7 @@ func (q *writeQueue) transact(calls []*call) {
 // begin starts a write transaction and returns the calls that have not timed out waiting for it; none if it failed.
 // It polls for the write lock, because each call has its own timeout and SQLite's busy_timeout has only one.
 func (q *writeQueue) begin(calls []*call) []*call {
-	for pause := time.Millisecond / 4; ; pause = min(2*pause, 5*time.Millisecond) {
+	for try := 0; ; try++ {
 		err := q.writer.begin()
 		if err == nil {
 			return calls
@@ -123,6 +124,6 @@ func (q *writeQueue) begin(calls []*call) []*call {
 		if len(calls) == 0 {
 			return nil
 		}
-		time.Sleep(pause)
+		time.Sleep(retry.Backoff(try, time.Millisecond/4, 5*time.Millisecond))
 	}
 }

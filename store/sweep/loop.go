@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -102,7 +103,7 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	result, err := l.step(ctx)
 	failures := l.record(ctx, result.Removed, err)
 	if failures > 0 {
-		return sleep.Jitter(min(syncEvery, firstRetryDelay<<min(failures-1, 20)))
+		return sleep.Jitter(retry.Backoff(failures-1, firstRetryDelay, syncEvery))
 	}
 	// Shorten the pause if the store has examined less than a batch, so that such a store is swept as fast as others.
 	return min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))

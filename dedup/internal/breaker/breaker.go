@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 )
 
 // MaxPause is the longest pause between two retries while the store is down.
@@ -23,7 +24,7 @@ const maxConcurrent = 64
 var ErrTimeout = errors.New("breaker: no turn in time")
 
 // Pause returns a random pause between two retries, from half of MaxPause to MaxPause.
-func Pause() time.Duration { return MaxPause/2 + rand.N(MaxPause/2) }
+func Pause() time.Duration { return retry.Jitter(MaxPause, rand.Float64()) }
 
 // Breaker gives waiting deliveries turns to retry the store, in the order of their arrival. While the store is
 // down it allows one retry at a time, with a pause after each. Every success doubles the number of concurrent

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -228,10 +229,14 @@ func (m *Machine) renewable() bool {
 // active reports whether the handler or the Verifier is running.
 func (m *Machine) active() bool { return m.phase == verifying || m.phase == running }
 
-// backoff returns the pause before the next retry of a store call. It starts at 10 ms and doubles up to 500
-// ms; jitter shortens it by up to half.
+// backoff counts a failed store call, and returns the pause before its retry.
 func (m *Machine) backoff(jitter float64) time.Duration {
-	wait := min(10*time.Millisecond<<min(m.retries, 6), 500*time.Millisecond)
+	pause := StorePause(m.retries)
 	m.retries++
-	return wait/2 + time.Duration(jitter*float64(wait/2))
+	return retry.Jitter(pause, jitter)
+}
+
+// StorePause returns the pause after a failed store call. Tries count from 0.
+func StorePause(try int) time.Duration {
+	return retry.Backoff(try, 10*time.Millisecond, 500*time.Millisecond)
 }

@@ -12,6 +12,23 @@ var ErrStep = errors.New("dedup: a step has failed")
 // FailurePause is the shortest pause before a handler or a Verifier is called again after a failure that uses no retry.
 const FailurePause = time.Second
 
+// Backoff returns a pause that doubles with each try: first after try 0, and never more than limit. It is 0 unless
+// both are positive. try must not be negative.
+func Backoff(try int, first, limit time.Duration) time.Duration {
+	switch {
+	case first <= 0 || limit <= 0:
+		return 0
+	case first > limit>>try: // Unlike first<<try, this cannot overflow.
+		return limit
+	}
+	return first << try
+}
+
+// Jitter shortens a pause by up to half, so that callers do not retry in step. random is a number in [0,1).
+func Jitter(pause time.Duration, random float64) time.Duration {
+	return pause/2 + time.Duration(random*float64(pause/2))
+}
+
 // DelayedError is the error that dedup.RetryAfter returns.
 type DelayedError struct {
 	Err   error

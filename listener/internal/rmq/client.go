@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -65,12 +66,12 @@ func routeRequest(topic string) map[string]string {
 // AwaitRoute waits until every reachable name server lists the topic on all the given masters. One name server is
 // not enough, because a client may ask any of them.
 func (c Client) AwaitRoute(ctx context.Context, topic string, masters map[string]string) error {
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+	for try := 0; ; try++ {
 		err := c.CheckRoute(ctx, topic, masters)
 		if err == nil {
 			return nil
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, retry.Backoff(try, 10*time.Millisecond, 500*time.Millisecond)) {
 			return fmt.Errorf("created, but the name servers do not know it yet: %w", errors.Join(ctx.Err(), err))
 		}
 	}

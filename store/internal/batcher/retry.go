@@ -5,17 +5,14 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 // Backoff sleeps before a retry. The delay is minDelay after try 0, doubles with each try up to
 // maxDelay, and is then shortened at random by up to half. It returns false if ctx ends first.
 func Backoff(ctx context.Context, try int, minDelay, maxDelay time.Duration) bool {
-	d := min(minDelay<<min(try, 20), maxDelay)
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	return sleep.For(ctx, d/2+rand.N(d/2+1))
+	return sleep.For(ctx, retry.Jitter(retry.Backoff(try, minDelay, maxDelay), rand.Float64()))
 }
 
 // Filter returns a new slice with the calls for which keep returns true, or nil if there are none.
