@@ -18,7 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -498,7 +498,7 @@ func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 }
 
 func TestAMissingAndASlowSweeperAreReported(t *testing.T) {
-	warns := func(f admin.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
+	warns := func(f dedup.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, nil)
 		time.Sleep(time.Minute)

@@ -7,44 +7,41 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Finding is the result of one check. Its fields are strings: Level is "ok", "warning" or "problem"; Check names
-// the check, such as "latency"; What is the result. Unless it is "ok", Why tells why it matters and Fix what helps.
-type Finding = diag.Finding
-
 // Examine checks the latency of the store against the shortest lease, and what consumers report. It
 // changes nothing.
-func (a *Admin) Examine(ctx context.Context, lease time.Duration) []Finding {
+func (a *Admin) Examine(ctx context.Context, lease time.Duration) []dedup.Finding {
 	s, err := a.Stats(ctx, report.Today())
 	if err != nil {
-		return []Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
+		return []dedup.Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
 	}
-	return slices.Concat([]Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
+	return slices.Concat([]dedup.Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
 }
 
 // missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
-func (a *Admin) missingSweeper(s Stats) []Finding {
+func (a *Admin) missingSweeper(s Stats) []dedup.Finding {
 	_, needed := store.As[store.Sweeper](a.store)
 	if _, found := s.Gauges["sweep_lag_seconds"]; found || !needed || len(s.Consumers) == 0 {
 		return nil
 	}
-	return []Finding{diag.Found("sweeper", "no consumer reports one").If(true, diag.Warning,
+	return []dedup.Finding{diag.Found("sweeper", "no consumer reports one").If(true, diag.Warning,
 		"expired records fill the disk, unless another process removes them",
 		"set store.sweep.enabled: true; in Go code use l.Run, or add a running sweep.Loop to Options.Gaugers")}
 }
 
 // resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
-func (a *Admin) resets(ctx context.Context) (all []Finding) {
+func (a *Admin) resets(ctx context.Context) (all []dedup.Finding) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resets, err := report.Resets(ctx, a.monitor)
 	if err != nil {
-		return []Finding{diag.Unchecked("offsets", err)}
+		return []dedup.Finding{diag.Unchecked("offsets", err)}
 	}
 	for _, r := range resets {
 		if a.covers(r.Application) {
@@ -56,7 +53,7 @@ func (a *Admin) resets(ctx context.Context) (all []Finding) {
 	return all
 }
 
-func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
+func (a *Admin) latency(ctx context.Context, lease time.Duration) dedup.Finding {
 	times := make([]time.Duration, 9)
 	for i := range times {
 		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
@@ -75,8 +72,8 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) Finding {
 }
 
 // Findings checks the gauges of the consumers, such as lost records and a full filter.
-func (s *Stats) Findings() []Finding {
-	all := []Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
+func (s *Stats) Findings() []dedup.Finding {
+	all := []dedup.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
 			"start a consumer; in Go code use l.Run, or run l.Watch beside it")}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {

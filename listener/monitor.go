@@ -9,8 +9,8 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -87,7 +87,7 @@ func (m *monitor) start() (stop func()) {
 }
 
 func (m *monitor) poll(ctx context.Context) {
-	var findings []health.Finding
+	var findings []dedup.Finding
 	for topic, state := range m.topics.Range {
 		if m.subscribed != nil && !m.subscribed(topic.(string)) {
 			m.topics.Delete(topic)

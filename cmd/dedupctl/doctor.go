@@ -10,16 +10,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
 func (t *tool) doctor() *cobra.Command {
 	c, _ := t.operate("doctor", "Check the configuration, the store, the broker and the consumers",
 		func(ctx context.Context, op *operator, _ []string) (verdict error) {
-			for _, check := range []func(context.Context) []admin.Finding{op.checkFile, op.checkStore, op.checkBroker} {
+			for _, check := range []func(context.Context) []dedup.Finding{op.checkFile, op.checkStore, op.checkBroker} {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 				findings := check(ctx)
 				cancel()
@@ -39,14 +39,14 @@ func (t *tool) doctor() *cobra.Command {
 	return c
 }
 
-func printFinding(w io.Writer, f admin.Finding) {
+func printFinding(w io.Writer, f dedup.Finding) {
 	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
 	if f.Level != diag.Fine {
 		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
 	}
 }
 
-func (op *operator) checkFile(context.Context) (all []admin.Finding) {
+func (op *operator) checkFile(context.Context) (all []dedup.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
 		for _, p := range problems {
@@ -69,7 +69,7 @@ func (op *operator) checkFile(context.Context) (all []admin.Finding) {
 	case problems != nil:
 		list(problems, diag.Problem, "consumers refuse to start")
 	default:
-		all = append(all, diag.Found(check, "lease, retention and retries fit together"))
+		all = append(all, diag.Passed(check, "lease, retention and retries fit together"))
 		list(op.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all
@@ -83,7 +83,7 @@ func isOptionalWithoutBroker(p config.Problem) bool {
 	}, p.Field)
 }
 
-func (op *operator) checkStore(ctx context.Context) []admin.Finding {
+func (op *operator) checkStore(ctx context.Context) []dedup.Finding {
 	all := open.Examine(ctx, op.config.Store)
 	a, err := op.admin(ctx)
 	if err != nil {
@@ -93,12 +93,12 @@ func (op *operator) checkStore(ctx context.Context) []admin.Finding {
 		a.Examine(ctx, op.config.ShortestLease()))
 }
 
-func (op *operator) checkBroker(ctx context.Context) []admin.Finding {
+func (op *operator) checkBroker(ctx context.Context) []dedup.Finding {
 	if op.incomplete != nil {
 		return nil // checkFile has already reported the incomplete file
 	}
 	if err := op.openBroker(ctx); err != nil {
-		return []admin.Finding{diag.Unchecked("broker", err)}
+		return []dedup.Finding{diag.Unchecked("broker", err)}
 	}
 	return op.broker.Examine(ctx)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -192,7 +193,7 @@ func (op *operator) retentions() map[string]time.Duration {
 // broker is the administration client of RocketMQ or Kafka.
 type broker interface {
 	admin.Broker
-	Examine(context.Context) []admin.Finding
+	Examine(context.Context) []dedup.Finding
 }
 
 func (op *operator) openBroker(ctx context.Context) error {

@@ -12,17 +12,17 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Examine makes the checks of the store that a consumer makes at its start, and looks at the clocks,
 // persistence and replicas of its servers. It creates no table. It writes test records, so it needs the
 // rights of a consumer.
-func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
-	examine := func(kind string, check func(context.Context) []admin.Finding) {
+func Examine(ctx context.Context, c config.Store) (all []dedup.Finding) {
+	examine := func(kind string, check func(context.Context) []dedup.Finding) {
 		if !c.Uses(kind) {
 			return
 		}
@@ -30,15 +30,15 @@ func Examine(ctx context.Context, c config.Store) (all []admin.Finding) {
 		defer cancel()
 		all = append(all, check(ctx)...)
 	}
-	examine("mysql", func(ctx context.Context) []admin.Finding { return examineMySQL(ctx, c.MySQL) })
-	examine("sqlite", func(ctx context.Context) []admin.Finding { return examineSQLite(ctx, c.SQLite) })
-	examine("redis", func(ctx context.Context) []admin.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
+	examine("mysql", func(ctx context.Context) []dedup.Finding { return examineMySQL(ctx, c.MySQL) })
+	examine("sqlite", func(ctx context.Context) []dedup.Finding { return examineSQLite(ctx, c.SQLite) })
+	examine("redis", func(ctx context.Context) []dedup.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
 	return all
 }
 
 // examineRedis checks a Redis store. If Redis is only the cache of a layered store, it skips the checks of eviction,
 // persistence and replicas.
-func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Finding {
+func examineRedis(ctx context.Context, c config.Redis, isCache bool) []dedup.Finding {
 	server := storeServer{"redis", "Redis", storeUnusable}
 	if c.Cluster {
 		server.name = "a node of the Redis cluster"
@@ -59,7 +59,7 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []admin.Fin
 	if isCache {
 		return all
 	}
-	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]admin.Finding, error) {
+	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]dedup.Finding, error) {
 		return examineMaster(ctx, master, c.NoInfo)
 	})
 	all = append(all, slices.Concat(found...)...)
@@ -100,14 +100,14 @@ func infoField(info, name string) string {
 	return strings.TrimSpace(value)
 }
 
-func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]admin.Finding, error) {
+func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]dedup.Finding, error) {
 	at := master.Options().Addr
 	again := ", and their keys run again"
-	clock := func() admin.Finding {
+	clock := func() dedup.Finding {
 		return checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() })
 	}
 	if noInfo {
-		return []admin.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
+		return []dedup.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
 			If(true, diag.Warning, "a full memory or a crash can lose records unnoticed"+again,
 				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica")}, nil
 	}
@@ -116,7 +116,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]ad
 		return nil, err
 	}
 	field := func(name string) string { return infoField(text, name) }
-	all := []admin.Finding{clock()}
+	all := []dedup.Finding{clock()}
 	if field("kvrocks_version") == "" { // Kvrocks keeps all keys on disk
 		policy := field("maxmemory_policy")
 		logs := field("aof_enabled")
@@ -134,7 +134,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]ad
 			"on a second server: redis-cli REPLICAOF HOST PORT")), nil
 }
 
-func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
+func examineMySQL(ctx context.Context, c config.MySQL) []dedup.Finding {
 	var address string // from the DSN, if there is one
 	server := storeServer{"mysql", "MySQL", storeUnusable}
 	db, s, err := newMySQL(c, func(o *mysql.Config) { address = o.Addr })
@@ -154,7 +154,7 @@ func examineMySQL(ctx context.Context, c config.MySQL) []admin.Finding {
 	}), checkFlushing(ctx, db), checkReplication(ctx, db))
 }
 
-func checkFlushing(ctx context.Context, db *sql.DB) admin.Finding {
+func checkFlushing(ctx context.Context, db *sql.DB) dedup.Finding {
 	var flush int
 	if err := db.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush); err != nil {
 		return diag.Unchecked("persistence", err)
@@ -164,7 +164,7 @@ func checkFlushing(ctx context.Context, db *sql.DB) admin.Finding {
 			"SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 }
 
-func checkReplication(ctx context.Context, db *sql.DB) admin.Finding {
+func checkReplication(ctx context.Context, db *sql.DB) dedup.Finding {
 	var name, value string
 	err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS WHERE Value = 'ON' AND Variable_name IN "+
 		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status', 'wsrep_ready')").Scan(&name, &value)
@@ -176,10 +176,10 @@ func checkReplication(ctx context.Context, db *sql.DB) admin.Finding {
 	case err != nil:
 		return diag.Unchecked("replicas", err)
 	}
-	return diag.Found("replicas", "%s is %s", name, value)
+	return diag.Passed("replicas", "%s is %s", name, value)
 }
 
-func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
+func examineSQLite(ctx context.Context, c config.SQLite) []dedup.Finding {
 	s, closeStore, err := sqliteRecords(ctx, c)
 	if err == nil {
 		err = errors.Join(explained(s.(store.Checker).Check(ctx), sqliteCauses), closeStore())
@@ -189,7 +189,7 @@ func examineSQLite(ctx context.Context, c config.SQLite) []admin.Finding {
 
 // checkClock compares a server's clock with ours. A difference is only a warning, because no decision about a
 // message compares two clocks.
-func checkClock(server string, read func() (time.Time, error)) admin.Finding {
+func checkClock(server string, read func() (time.Time, error)) dedup.Finding {
 	before := time.Now()
 	there, err := read()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
 // storeServer holds the texts that dedupctl doctor uses in its findings about a store's server.
@@ -23,9 +23,9 @@ const storeUnusable = "consumers cannot use this store"
 
 // findings turns the error of a store's start-up checks into lines for dedupctl doctor: one problem for each
 // joined error, or one "ok" if there is no error. A state of the server that fails every check is reported once.
-func (s storeServer) findings(err error) (all []admin.Finding) {
+func (s storeServer) findings(err error) (all []dedup.Finding) {
 	if err == nil {
-		return []admin.Finding{diag.Found(s.check, "passes the checks that a consumer makes at its start")}
+		return []dedup.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
 	}
 	errs := splitErrors(err)
 	for _, state := range serverStates {
@@ -40,7 +40,7 @@ func (s storeServer) findings(err error) (all []admin.Finding) {
 	return all
 }
 
-func (s storeServer) problem(what, fix string) admin.Finding {
+func (s storeServer) problem(what, fix string) dedup.Finding {
 	return diag.Found(s.check, "%s", what).If(true, diag.Problem, s.why, fix)
 }
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -21,7 +21,7 @@ import (
 // ExamineMemory warns of each Redis master that the current rate of new records will fill before their retention
 // ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
 // in records, a store from [Records]; "" means all applications. It returns nothing if c uses no Redis.
-func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []admin.Finding {
+func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []dedup.Finding {
 	if !c.Store.Uses("redis") {
 		return nil
 	}
@@ -29,23 +29,23 @@ func ExamineMemory(ctx context.Context, c config.Config, records store.Store, ap
 	defer cancel()
 	forecast, err := forecastRedis(ctx, c, records, application)
 	if err != nil {
-		return []admin.Finding{diag.Unchecked("memory", err)}
+		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
 	if c.Store.Redis.NoInfo {
 		peak, _ := forecast.Peak(0, 0, 1)
-		return []admin.Finding{diag.Found("memory", "%.1f new records a second need %s; compare that with maxmemory, "+
+		return []dedup.Finding{diag.Passed("memory", "%.1f new records a second need %s; compare that with maxmemory, "+
 			"which is not read because store.redis.no_info is set", forecast.Rate(), sizing.Format(peak))}
 	}
 	client, _, err := newRedis(c.Store.Redis, store.MaxDuration)
 	if err != nil {
-		return []admin.Finding{diag.Unchecked("memory", err)}
+		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
 	defer client.Close()
 	masters, err := fromMasters(ctx, client, readMemory)
 	if err != nil {
-		return []admin.Finding{diag.Unchecked("memory", err)}
+		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
-	var all []admin.Finding
+	var all []dedup.Finding
 	for _, m := range masters {
 		all = append(all, m.check(forecast, 1/float64(len(masters)), c.Store))
 	}
@@ -117,12 +117,12 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 }
 
 // check compares the master's limit with the forecast for its share of the records.
-func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) admin.Finding {
+func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) dedup.Finding {
 	peak, full := forecast.Peak(m.used, m.limit, share)
 	what := fmt.Sprintf("%s uses %s, and up to %s at %.1f new records a second",
 		m.address, sizing.Format(m.used), sizing.Format(peak), share*forecast.Rate())
 	if m.limit == 0 {
-		return diag.Found("memory", "%s; it shows no limit", what)
+		return diag.Passed("memory", "%s; it shows no limit", what)
 	}
 	why := "then Redis refuses new keys and messages wait, or it evicts records and their keys run again"
 	remedy := "shorten the retention"

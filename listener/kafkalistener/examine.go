@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 )
 
@@ -27,7 +27,7 @@ const (
 
 // Examine checks the subscribed topics and those of Options.Topics, the topics of the group, the user's
 // rights, the members of the group and its offsets. It changes nothing.
-func (b *Broker) Examine(ctx context.Context) []admin.Finding {
+func (b *Broker) Examine(ctx context.Context) []dedup.Finding {
 	l := b.listener
 	sources := l.consumer.Topics()
 	for _, t := range l.options.Topics {
@@ -38,7 +38,7 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 	names := append(slices.Clip(sources), l.options.RetryTopic, l.options.DeadLetterTopic)
 	found, err := describe(ctx, b.admin, names...)
 	if err != nil {
-		return []admin.Finding{requestFailed("topic", err)}
+		return []dedup.Finding{requestFailed("topic", err)}
 	}
 	if found.Topics.Has(l.options.RetryTopic) {
 		sources = append(sources, l.options.RetryTopic)
@@ -50,7 +50,7 @@ func (b *Broker) Examine(ctx context.Context) []admin.Finding {
 }
 
 // requestFailed turns the error of a Kafka request into a problem report for dedupctl doctor and the log.
-func requestFailed(check string, err error) admin.Finding {
+func requestFailed(check string, err error) dedup.Finding {
 	what, fix := diag.Unreachable("Kafka", err)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		what = "Kafka refused the user or the password"
@@ -61,9 +61,9 @@ func requestFailed(check string, err error) admin.Finding {
 }
 
 // examineSources checks that the topics exist and that the user may read them.
-func examineSources(found kadm.TopicDetails, names []string) (all []admin.Finding) {
+func examineSources(found kadm.TopicDetails, names []string) (all []dedup.Finding) {
 	for _, name := range names {
-		f := diag.Found("topic", "%s has %d partitions", name, len(found[name].Partitions))
+		f := diag.Passed("topic", "%s has %d partitions", name, len(found[name].Partitions))
 		switch {
 		case !found.Has(name):
 			f = diag.Found("topic", "%s does not exist", name).If(true, diag.Problem, noRecords, createTopic+name)
@@ -86,8 +86,8 @@ const headerOverhead = 1024
 
 // examineOwnTopics checks that the retry topic and the dead-letter topic exist, are writable, and accept the
 // largest record of the subscribed topics.
-func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []admin.Finding {
-	var all []admin.Finding
+func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []dedup.Finding {
+	var all []dedup.Finding
 	o := &b.listener.options
 	need := 0
 	for _, name := range sources {
@@ -96,7 +96,7 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 		}
 	}
 	for _, name := range o.ownTopics() {
-		f := diag.Found("topic", "%s takes the records that fail", name)
+		f := diag.Passed("topic", "%s takes the records that fail", name)
 		switch limit := b.sizeLimit(ctx, name); {
 		case !found.Has(name):
 			f = diag.Found("topic", "%s does not exist", name).
@@ -126,11 +126,11 @@ func (b *Broker) sizeLimit(ctx context.Context, topic string) (limit int) {
 	return limit
 }
 
-func (b *Broker) members(ctx context.Context) []admin.Finding {
+func (b *Broker) members(ctx context.Context) []dedup.Finding {
 	name := b.listener.group
 	group, err := b.describeGroup(ctx)
 	if err != nil {
-		return []admin.Finding{requestFailed("group", err)}
+		return []dedup.Finding{requestFailed("group", err)}
 	}
 	subscriptions := map[string][]string{}
 	for id, topics := range group.topics {
@@ -149,18 +149,18 @@ func (b *Broker) members(ctx context.Context) []admin.Finding {
 		f = diag.Found("group", "the members of %s use the balancer %s", name, group.balancer).
 			If(true, diag.Problem, "new consumers cannot join", "have them offer range too, or stop them")
 	}
-	return []admin.Finding{
+	return []dedup.Finding{
 		f, diag.Subscriptions(subscriptions, diag.Warning, "retries wait at a member that does not know their topic"),
 	}
 }
 
-func (b *Broker) offsets(ctx context.Context, cluster kadm.Metadata, topics []string) []admin.Finding {
+func (b *Broker) offsets(ctx context.Context, cluster kadm.Metadata, topics []string) []dedup.Finding {
 	if len(topics) == 0 {
 		return nil
 	}
 	found, err := positions(ctx, b.admin, b.listener.group, topics...)
 	all := health.Findings(b.listener.group, slices.Collect(maps.Values(found)))
-	slices.SortFunc(all, func(a, b admin.Finding) int { return cmp.Compare(a.What, b.What) })
+	slices.SortFunc(all, func(a, b dedup.Finding) int { return cmp.Compare(a.What, b.What) })
 	if err != nil {
 		return append(all, requestFailed("offsets", err))
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -18,7 +18,7 @@ import (
 // Examine checks that the group can read the topics of Options.Topics and its retry topic on every broker, that
 // its offsets are in range, and that its members have different client ids and equal subscriptions. It changes
 // nothing, except that a broker which creates groups automatically creates this one.
-func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
+func (b *Broker) Examine(ctx context.Context) (all []dedup.Finding) {
 	var working []rmq.QueueSet
 	for _, topic := range b.settings.Topics {
 		findings, sets := b.examineTopic(ctx, b.named(topic))
@@ -45,18 +45,18 @@ func (b *Broker) Examine(ctx context.Context) (all []admin.Finding) {
 
 // examineTopic checks the route, permissions and offsets of one topic. It also returns the queues that the group can
 // read.
-func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Finding, working []rmq.QueueSet) {
+func (b *Broker) examineTopic(ctx context.Context, topic string) (all []dedup.Finding, working []rmq.QueueSet) {
 	check := "topic"
 	if strings.HasPrefix(topic, rmq.RetryPrefix) {
 		check = "retry topic"
 	}
 	sets, err := b.servers.QueueSets(ctx, topic)
 	if rmq.IsTopicMissing(err) && check == "retry topic" {
-		return []admin.Finding{diag.Found(check, "%s does not exist", topic).
+		return []dedup.Finding{diag.Found(check, "%s does not exist", topic).
 			If(true, diag.Warning, "failed messages need it", "start a consumer")}, nil
 	}
 	if err == nil {
-		all = append(all, diag.Found(check, "%s exists", topic))
+		all = append(all, diag.Passed(check, "%s exists", topic))
 	}
 	known, _ := b.servers.LoadHistory(ctx, topic) // another check reports a store that is down
 	for _, p := range b.servers.RouteProblems(ctx, topic, known.Masters, sets, err) {
@@ -79,7 +79,7 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []admin.Fi
 	return all, working
 }
 
-func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []admin.Finding {
+func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
 	marker, err := b.servers.Marker(ctx, s)
 	var positions []health.Position
 	for id := 0; id < s.Read && err == nil; id++ {
@@ -90,41 +90,44 @@ func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []admin.Fin
 		}
 	}
 	if err != nil {
-		return []admin.Finding{b.servers.BrokerProblem(s, err).Finding}
+		return []dedup.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
 	return health.Findings(b.settings.Group, positions)
 }
 
-func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []admin.Finding {
+func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
 	group := b.servers.Group
 	master := s.Master
 	var list struct{ ConnectionSet []struct{ ClientID string } }
 	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
 	if err != nil && !rmq.IsRefused(err) {
-		return []admin.Finding{b.servers.BrokerProblem(s, err).Finding}
+		return []dedup.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &list)
 	}
 	if err != nil && !rmq.HasCode(err, remoting.NotOnline) {
-		return []admin.Finding{diag.Unchecked("group", err)}
+		return []dedup.Finding{diag.Unchecked("group", err)}
 	}
 	ids := map[string]bool{}
 	for _, c := range list.ConnectionSet {
 		ids[c.ClientID] = true
 	}
-	names := diag.Found("group", "%s has %d members with %d client ids", group, len(list.ConnectionSet), len(ids)).
-		If(len(ids) == 0, diag.Warning, "messages pile up", "start a consumer").
-		If(len(ids) < len(list.ConnectionSet), diag.Problem, "members with one id read the same queues, and nobody "+
-			"reads the rest", "remove rocketmq.instance_name, or give each consumer its own")
+	found := diag.Found("group", "%s has %d members with %d client ids", group, len(list.ConnectionSet), len(ids))
+	names := found.If(len(ids) < len(list.ConnectionSet), diag.Problem,
+		"members with one id read the same queues, and nobody reads the rest",
+		"remove rocketmq.instance_name, or give each consumer its own")
+	if len(ids) == 0 {
+		names = found.If(true, diag.Warning, "messages pile up", "start a consumer")
+	}
 	subscriptions := map[string][]string{}
 	for id := range ids {
 		subscriptions[id], err = b.subscriptions(ctx, master, group, id)
 		if err != nil {
-			return []admin.Finding{names, diag.Unchecked("subscriptions", err)}
+			return []dedup.Finding{names, diag.Unchecked("subscriptions", err)}
 		}
 	}
-	return []admin.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
+	return []dedup.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
 		"the broker filters by one of them, so messages are dropped or never read")}
 }
 

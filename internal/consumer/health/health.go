@@ -12,7 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -47,7 +48,7 @@ func (p Position) Lost() report.Reset {
 }
 
 // Findings returns a problem for each queue in which the consumer group's offset is out of range.
-func Findings(group string, positions []Position) (all []diag.Finding) {
+func Findings(group string, positions []Position) (all []dedup.Finding) {
 	for _, p := range positions {
 		if r, out := p.OutOfRange(); out {
 			r.Group = group
@@ -60,7 +61,7 @@ func Findings(group string, positions []Position) (all []diag.Finding) {
 
 // MissingOffsets returns the problem that a consumer group has read a topic before but has no offsets for it now.
 // The advice names the given command, which is the broker's tool for setting offsets.
-func MissingOffsets(group, topic, command string) diag.Finding {
+func MissingOffsets(group, topic, command string) dedup.Finding {
 	return diag.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, diag.Problem,
 		"unless the topic is new, consumers refuse to start, or read all of it again with consume_from: first",
 		"say where to go on with "+command)
@@ -83,7 +84,7 @@ type Reporter struct {
 	offsets   int64
 	lastReset time.Time
 	blocked   map[string]int // the number of messages whose retry cannot be sent, by queue
-	problems  []diag.Finding
+	problems  []dedup.Finding
 }
 
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
@@ -130,8 +131,8 @@ func (r *Reporter) Block(queue string) (unblock func()) {
 
 // SetProblems replaces the reasons why the consumer cannot get some or all of its messages. It logs those
 // that are new, and ignores findings below [diag.Problem].
-func (r *Reporter) SetProblems(findings []diag.Finding) {
-	problems := slices.DeleteFunc(slices.Clone(findings), func(f diag.Finding) bool { return f.Level != diag.Problem })
+func (r *Reporter) SetProblems(findings []dedup.Finding) {
+	problems := slices.DeleteFunc(slices.Clone(findings), func(f dedup.Finding) bool { return f.Level != diag.Problem })
 	r.mu.Lock()
 	before := r.problems
 	r.problems = problems

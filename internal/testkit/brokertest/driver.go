@@ -56,7 +56,7 @@ type Consumer interface {
 type Operator interface {
 	admin.Broker
 	// Examine returns the findings of dedupctl doctor.
-	Examine(context.Context) []admin.Finding
+	Examine(context.Context) []dedup.Finding
 }
 
 // Driver is a broker and a listener for one scenario, with topics and a consumer group of its own. None of

@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -241,9 +242,9 @@ func (f *Fixture) WantProblem(parts ...string) {
 	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
 }
 
-func (f *Fixture) wantFinding(all []admin.Finding, level string, parts ...string) {
+func (f *Fixture) wantFinding(all []dedup.Finding, level string, parts ...string) {
 	f.Helper()
-	if !slices.ContainsFunc(all, func(got admin.Finding) bool { return got.Level == level && hasAll(got.What, parts) }) {
+	if !slices.ContainsFunc(all, func(got dedup.Finding) bool { return got.Level == level && hasAll(got.What, parts) }) {
 		f.Errorf("got the findings %q, want a %s with %q", all, level, parts)
 	}
 }

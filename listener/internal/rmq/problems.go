@@ -6,21 +6,21 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 // Problem is a reason why a consumer cannot get messages. The same text is the error of Start, a line in the
 // log of a running consumer, and a finding of dedupctl doctor.
 type Problem struct {
-	health.Finding
+	dedup.Finding
 	Cause error // nil if no request has failed
 }
 
 func newProblem(cause error, check, why, fix, format string, args ...any) *Problem {
-	return &Problem{health.Problem(check, fmt.Sprintf(format, args...), why, fix), cause}
+	return &Problem{diag.Found(check, format, args...).If(true, diag.Problem, why, fix), cause}
 }
 
 func (p *Problem) Error() string { return p.What + ": " + p.Fix }

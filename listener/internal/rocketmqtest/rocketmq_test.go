@@ -22,7 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
@@ -170,7 +170,7 @@ func closedForReading(f *brokertest.Fixture, d *driver) {
 	f.SendOrders("waiting", 3)
 	d.updateTopic(d.name, 1, 2)
 	f.Await("a finding", func() bool {
-		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found admin.Finding) bool {
+		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found dedup.Finding) bool {
 			return found.Level == diag.Problem && strings.Contains(found.What, "3 messages")
 		})
 	})
