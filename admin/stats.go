@@ -44,9 +44,16 @@ type Minute struct {
 	Counts
 }
 
-// Counts are the numbers of deliveries by outcome: the fields Ran, Skipped, Deferred and Failed. The field Prevented
-// counts the duplicates that would have run without this library.
-type Counts = report.Counts
+// Counts are the numbers of deliveries by outcome.
+type Counts struct {
+	Ran       int64 `json:"ran"`
+	Skipped   int64 `json:"skipped"`
+	Deferred  int64 `json:"deferred"`
+	Failed    int64 `json:"failed"`
+	Prevented int64 `json:"duplicates_prevented"` // the duplicates that would have run without this library
+}
+
+func (c *Counts) add(more report.Counts) { *c = Counts(more.Plus(report.Counts(*c))) }
 
 // Stats adds up what consumers have counted since the start of the hour in which since lies, 24 hours back
 // at most. It takes one call to the store.
@@ -76,7 +83,7 @@ func (s *Stats) count(r *report.Report) {
 	first := int(r.Hour.Sub(s.Minutes[0].Start) / time.Minute)
 	for i, n := range r.Minutes {
 		if at := first + i; at >= 0 && at < len(s.Minutes) {
-			s.Minutes[at].Counts = s.Minutes[at].Plus(Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
+			s.Minutes[at].add(report.Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
 		}
 	}
 	if r.Hour.Before(s.Since) {
@@ -84,8 +91,8 @@ func (s *Stats) count(r *report.Report) {
 	}
 	for name, c := range r.Topics {
 		t := s.topic(r.Application, name)
-		s.Total = s.Total.Plus(c)
-		t.Total = t.Total.Plus(c)
+		s.Total.add(c)
+		t.Total.add(c)
 	}
 }
 
@@ -93,7 +100,7 @@ func (s *Stats) gauge(r *report.Report) {
 	s.Consumers = append(s.Consumers, Consumer{r.Application, r.Process, r.Gauges})
 	for name, c := range r.LastMinute {
 		t := s.topic(r.Application, name)
-		t.LastMinute = t.LastMinute.Plus(c)
+		t.LastMinute.add(c)
 	}
 	for name, v := range r.Gauges {
 		if strings.HasSuffix(name, "_ratio") || strings.HasSuffix(name, "_seconds") || name == "filter_keys" {

@@ -64,7 +64,7 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 	}
 	g.awaitWriteBack(withAction(runs, protocol.WriteBack)...)
 	for _, r := range runs {
-		result := Result(r.machine.Result)
+		result := publicResult(&r.machine.Result)
 		if result.Outcome == Deferred && b.deliveries[r.index].waitLimit(result.Err) > 0 {
 			result.Outcome = 0
 		}

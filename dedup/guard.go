@@ -163,7 +163,7 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 		} else {
 			a = g.try(ctx, a, fn)
 		}
-		if a.machine.Result.Outcome != Deferred || !g.waitForKey(ctx, &d, &a.machine) {
+		if a.machine.Result.Outcome != protocol.Deferred || !g.waitForKey(ctx, &d, &a.machine) {
 			a.waitTime = d.wait.total
 			return g.report(ctx, a)
 		}

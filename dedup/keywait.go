@@ -126,10 +126,10 @@ func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices
 		}
 		waiting.Go(func() {
 			d := b.deliveries[i]
-			m := protocol.Machine{Result: protocol.Result(b.results[i]), Began: began}
-			m.Result.Outcome = Deferred
+			m := protocol.Machine{Result: protocolResult(&b.results[i]), Began: began}
+			m.Result.Outcome = protocol.Deferred
 			if !b.guard.waitForKey(ctx, &d, &m) {
-				b.setResult(i, b.guard.reportUnclaimed(ctx, &d, Result(m.Result)))
+				b.setResult(i, b.guard.reportUnclaimed(ctx, &d, publicResult(&m.Result)))
 				return
 			}
 			b.setResult(i, b.guard.Deliver(ctx, d, func(ctx context.Context) error {

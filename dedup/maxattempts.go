@@ -130,14 +130,14 @@ func (g *Guard) uncountRun(ctx context.Context, r *run) bool {
 // it makes the error permanent and blocks the message.
 func (g *Guard) limitTxAttempts(ctx context.Context, a *attempt, maxAttempts int) {
 	result := &a.machine.Result
-	counts := a.uncommitted || (result.Outcome == Failed && a.machine.CountsAsAttempt())
+	counts := a.uncommitted || (result.Outcome == protocol.Failed && a.machine.CountsAsAttempt())
 	if maxAttempts == 0 || !counts {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
 	defer cancel()
 	if g.countFailure(ctx, a) >= maxAttempts {
-		result.Outcome = Failed
+		result.Outcome = protocol.Failed
 		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts is used up: %w", result.Err))
 	}
 	if IsPermanent(result.Err) {

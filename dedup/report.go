@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -17,7 +16,7 @@ import (
 // key, and returns its result.
 func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	e := Event{
-		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: Result(a.machine.Result),
+		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: publicResult(&a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
 		SettleTime: a.settleTime, properties: a.properties,
 	}
@@ -50,7 +49,7 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 func (g *Guard) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
 	var a attempt
 	a.describe(d)
-	a.machine.Result = protocol.Result(r)
+	a.machine.Result = protocolResult(&r)
 	return g.report(ctx, &a)
 }
 

@@ -14,15 +14,21 @@ import (
 
 // Outcome is how one delivery ended. Acknowledge the message only if its method
 // Finished returns true. The zero Outcome is invalid and must be treated like Deferred.
-type Outcome = protocol.Outcome
+type Outcome uint8
 
 // The outcomes of a delivery.
 const (
-	Ran      = protocol.Ran      // the handler ran and succeeded: acknowledge
-	Skipped  = protocol.Skipped  // the work was done before: acknowledge
-	Deferred = protocol.Deferred // nothing ran, or nothing is recorded: try again later, do not acknowledge
-	Failed   = protocol.Failed   // the handler ran and failed: do not acknowledge
+	Ran      Outcome = iota + 1 // the handler ran and succeeded: acknowledge
+	Skipped                     // the work was done before: acknowledge
+	Deferred                    // nothing ran, or nothing is recorded: try again later, do not acknowledge
+	Failed                      // the handler ran and failed: do not acknowledge
 )
+
+// String is the outcome in lower case, as in events and metrics.
+func (o Outcome) String() string { return protocol.Outcome(o).String() }
+
+// Finished reports whether the message may be acknowledged.
+func (o Outcome) Finished() bool { return protocol.Outcome(o).Finished() }
 
 // Result describes how one delivery ended.
 type Result struct {
@@ -57,6 +63,24 @@ func (r *Result) Duplicate() bool {
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
 func (r *Result) Dead() bool {
 	return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) || (r.Conflict && errors.Is(r.Err, ErrConflict))
+}
+
+// publicResult converts the result of a state machine.
+func publicResult(r *protocol.Result) Result {
+	return Result{
+		Outcome: Outcome(r.Outcome), Err: r.Err, RetryAfter: r.RetryAfter, Attempt: r.Attempt,
+		CompleteResult: r.CompleteResult, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
+		Cancelled: r.Cancelled, ExpiryRestored: r.ExpiryRestored, Conflict: r.Conflict,
+	}
+}
+
+// protocolResult is the inverse of publicResult.
+func protocolResult(r *Result) protocol.Result {
+	return protocol.Result{
+		Outcome: protocol.Outcome(r.Outcome), Err: r.Err, RetryAfter: r.RetryAfter, Attempt: r.Attempt,
+		CompleteResult: r.CompleteResult, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
+		Cancelled: r.Cancelled, ExpiryRestored: r.ExpiryRestored, Conflict: r.Conflict,
+	}
 }
 
 // Causes with which the context of a running handler is cancelled.

@@ -63,7 +63,7 @@ func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []
 // attach runs while NewPushConsumer builds a consumer. It gives the listener its own broker client and offset
 // monitor, and returns the consumer options that must override the user's.
 func (l *base) attach(given *clientSettings) []consumer.Option {
-	brokers := rmq.NewGroupClient(given.client(), l.Settings())
+	brokers := rmq.NewGroupClient(given.client(), rmq.SettingsOf(l))
 	c := &client{
 		listener: l, settings: given, err: given.validate(l), brokers: brokers,
 		monitor: newMonitor(brokers),

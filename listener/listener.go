@@ -66,7 +66,7 @@ type Listener interface {
 	Stats() dedup.Stats
 	Gauges() []store.Gauge
 	Delivery(*primitive.MessageExt) (dedup.Delivery, error)
-	Settings() rmq.Settings
+	configured
 }
 
 // DedupConcurrentListener makes the handlers of one consumer group run once per business key. One listener serves
@@ -78,6 +78,7 @@ type DedupConcurrentListener struct {
 
 // base is the part that the concurrent and the orderly listener share.
 type base struct {
+	configured
 	group   string
 	options Options
 	store   store.Store
@@ -129,6 +130,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	if err != nil {
 		return err
 	}
+	l.configured = l.sharedSettings()
 	for _, w := range o.warnings(true) {
 		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
 	}

@@ -2,8 +2,12 @@ package listener
 
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 
-// Settings is for the packages txmsg and rmqadmin. Applications do not need it, and its result may change.
-func (l *base) Settings() rmq.Settings {
+// configured lets the packages txmsg and rmqadmin read a listener's settings. Embedded under this name, it is not
+// exported.
+type configured = rmq.Configured
+
+// sharedSettings returns the settings that the packages txmsg and rmqadmin need.
+func (l *base) sharedSettings() rmq.Settings {
 	s := rmq.Settings{
 		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Options.Application,
 		Orderly: l.options.orderly, Store: l.store, Log: l.core.Log, Health: l.core.Health,

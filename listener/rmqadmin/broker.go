@@ -21,7 +21,7 @@ var _ admin.Broker = (*Broker)(nil)
 
 // NewBroker returns a Broker for the consumer group of l. It uses only the fields TLS and Credentials of o.
 func NewBroker(l listener.Listener, nameServers []string, o Options) *Broker {
-	settings := l.Settings()
+	settings := rmq.SettingsOf(l)
 	return &Broker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
 }
 

@@ -40,7 +40,7 @@ var errNotStored = errors.New(
 // New returns a Publisher for the handlers of l. The store of l must support transactions and reading records, as
 // mysqlstore and sqlitestore do.
 func New(l listener.Listener) (*Publisher, error) {
-	settings := l.Settings()
+	settings := rmq.SettingsOf(l)
 	if _, ok := settings.Store.(store.Transactor); !ok {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
 	}

@@ -1,6 +1,7 @@
 // Command gate checks the rules of this repository that golangci-lint does not know. Run it in the root folder:
 //
 //   - api.txt lists the exported names, and there are not too many.
+//   - The public API shows no internal or unexported type.
 //   - One statement does one thing.
 //   - The tests, files and headings that Markdown files cite exist.
 //   - The code in README.md and docs compiles, each page has a Chinese translation, and the table of settings
@@ -24,7 +25,9 @@ func main() {
 	if *write {
 		errs = append(errs, writeAPI("."), writeSettings("."))
 	}
-	for _, check := range []func(dir string) ([]string, error){checkAPI, checkLinks, checkPages, checkStatements} {
+	for _, check := range []func(dir string) ([]string, error){
+		checkAPI, checkHiddenTypes, checkLinks, checkPages, checkStatements,
+	} {
 		findings, err := check(".")
 		errs = append(errs, err)
 		for _, finding := range findings {

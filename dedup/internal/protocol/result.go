@@ -11,7 +11,7 @@ import (
 // Outcome is what became of one delivery.
 type Outcome uint8
 
-// The outcomes of a delivery.
+// The outcomes of a delivery. They have the same values as those of package dedup.
 const (
 	Ran Outcome = iota + 1
 	Skipped

@@ -21,3 +21,12 @@ type Settings struct {
 
 // QualifiedGroup returns the name of the consumer group with its namespace.
 func (s Settings) QualifiedGroup() string { return InNamespace(s.Namespace, s.Group) }
+
+// Configured gives [SettingsOf] the settings of a listener that embeds it. Its method is unexported, so it does not
+// become a part of the listener's API.
+type Configured interface{ listenerSettings() Settings }
+
+func (s Settings) listenerSettings() Settings { return s }
+
+// SettingsOf returns the settings of a listener.
+func SettingsOf(l Configured) Settings { return l.listenerSettings() }
