@@ -52,7 +52,7 @@ linters:
         keys-know-no-broker:
           list-mode: strict
           files: ["${config-path}/dedup/key/*.go", "!$test"]
-          allow: [$gostd, github.com/tidwall/gjson]
+          allow: [$gostd, github.com/tidwall/gjson, github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$]
         no-third-party-code:
           list-mode: strict
           files:

@@ -27,27 +27,7 @@ const defaultLastWait = 100 * time.Second
 func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels() }
 
 // Topic says how the messages of one topic are treated.
-type Topic struct {
-	Name       string       // as subscribed, without namespace
-	Key        key.Func     // nil: Options.Key
-	MissingKey key.Missing  // for messages without a business key; zero: Options.MissingKey
-	Policy     dedup.Policy // zero: Options.Policy
-
-	// KeyWithoutTag makes messages with the same key duplicates even if their tags differ.
-	// Set it if a producer can send the same work again under another tag. Leave it if tags
-	// are events that must all run, such as created and paid.
-	KeyWithoutTag bool
-
-	// SameKeyAs lists earlier key settings of the topic whose keys name the same work as those of Key, such as
-	// "json:orderNo" after that field was renamed. Without it a consumer does not start while the store has
-	// records of another setting. Copy the names from that error; see docs/keys.md.
-	SameKeyAs []string
-
-	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
-	// message whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
-	// and docs/keys.md.
-	Fingerprint key.Func
-}
+type Topic = key.Topic
 
 // Options are the settings of a listener. The zero value works for a consumer
 // with the client's defaults.
@@ -91,15 +71,11 @@ type Options struct {
 
 // shared returns the options that do not depend on the broker.
 func (o Options) shared(group string) core.Options {
-	shared := core.Options{
+	return core.Options{
 		Group: group, Application: o.Application, Namespace: o.Namespace,
-		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
 		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
-	for _, t := range o.Topics {
-		shared.Topics = append(shared.Topics, core.Topic(t))
-	}
-	return shared
 }
 
 // withDefaults fills in the defaults of the options that are specific to RocketMQ.

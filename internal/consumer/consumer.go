@@ -56,8 +56,8 @@ type Consumer[M any] struct {
 	broker     Broker[M]
 	store      store.Store
 	sweeper    *sweep.Loop // nil if the store needs none or NoSweep is set
-	rules      map[string]*Topic
-	fallback   *Topic // for topics that are not in rules
+	rules      map[string]*key.Topic
+	fallback   *key.Topic // for topics that are not in rules
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
@@ -75,13 +75,13 @@ type Consumer[M any] struct {
 // New returns a consumer, and logs settings that are probably mistakes. The options must have passed
 // [Options.Validate]. The store is not contacted.
 func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
-	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*Topic{}}
+	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*key.Topic{}}
 	for _, warning := range o.warnings(s) {
 		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
 	}
 	o = o.withDefaults(s, b.DefaultKey)
 	c.Options = o
-	c.fallback = c.newRule(o, Topic{})
+	c.fallback = c.newRule(o, key.Topic{})
 	for _, t := range o.Topics {
 		c.rules[t.Name] = c.newRule(o, t)
 	}
@@ -102,7 +102,7 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	return c, nil
 }
 
-func (c *Consumer[M]) newRule(o Options, t Topic) *Topic {
+func (c *Consumer[M]) newRule(o Options, t key.Topic) *key.Topic {
 	if t.Key == nil {
 		t.Key = o.Key
 	}
@@ -113,7 +113,7 @@ func (c *Consumer[M]) newRule(o Options, t Topic) *Topic {
 	return &t
 }
 
-func (c *Consumer[M]) ruleOf(topic string) *Topic {
+func (c *Consumer[M]) ruleOf(topic string) *key.Topic {
 	if r := c.rules[topic]; r != nil {
 		return r
 	}

@@ -114,27 +114,27 @@ func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
 		broken = `secret`
 	)
 	for name, c := range map[string]struct {
-		topic         consumer.Topic
+		topic         key.Topic
 		first, second string
 		action        consumer.Action
 		runs          int64
 		logged        string
 	}{
-		"a missing amount is a conflict":    {consumer.Topic{}, ten, none, consumer.DeadLetter, 1, "conflict=true"},
-		"an added amount is a conflict":     {consumer.Topic{}, none, ten, consumer.DeadLetter, 1, "counts as empty"},
-		"two missing amounts are equal":     {consumer.Topic{}, none, none, consumer.Acknowledge, 1, "counts as empty"},
-		"an optional field hides no change": {consumer.Topic{Fingerprint: key.Template("{json:coupon}/{json:amount}")}, ten, `{"amount":99}`, consumer.DeadLetter, 1, "counts as empty"},
-		"an optional field is no conflict":  {consumer.Topic{Fingerprint: key.Template("{json:amount}/{json:coupon}")}, ten, `{"amount":"10","coupon":null}`, consumer.Acknowledge, 1, "counts as empty"},
-		"a failure uses up a retry":         {consumer.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
-		"a failure with MissingDeadLetter":  {consumer.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
-		"a failure runs in shadow mode":     {consumer.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot be computed"},
-		"a panic uses up a retry":           {consumer.Topic{Fingerprint: func(*key.Message) (string, error) { panic("bug") }}, ten, ten, consumer.Retry, 0, "panic"},
+		"a missing amount is a conflict":    {key.Topic{}, ten, none, consumer.DeadLetter, 1, "conflict=true"},
+		"an added amount is a conflict":     {key.Topic{}, none, ten, consumer.DeadLetter, 1, "counts as empty"},
+		"two missing amounts are equal":     {key.Topic{}, none, none, consumer.Acknowledge, 1, "counts as empty"},
+		"an optional field hides no change": {key.Topic{Fingerprint: key.Template("{json:coupon}/{json:amount}")}, ten, `{"amount":99}`, consumer.DeadLetter, 1, "counts as empty"},
+		"an optional field is no conflict":  {key.Topic{Fingerprint: key.Template("{json:amount}/{json:coupon}")}, ten, `{"amount":"10","coupon":null}`, consumer.Acknowledge, 1, "counts as empty"},
+		"a failure uses up a retry":         {key.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
+		"a failure with MissingDeadLetter":  {key.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
+		"a failure runs in shadow mode":     {key.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot be computed"},
+		"a panic uses up a retry":           {key.Topic{Fingerprint: func(*key.Message) (string, error) { panic("bug") }}, ten, ten, consumer.Retry, 0, "panic"},
 	} {
 		c.topic.Name = "orders"
 		if c.topic.Fingerprint == nil {
 			c.topic.Fingerprint = key.JSON("amount")
 		}
-		f := newFixture(t, consumer.Options{Topics: []consumer.Topic{c.topic}})
+		f := newFixture(t, consumer.Options{Topics: []key.Topic{c.topic}})
 		f.process(message{id: "m1", topic: "orders", keys: "A1", body: c.first})
 		got := f.process(message{id: "m2", topic: "orders", keys: "A1", body: c.second})
 		action, _ := consumer.NextAction(&got, false, []time.Duration{time.Second}, new(int))
@@ -173,7 +173,7 @@ func TestAFingerprintThatCannotWorkIsRefusedAtTheStart(t *testing.T) {
 		{index, key.JSON(""), "the path is empty"},
 		{index, key.Template("{json:amount}/{message_id}"), "another ID"},
 	} {
-		o := consumer.Options{Group: "billing", Topics: []consumer.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}
+		o := consumer.Options{Group: "billing", Topics: []key.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}
 		if got := fmt.Sprint(o.Validate("test", c.store)); !strings.Contains(got, "(orders): Fingerprint: ") || !strings.Contains(got, c.want) {
 			t.Errorf("got %s, want the field and %q", got, c.want)
 		}
@@ -347,7 +347,7 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 	for words, p := range map[string]dedup.Policy{
 		"shadow mode": {Mode: dedup.Shadow}, "OnStoreDown": {OnStoreDown: dedup.RunUnprotected},
 	} {
-		o := consumer.Options{Group: "billing", Key: key.Keys(), Topics: []consumer.Topic{{Name: "orders", Policy: p}}}
+		o := consumer.Options{Group: "billing", Key: key.Keys(), Topics: []key.Topic{{Name: "orders", Policy: p}}}
 		memory, _ := memstore.New(memstore.Options{})
 		c, err := consumer.New(broker, transactor{memory}, o)
 		if err != nil {

@@ -47,7 +47,7 @@ func (c *Consumer[M]) Delivery(source M) (dedup.Delivery, error) {
 }
 
 // fillDelivery computes the key of a message, and returns an error if the message must not run.
-func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *Topic) error {
+func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *key.Topic) error {
 	d.Key = store.Key{Application: c.Options.Application, Topic: m.Topic}
 	if !r.KeyWithoutTag {
 		d.Key.Tag = m.Fields.Tag
@@ -89,7 +89,7 @@ func FingerprintValue(f key.Func, m *key.Message) (value string, missing bool, e
 
 // fillFingerprint computes the fingerprint of a message if its topic has one. A failure is treated like that of a key
 // function: the message does not run, except in shadow mode.
-func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) error {
+func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *key.Topic) error {
 	if r.Fingerprint == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *Topic) e
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID.
-func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err error) error {
+func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *key.Topic, err error) error {
 	dead := m.Last || isFinal(d, r, r.Key, err)
 	if (err == nil && r.MissingKey == key.MissingDefault) || r.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
@@ -129,7 +129,7 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *Topic, err er
 
 // isFinal reports whether a message becomes a dead letter at once after its key or fingerprint function f has failed. A
 // nil err means that f has found nothing.
-func isFinal(d *dedup.Delivery, r *Topic, f key.Func, err error) bool {
+func isFinal(d *dedup.Delivery, r *key.Topic, f key.Func, err error) bool {
 	switch {
 	case dedup.IsPermanent(err):
 		return true
@@ -160,7 +160,7 @@ func (c *Consumer[M]) messageID(m *Message) string {
 	return place
 }
 
-func keyExpression(r *Topic) string {
+func keyExpression(r *key.Topic) string {
 	expression, _ := r.Key.Expression() // Validate has checked it.
 	return cmp.Or(expression, "its key function")
 }

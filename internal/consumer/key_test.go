@@ -48,7 +48,7 @@ func TestWhatFollowsAFailedKeyOrFingerprint(t *testing.T) {
 		"a delay over the cap": {f: fails(dedup.RetryAfter(down, 2*longest)), action: retry, pause: longest},
 		"a nil pointer":        {f: fails((*fs.PathError)(nil)), action: retry, pause: usual},
 	} {
-		for field, topic := range map[string]consumer.Topic{
+		for field, topic := range map[string]key.Topic{
 			"key": {Key: c.f}, "fingerprint": {Key: key.MessageID(), Fingerprint: c.f},
 		} {
 			t.Run(name+"/"+field, func(t *testing.T) {
@@ -71,14 +71,14 @@ func TestWhatFollowsAFailedKeyOrFingerprint(t *testing.T) {
 }
 
 // processUnreadable processes a message with two KEYS and a body that is not JSON: once alone, and twice in a batch.
-func processUnreadable(t *testing.T, b consumer.Broker[message], topic consumer.Topic) []*consumer.Item[message] {
+func processUnreadable(t *testing.T, b consumer.Broker[message], topic key.Topic) []*consumer.Item[message] {
 	t.Helper()
 	s, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c, err := consumer.New(b, s, consumer.Options{
-		Group: "billing", Topics: []consumer.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Group: "billing", Topics: []key.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -14,24 +14,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Topic has the settings of one topic. listener.Topic documents the fields.
-type Topic struct {
-	Name          string
-	Key           key.Func
-	MissingKey    key.Missing
-	Policy        dedup.Policy
-	KeyWithoutTag bool
-	SameKeyAs     []string
-	Fingerprint   key.Func
-}
-
 // Options are the settings that all listeners have. listener.Options documents the fields.
 type Options struct {
 	Group       string
 	Application string
 	Namespace   string
 
-	Topics     []Topic
+	Topics     []key.Topic
 	Key        key.Func
 	MissingKey key.Missing
 	Policy     dedup.Policy
@@ -55,7 +44,7 @@ func (o Options) Validate(listener string, s store.Store) error {
 	refuse(o.Group == "", "the consumer group is empty: pass the name of the group")
 	refuse(s == nil, "the store is nil")
 	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
-	validateTopic := func(where string, t Topic) {
+	validateTopic := func(where string, t key.Topic) {
 		_, err := t.Key.Expression()
 		refuse(err != nil, "%sKey: %w", where, err)
 		refuse(t.MissingKey > key.MissingDeadLetter,
@@ -67,7 +56,7 @@ func (o Options) Validate(listener string, s store.Store) error {
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
 	}
-	validateTopic("Options.", Topic{Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy})
+	validateTopic("Options.", key.Topic{Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy})
 	if o.Policy.Validate() != nil {
 		o.Policy = dedup.Policy{} // Its mistakes are not reported again for every topic.
 	}

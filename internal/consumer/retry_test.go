@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
@@ -73,7 +74,7 @@ func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
 		"a short Retention":        {consumer.Options{Policy: dedup.Policy{Retention: h}}, usual, 7 * m},
 		"a short AttemptRetention": {consumer.Options{Policy: dedup.Policy{AttemptRetention: h}}, usual, 30 * m},
 		"a short one in any topic": {
-			consumer.Options{Topics: []consumer.Topic{{}, {Policy: dedup.Policy{Retention: 9 * h}}}}, usual, h,
+			consumer.Options{Topics: []key.Topic{{}, {Policy: dedup.Policy{Retention: 9 * h}}}}, usual, h,
 		},
 	} {
 		if got := c.options.MaxPause(c.pauses); got != c.want {

@@ -15,24 +15,7 @@ import (
 )
 
 // Topic says how the messages of one topic are treated.
-type Topic struct {
-	Name       string
-	Key        key.Func     // nil: Options.Key
-	MissingKey key.Missing  // for messages without a business key; zero: Options.MissingKey
-	Policy     dedup.Policy // zero fields: Options.Policy
-
-	// KeyWithoutTag makes messages with the same business key duplicates, although their tags differ.
-	KeyWithoutTag bool
-
-	// SameKeyAs lists earlier key settings of the topic that identify the same business operations as Key, for example
-	// before a field was renamed. The records written with those settings stay valid. See docs/keys.md.
-	SameKeyAs []string
-
-	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
-	// message whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
-	// and docs/keys.md.
-	Fingerprint key.Func
-}
+type Topic = key.Topic
 
 // Options are the settings of a listener. Key and DeadLetter are required.
 type Options struct {
@@ -69,14 +52,11 @@ type Options struct {
 
 // shared returns the options that all listeners have.
 func (o Options) shared(group string) consumer.Options {
-	shared := consumer.Options{
-		Group: group, Application: o.Application, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+	return consumer.Options{
+		Group: group, Application: o.Application,
+		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
 		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
-	for _, t := range o.Topics {
-		shared.Topics = append(shared.Topics, consumer.Topic(t))
-	}
-	return shared
 }
 
 // fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.

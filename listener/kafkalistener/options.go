@@ -42,23 +42,8 @@ func (o Order) String() string {
 	return fmt.Sprintf("Order(%d)", uint8(o))
 }
 
-// Topic says how the records of one topic are treated.
-type Topic struct {
-	Name       string
-	Key        key.Func     // nil: Options.Key
-	MissingKey key.Missing  // for records without a business key; zero: Options.MissingKey
-	Policy     dedup.Policy // zero fields: Options.Policy
-
-	// SameKeyAs lists earlier key settings of the topic whose keys name the same work as those of Key, such as
-	// "json:orderNo" after that field was renamed. Without it a consumer does not start while the store has
-	// records of another setting. Copy the names from that error; see docs/keys.md.
-	SameKeyAs []string
-
-	// Fingerprint is optional. It returns what all duplicates of a record share, such as key.JSON("order.amount"). A
-	// record whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
-	// and docs/keys.md.
-	Fingerprint key.Func
-}
+// Topic says how the messages of one topic are treated.
+type Topic = key.Topic
 
 // Options are the settings of a listener. The zero value works.
 type Options struct {
@@ -98,17 +83,11 @@ type Options struct {
 
 // shared returns the options that do not depend on the broker.
 func (o Options) shared(group string) consumer.Options {
-	shared := consumer.Options{
-		Group: group, Application: o.Application, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+	return consumer.Options{
+		Group: group, Application: o.Application,
+		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
 		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
-	for _, t := range o.Topics {
-		shared.Topics = append(shared.Topics, consumer.Topic{
-			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
-			Fingerprint: t.Fingerprint,
-		})
-	}
-	return shared
 }
 
 // withDefaults fills in the defaults of the options that are specific to Kafka.
@@ -167,6 +146,11 @@ func (o Options) validate() error {
 	}
 	if o.RetryTopic == o.DeadLetterTopic {
 		refuse("Options.RetryTopic and DeadLetterTopic are both %q, want two topics", o.RetryTopic)
+	}
+	for i, t := range o.Topics {
+		if t.KeyWithoutTag {
+			refuse("Options.Topics[%d] (%s): KeyWithoutTag: leave it out, because Kafka has no tags", i, t.Name)
+		}
 	}
 	return errors.Join(errs...)
 }

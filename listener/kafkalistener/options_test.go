@@ -25,7 +25,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 	_, err = kafkalistener.New("", records, kafkalistener.Options{
 		Order: 9, Parallel: -1, Window: -1, DrainTimeout: -1, MissingKey: 7, Key: key.JSON(""),
 		Retries: []time.Duration{-1}, RetryTopic: "a b", DeadLetterTopic: "a b",
-		Topics: []kafkalistener.Topic{{}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
+		Topics: []kafkalistener.Topic{{KeyWithoutTag: true}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
 		Policy: dedup.Policy{Retention: time.Second},
 	})
 	if err == nil {
@@ -35,6 +35,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 		"consumer group is empty", "Options.Order is Order(9)", "Options.Parallel is -1", "Options.Window is -1",
 		"Options.DrainTimeout is -1ns", "MissingKey is Missing(7)", "key.JSON: the path is empty", "Options.Retries[0] is -1ns",
 		`Options.RetryTopic is "a b"`, "both", "Topics[0].Name", "Policy.AttemptRetention is 1ms", "Policy.Retention is 1s",
+		"KeyWithoutTag: leave it out",
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("got %v\nwant %q", err, part)

@@ -37,7 +37,7 @@ func Shared(
 		errs = append(errs, errKey, errMissing, errFingerprint)
 		policy := c.PolicyOf(t)
 		policy.Verifier = verifiers[t.Name]
-		o.Topics = append(o.Topics, consumer.Topic{
+		o.Topics = append(o.Topics, key.Topic{
 			Name: t.Name, Key: f, MissingKey: missing, Policy: policy, KeyWithoutTag: t.KeyWithoutTag, SameKeyAs: t.SameKeyAs,
 			Fingerprint: fingerprint,
 		})
