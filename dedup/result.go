@@ -57,7 +57,8 @@ type Result struct {
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
 // have been without shadow mode.
 func (r *Result) Duplicate() bool {
-	return r.Outcome == Skipped || (r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther)
+	overtakenInShadow := r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther
+	return r.Outcome == Skipped || overtakenInShadow
 }
 
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.

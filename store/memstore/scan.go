@@ -80,8 +80,9 @@ func (p *page) parseCursor() error {
 }
 
 func (p *page) add(r *record, now int64) {
-	if r.Absent(now) || r.number <= p.after || (p.until != 0 && r.number > p.until) ||
-		(p.application != "" && r.key.Application != p.application) {
+	outsideRange := r.number <= p.after || (p.until != 0 && r.number > p.until)
+	otherApplication := p.application != "" && r.key.Application != p.application
+	if r.Absent(now) || outsideRange || otherApplication {
 		return
 	}
 	v := r.view(now)

@@ -86,7 +86,8 @@ func (x *tester) sweep(after string, limit int) store.SweepResult {
 		return store.SweepResult{}
 	}
 	r, err := x.store.(store.Sweeper).Sweep(x.ctx, after, limit)
-	if !x.failed("sweep", err) && (r.Removed < 0 || r.Removed > r.Examined || (x.h.FakeTime && r.Examined > limit)) {
+	overLimit := x.h.FakeTime && r.Examined > limit
+	if !x.failed("sweep", err) && (r.Removed < 0 || r.Removed > r.Examined || overLimit) {
 		x.failf("sweep: got %+v with a limit of %d", r, limit)
 	}
 	return r

@@ -161,7 +161,8 @@ func (m *Machine) exhausted(v store.ClaimResult) bool {
 func (m *Machine) runCounted(in Input) Action {
 	v := in.ClaimResult
 	counted := in.Err == nil && v.State == store.Claimed
-	m.Counted = m.Counted || counted || (in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied)
+	maybeCounted := in.Err != nil && store.ErrorClassOf(in.Err) == store.MaybeApplied
+	m.Counted = m.Counted || counted || maybeCounted
 	switch {
 	case m.phase == counting:
 		return m.settleFailure(in.Now)

@@ -102,7 +102,8 @@ func Decode(saved store.Steps) (l List, h Header, err error) {
 		}
 		l = append(l, Step{State(fields[0]), fields[1], fields[2]})
 	}
-	if saved != "" && (h.Version == 0 || (text != "" && !strings.HasSuffix(text, "\n"))) {
+	truncated := text != "" && !strings.HasSuffix(text, "\n")
+	if saved != "" && (h.Version == 0 || truncated) {
 		return nil, Header{}, errDamaged
 	}
 	return l, h, nil
