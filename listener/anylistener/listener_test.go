@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +22,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 var errTry = errors.New("try again")
@@ -459,49 +457,6 @@ func TestNewReportsEveryBadOption(t *testing.T) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}
 	}
-}
-
-func TestHandleTxCommitsOneRowForEachOrder(t *testing.T) {
-	f := newFixture(t)
-	records, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "shop.db"), sqlitestore.Options{})
-	f.want(err, nil)
-	defer records.Close()
-	f.options.Retries = []time.Duration{0}
-	l, err := anylistener.New("billing", records, f.options)
-	f.want(err, nil)
-	var rows []int
-	insert := func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS orders (n); INSERT INTO orders VALUES (1)")
-		rows = append(rows, 0)
-		f.want(errors.Join(err, tx.QueryRowContext(ctx, "SELECT count(*) FROM orders").Scan(&rows[len(rows)-1])), nil)
-		if len(rows) == 1 {
-			return errTry
-		}
-		return nil
-	}
-	f.want(l.Run(t.Context(), func(ctx context.Context) error {
-		return errors.Join(l.HandleTx(ctx, order("A"), insert), l.HandleTx(ctx, order("A"), insert), l.HandleTx(ctx, order("B"), insert))
-	}), nil)
-	if want := []int{1, 1, 2}; !slices.Equal(rows, want) {
-		t.Errorf("the runs saw %v rows, want %v: a rollback, A and B", rows, want)
-	}
-}
-
-func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
-	f := newFixture(t)
-	records, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "shop.db"), sqlitestore.Options{})
-	f.want(err, nil)
-	defer records.Close()
-	l, err := anylistener.New("billing", records, f.options)
-	f.want(err, nil)
-	m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
-	duplicate := anylistener.Message{Topic: "orders", Key: "A", ID: "0@9"}
-	reject := func(context.Context, *sql.Tx) error { f.runs.Add(1); return dedup.Permanent(errTry) }
-	f.want(l.Run(t.Context(), func(ctx context.Context) error {
-		return errors.Join(l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject),
-			l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject))
-	}), nil)
-	f.wantCounts(2, 4)
 }
 
 func BenchmarkHandle(b *testing.B) {

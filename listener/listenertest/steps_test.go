@@ -7,15 +7,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 // stepFunc is dedup.Step or dedup.StepOnce.
@@ -95,34 +92,6 @@ func TestADeadProcessSavesNoStep(t *testing.T) {
 	}, listenertest.CrashBefore)
 }
 
-func TestAStepTxWritesOneRowAtEveryPoint(t *testing.T) {
-	got := runsAtSteps(t, func(w *world) error {
-		db, records := openSQLite(t)
-		w.Records = records
-		w.deliverTo(func(ctx context.Context) error {
-			_, err := dedup.StepTx(ctx, "insert", func(ctx context.Context, tx *sql.Tx) (bool, error) {
-				return true, w.Effect(ctx, "row", func() error {
-					_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (7)")
-					return err
-				})
-			})
-			return err
-		})
-		rows := 0
-		if err := db.QueryRow("SELECT COUNT(*) FROM orders").Scan(&rows); err != nil || rows != 1 {
-			return fmt.Errorf("got %d rows, %v", rows, err)
-		}
-		return nil
-	})
-	want := []string{
-		"lost lease before transaction of a step", `crash before commit of step "insert"`,
-		`crash after commit of step "insert"`, `refusal of commit of step "insert"`, `lost reply of commit of step "insert"`,
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got the runs\n%q, want\n%q", got, want)
-	}
-}
-
 func TestAStepTxWithoutADatabaseIsRefused(t *testing.T) {
 	runsAtSteps(t, func(w *world) (err error) {
 		w.deliverTo(func(ctx context.Context) error {
@@ -134,25 +103,4 @@ func TestAStepTxWithoutADatabaseIsRefused(t *testing.T) {
 		}
 		return nil
 	}, listenertest.DuplicateAfterAck)
-}
-
-// openSQLite returns a new database with the table orders, and a store in it.
-func openSQLite(t *testing.T) (*sql.DB, store.Store) {
-	path := filepath.Join(t.TempDir(), "shop.db")
-	records, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := sql.Open("sqlite", path)
-	if err == nil {
-		_, err = db.Exec("CREATE TABLE orders (no INTEGER)")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = db.Close()
-		_ = records.Close()
-	})
-	return db, records
 }

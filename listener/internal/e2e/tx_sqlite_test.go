@@ -4,14 +4,21 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"log/slog"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
@@ -57,4 +64,49 @@ func TestRetryAfterInATransaction(t *testing.T) {
 		return dedup.RetryAfter(errBoom, time.Minute)
 	})
 	want(t, cb, retry, 5, orders("1")...)
+}
+
+func TestAStepTxWritesOneRowAtEveryPoint(t *testing.T) {
+	var got []string
+	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
+		if strings.Contains(r.String(), "step") {
+			got = append(got, r.String())
+		}
+		shop, records := openFileShop(t)
+		t.Cleanup(func() { records.Close() })
+		r.Records = records
+		insert := func(ctx context.Context, tx *sql.Tx) (bool, error) {
+			return true, r.Effect(ctx, "row", func() error {
+				_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (7)")
+				return err
+			})
+		}
+		r.Start(func(c *listenertest.Consumer, records store.Store) error {
+			quiet := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
+			l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Guard: quiet})
+			if err != nil {
+				return err
+			}
+			return l.Subscribe(c, "orders", consumer.MessageSelector{}, func(ctx context.Context, _ *primitive.MessageExt) error {
+				_, err := dedup.StepTx(ctx, "insert", insert)
+				return err
+			})
+		})
+		r.Deliver(primitive.NewMessage("orders", []byte("7")))
+		rows := 0
+		if err := shop.db.QueryRow("SELECT COUNT(*) FROM orders").Scan(&rows); err != nil || rows != 1 {
+			return fmt.Errorf("got %d rows, %v, want 1", rows, err)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	want := []string{
+		"lost lease before transaction of a step", `crash before commit of step "insert"`,
+		`crash after commit of step "insert"`, `refusal of commit of step "insert"`, `lost reply of commit of step "insert"`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the runs\n%q, want\n%q", got, want)
+	}
 }

@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+)
+
+// runAnyListener calls loop with a running listener on SQLite, and returns the number of its dead letters.
+func runAnyListener(t *testing.T, loop func(context.Context, *anylistener.Listener) error) (deadLetters int) {
+	t.Helper()
+	_, records := openFileShop(t)
+	defer records.Close()
+	l, err := anylistener.New("billing", records, anylistener.Options{
+		Key:     key.Keys(),
+		Retries: []time.Duration{0},
+		Guard:   dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		DeadLetter: func(context.Context, anylistener.Message, error) error {
+			deadLetters++
+			return nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Run(t.Context(), func(ctx context.Context) error { return loop(ctx, l) }); err != nil {
+		t.Fatal(err)
+	}
+	return deadLetters
+}
+
+func TestHandleTxCommitsOneRowForEachOrder(t *testing.T) {
+	var seen []int
+	insert := func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (1)"); err != nil {
+			return err
+		}
+		rows := 0
+		err := tx.QueryRowContext(ctx, "SELECT COUNT(*) FROM orders").Scan(&rows)
+		seen = append(seen, rows)
+		if len(seen) == 1 {
+			return errors.New("try again")
+		}
+		return err
+	}
+	a := anylistener.Message{Topic: "orders", Key: "A"}
+	b := anylistener.Message{Topic: "orders", Key: "B"}
+	runAnyListener(t, func(ctx context.Context, l *anylistener.Listener) error {
+		return errors.Join(l.HandleTx(ctx, a, insert), l.HandleTx(ctx, a, insert), l.HandleTx(ctx, b, insert))
+	})
+	if want := []int{1, 1, 2}; !slices.Equal(seen, want) {
+		t.Errorf("the runs saw %v rows, want %v: a rollback, A and B", seen, want)
+	}
+}
+
+func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
+	runs := 0
+	reject := func(context.Context, *sql.Tx) error {
+		runs++
+		return dedup.Permanent(errors.New("no such customer"))
+	}
+	m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+	duplicate := anylistener.Message{Topic: "orders", Key: "A", ID: "0@9"}
+	deadLetters := runAnyListener(t, func(ctx context.Context, l *anylistener.Listener) error {
+		return errors.Join(l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject),
+			l.HandleTx(ctx, m, reject), l.HandleTx(ctx, duplicate, reject))
+	})
+	if runs != 2 || deadLetters != 4 {
+		t.Errorf("got %d runs and %d dead letters, want 2 and 4", runs, deadLetters)
+	}
+}

@@ -1,0 +1,52 @@
+package install_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// "go mod tidy" writes to go.sum what the imported packages need, and also what their tests need. A test that needs
+// a SQL driver therefore belongs in a package that nobody imports, such as internal/e2e.
+func TestUsersGetNoSQLDriverThatTheyDoNotUse(t *testing.T) {
+	t.Parallel()
+	// Package config/open chooses the store at run time, and openkafka is used together with it.
+	allowed := map[string][]string{
+		"modernc.org/sqlite":             {"store/sqlitestore", "config/open", "config/openkafka"},
+		"github.com/go-sql-driver/mysql": {"store/mysqlstore", "config/open", "config/openkafka"},
+	}
+	deps := listPackages(t, `{{join .Deps " "}}`)
+	testImports := listPackages(t, `{{join .TestImports " "}} {{join .XTestImports " "}}`)
+	for line := range strings.Lines(string(readFile(t, "../../api.txt"))) {
+		folder, isPackage := strings.CutPrefix(strings.TrimSpace(line), "package ")
+		if !isPackage {
+			continue
+		}
+		neededBy := map[string]string{}
+		for _, linked := range append(deps[root+"/"+folder], root+"/"+folder) {
+			for _, imported := range append(testImports[linked], linked) {
+				for _, needed := range append(deps[imported], imported) {
+					neededBy[needed] = linked
+				}
+			}
+		}
+		for _, driver := range slices.Sorted(maps.Keys(allowed)) {
+			cause, got := neededBy[driver]
+			if want := slices.Contains(allowed[driver], folder); got != want {
+				t.Errorf("users of %s get %s: got %v (through %q or its tests), want %v", folder, driver, got, cause, want)
+			}
+		}
+	}
+}
+
+// listPackages returns, for each of our packages, the words that a template of "go list" prints.
+func listPackages(t *testing.T, template string) map[string][]string {
+	t.Helper()
+	packages := map[string][]string{}
+	for line := range strings.Lines(goCommand(t, ".", nil, "list", "-f", "{{.ImportPath}} "+template, "work")) {
+		words := strings.Fields(line)
+		packages[words[0]] = words[1:]
+	}
+	return packages
+}
