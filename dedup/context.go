@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -128,12 +129,7 @@ func protect(fn func() error, done func(error)) {
 		}
 		done(err)
 	}()
-	err = fn()
-	if err != nil {
-		// Call the error's methods here, where a panic is recovered. They can panic if err holds a nil pointer.
-		_ = err.Error()
-		_ = errors.Is(err, ErrGoexit)
-	}
+	err = usercode.Call(fn)
 }
 
 // enclosing returns the context of the innermost handler that ctx is derived from, or nil outside a handler.

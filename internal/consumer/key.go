@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -182,12 +183,7 @@ func Protect(f func() error) (err error) {
 			err = fmt.Errorf("panic: %w", &dedup.PanicError{Value: v})
 		}
 	}()
-	err = f()
-	if err != nil {
-		_ = err.Error()
-		_ = errors.Is(err, ErrKey)
-	}
-	return err
+	return usercode.Call(f)
 }
 
 // neverRanError says that a message becomes a dead letter because its key or its fingerprint cannot be computed.
