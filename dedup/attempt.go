@@ -99,7 +99,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		a.machine.Result.RetryAfter = a.cappedDelay(d.Err)
 		return
 	}
-	a.owner = g.newOwner(a.message)
+	a.owner = g.owners.next(a.message)
 	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
 }
 
@@ -133,11 +133,6 @@ func (g *Guard) check(ctx context.Context, outer *runContext, d *Delivery, p *Po
 	return ctx.Err()
 }
 
-// newOwner returns an unused owner ID that identifies both this guard and the message.
-func (g *Guard) newOwner(message uint64) store.Owner {
-	return g.node.Plus(g.owners.Add(1)).For(message)
-}
-
 // verify asks the Verifier whether an earlier attempt has already done the work.
 func (g *Guard) verify(ctx context.Context, r *run) {
 	r.started = g.now()
@@ -165,7 +160,7 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	r.runTime += in.Now - r.started
 	r.action, _ = r.step(in)
 	if r.action.Kind == protocol.CountRun {
-		g.countRun(context.WithoutCancel(r.ctx.parent), r, false)
+		g.limiter.countRun(context.WithoutCancel(r.ctx.parent), r, false)
 	}
 }
 
@@ -175,7 +170,7 @@ func (g *Guard) conclude(ctx context.Context, r *run) {
 	r.ctx.cancel(nil)
 	g.settleWithRetries(ctx, r)
 	if r.isolated {
-		g.isolation.leave(r)
+		g.limiter.isolation.leave(r)
 	}
 	if r.action.Kind == protocol.WriteBack {
 		g.awaitWriteBack(r)

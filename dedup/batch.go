@@ -106,7 +106,7 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 			pending = append(pending, dup.index)
 			continue
 		}
-		b.setResult(dup.index, b.guard.reportUnclaimed(ctx, &b.deliveries[dup.index], result))
+		b.setResult(dup.index, b.guard.reporter.reportUnclaimed(ctx, &b.deliveries[dup.index], result))
 	}
 	return pending
 }

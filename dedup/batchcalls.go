@@ -59,7 +59,7 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 	inParallel(withAction(runs, ends...), maxParallelCalls, func(r *run) { g.settleWithRetries(ctx, r) })
 	for _, r := range runs {
 		if r.isolated {
-			g.isolation.leave(r)
+			g.limiter.isolation.leave(r)
 		}
 	}
 	g.awaitWriteBack(withAction(runs, protocol.WriteBack)...)
@@ -72,7 +72,7 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 	}
 	for _, r := range runs {
 		if b.results[r.index].Outcome != 0 {
-			b.setResult(r.index, g.report(ctx, &r.attempt))
+			b.setResult(r.index, g.reporter.report(ctx, &r.attempt))
 		}
 	}
 }

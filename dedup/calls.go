@@ -82,7 +82,7 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 		config := &a.machine.Config
 		(*claims)[i] = store.Claim{
 			Key: a.key, Owner: a.owner, Lease: config.Lease, AttemptRetention: config.AttemptRetention,
-			NoTakeOver: a.machine.NoTakeOver(), SameMessageOnly: g.inspector != nil && a.machine.SameMessageOnly(),
+			NoTakeOver: a.machine.NoTakeOver(), SameMessageOnly: g.conflicts.canRead() && a.machine.SameMessageOnly(),
 			Err: protocol.ErrNoResult,
 		}
 	}
@@ -98,13 +98,13 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 		c := &(*claims)[i]
 		config := &a.machine.Config
 		if c.Err == nil && c.Result.OtherMessage {
-			g.readOtherRecord(call, a, c)
+			g.conflicts.readOtherRecord(call, a, c)
 		}
 		if a.ordered && grantedAgain(c) {
-			g.refuseDeadLetter(call, a, c)
+			g.deadLetters.refuse(call, a, c)
 		}
 		if config.Fingerprint != 0 && !config.Shadow && grantedAgain(c) {
-			g.addStepsFingerprint(call, c)
+			g.conflicts.addStepsFingerprint(call, c)
 		}
 	}
 	now := g.now()
@@ -208,7 +208,7 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 		}
 		r.action, _ = r.step(in)
 		if s.Err == nil && r.replaced != nil && r.machine.Result.Conflict {
-			g.restoreOtherRecord(ctx, &r.attempt)
+			g.conflicts.restoreOtherRecord(ctx, &r.attempt)
 		}
 	}
 }

@@ -40,11 +40,11 @@ func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
 	defer cancel()
-	owner := g.newOwner(d.Message).AsDead()
-	err := g.writeDead(ctx, &d, &r, owner)
+	owner := g.owners.next(d.Message).AsDead()
+	err := g.deadLetters.write(ctx, &d, &r, owner)
 	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
 		sleep.For(ctx, markPause)
-		err = g.writeDead(ctx, &d, &r, owner)
+		err = g.deadLetters.write(ctx, &d, &r, owner)
 	}
 	return err
 }
@@ -57,15 +57,18 @@ func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
 	}
 	ctx, done := g.deadlines.Limit(ctx)
 	defer done()
-	return g.claimDeadLetter(ctx, d.Key, d.Message)
+	return g.deadLetters.contains(ctx, d.Key, d.Message)
 }
 
-// writeDead marks the business key, and then gives an ordered message a dead-letter record of its own.
-func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner store.Owner) error {
+// deadLetters reads and writes the records that mark dead letters. Its callers limit the time.
+type deadLetters struct{ store store.Store }
+
+// write marks the business key, and then gives an ordered message a dead-letter record of its own.
+func (dl deadLetters) write(ctx context.Context, d *Delivery, r *Result, owner store.Owner) error {
 	p := d.Policy.WithDefaults()
 	retention := max(p.Retention, p.AttemptRetention)
 	if r.Attempt > 0 && !r.Conflict && !errors.Is(r.Err, ErrLeaseLost) {
-		err := g.markKey(ctx, d.Key, owner, retention, d.Ordered)
+		err := dl.markKey(ctx, d.Key, owner, retention, d.Ordered)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has it
 			return err
 		}
@@ -73,18 +76,18 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result, owner sto
 	if !d.Ordered {
 		return nil
 	}
-	if dead, err := g.claimDeadLetter(ctx, d.Key, d.Message); dead || err != nil {
+	if dead, err := dl.contains(ctx, d.Key, d.Message); dead || err != nil {
 		return err
 	}
-	return single.Of(g.store).DeadLetter(ctx, d.Key.OfDeadLetter(d.Message), deadLetterOwner, retention)
+	return single.Of(dl.store).DeadLetter(ctx, d.Key.OfDeadLetter(d.Message), deadLetterOwner, retention)
 }
 
 // markKey claims and settles the business key, which leaves an owner ID with the dead-letter flag in the record. If
 // the settlement fails, the very short lease frees the key. If block is set, that message cannot claim it again.
-func (g *Guard) markKey(
+func (dl deadLetters) markKey(
 	ctx context.Context, k store.Key, owner store.Owner, retention time.Duration, block bool,
 ) error {
-	one := single.Of(g.store)
+	one := single.Of(dl.store)
 	v, err := one.Claim(ctx, store.Claim{
 		Key: k, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
 	})
@@ -97,23 +100,23 @@ func (g *Guard) markKey(
 	return one.Release(ctx, k, owner, false)
 }
 
-// claimDeadLetter reports whether a message has a dead-letter record. It finds out by claiming that record, because not
+// contains reports whether a message has a dead-letter record. It finds out by claiming that record, because not
 // every store can read a record without a claim.
-func (g *Guard) claimDeadLetter(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
-	v, err := single.Of(g.store).Claim(ctx, store.Claim{
+func (dl deadLetters) contains(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
+	v, err := single.Of(dl.store).Claim(ctx, store.Claim{
 		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: limits.MinDuration, AttemptRetention: time.Minute,
 		Err: protocol.ErrNoResult,
 	})
 	return err == nil && v.State == store.DeadLettered, err
 }
 
-// refuseDeadLetter takes back the granted claim of an ordered message that is a dead letter. The store grants such a
+// refuse takes back the granted claim of an ordered message that is a dead letter. The store grants such a
 // claim if a duplicate has overwritten the record of the key.
-func (g *Guard) refuseDeadLetter(ctx context.Context, a *attempt, c *store.Claim) {
-	dead, err := g.claimDeadLetter(ctx, a.key, a.message)
+func (dl deadLetters) refuse(ctx context.Context, a *attempt, c *store.Claim) {
+	dead, err := dl.contains(ctx, a.key, a.message)
 	if dead {
 		c.Result = store.ClaimResult{State: store.DeadLettered}
-		err = single.Of(g.store).DeadLetter(ctx, a.key, a.owner, a.machine.Config.Retention)
+		err = single.Of(dl.store).DeadLetter(ctx, a.key, a.owner, a.machine.Config.Retention)
 	}
 	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}

@@ -118,10 +118,10 @@ func (w *workers) work() {
 	}()
 	g := w.batch.guard
 	for r = w.next(nil); r != nil; r = w.next(r) {
-		g.begin(w.ctx, r)
-		g.isolate(w.ctx, r)
+		g.limiter.begin(w.ctx, r)
+		g.limiter.isolate(w.ctx, r)
 		if r.action.Kind == protocol.Run {
-			ctx := g.observeRun(r)
+			ctx := g.reporter.observeRun(r)
 			handler := func() error { return w.batch.handle(ctx, r.index) }
 			protect(handler, func(err error) { g.handlerReturned(r, err, false) })
 		}

@@ -21,5 +21,5 @@ const RunSize = unsafe.Sizeof(run{})
 
 // Report lets tests log and observe a result that they made up.
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
-	return g.reportUnclaimed(ctx, &d, r)
+	return g.reporter.reportUnclaimed(ctx, &d, r)
 }

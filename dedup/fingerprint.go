@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -45,11 +46,25 @@ func (c ConflictAction) String() string {
 var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: records that are shared with the Java "+
 	"library have no fingerprint", store.ErrInvalid)
 
+// conflictChecker fetches the fingerprints of unfinished keys, which the state machine compares, and restores a record
+// that a conflicting message has claimed.
+type conflictChecker struct {
+	store       store.Store
+	inspector   store.Inspector // nil if the store cannot read a record without a claim
+	deadlines   *deadline.Limiter
+	owners      *ownerIDs
+	deadLetters deadLetters
+	logger      *logger
+}
+
+// canRead reports whether readOtherRecord may be called.
+func (cc *conflictChecker) canRead() bool { return cc.inspector != nil }
+
 // readOtherRecord reads the record that another message has left unfinished, and puts the fingerprint of its steps into
 // c.Result. It reads without claiming, because a claim would overwrite the record's status, message and expiry.
-func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim) {
+func (cc *conflictChecker) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim) {
 	a.replaced = nil
-	r, err := g.inspector.Get(ctx, c.Key)
+	r, err := cc.inspector.Get(ctx, c.Key)
 	switch {
 	case errors.Is(err, store.ErrNoRecord):
 	case err != nil:
@@ -63,15 +78,16 @@ func (g *Guard) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim)
 
 // restoreOtherRecord writes back the status, message and expiry that the record had before this attempt claimed it.
 // This is needed if a conflict was found only after the claim, for example by a Verifier.
-func (g *Guard) restoreOtherRecord(ctx context.Context, a *attempt) {
-	ctx, done := g.deadlines.Limit(ctx)
+func (cc *conflictChecker) restoreOtherRecord(ctx context.Context, a *attempt) {
+	ctx, done := cc.deadlines.Limit(ctx)
 	defer done()
-	owner := g.newOwner(a.replaced.Owner.Message())
+	owner := cc.owners.next(a.replaced.Owner.Message())
 	if a.replaced.Owner.IsDead() {
 		owner = owner.AsDead()
 	}
-	if err := g.markKey(ctx, a.key, owner, a.replaced.ExpiresIn, a.replaced.Status == store.StatusDead); err != nil {
-		g.logger.log(ctx, slog.LevelWarn, "dedup: a record could not be restored after a conflict, so dedupctl may "+
+	block := a.replaced.Status == store.StatusDead
+	if err := cc.deadLetters.markKey(ctx, a.key, owner, a.replaced.ExpiresIn, block); err != nil {
+		cc.logger.log(ctx, slog.LevelWarn, "dedup: a record could not be restored after a conflict, so dedupctl may "+
 			"show a dead letter as retrying", slog.String("key", a.key.String()), slog.Any("error", err))
 	}
 }
@@ -79,8 +95,8 @@ func (g *Guard) restoreOtherRecord(ctx context.Context, a *attempt) {
 // addStepsFingerprint adds to a granted claim the fingerprint that earlier attempts have saved with their steps.
 // It cannot wait for the handler's first step, because a Verifier, or a handler that calls no step, could complete the
 // key before that.
-func (g *Guard) addStepsFingerprint(ctx context.Context, c *store.Claim) {
-	saved, err := g.store.LoadSteps(ctx, c.Key, c.Owner)
+func (cc *conflictChecker) addStepsFingerprint(ctx context.Context, c *store.Claim) {
+	saved, err := cc.store.LoadSteps(ctx, c.Key, c.Owner)
 	c.Result.Fingerprint = steps.RequiredFingerprint(saved, c.Owner.Message())
 	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}

@@ -28,7 +28,7 @@ func (g *Guard) Stats() Stats {
 	s.WaitingForStore = g.breaker.Waiting()
 	s.PendingWrites = g.writeBack.Len()
 	s.Waiting = g.waiters.Len()
-	s.Duplicates = g.duplicates.Load()
+	s.Duplicates = g.reporter.duplicates.Load()
 	return s
 }
 
@@ -64,7 +64,7 @@ const longRuns = 10
 
 // sendReport saves the guard's counters and gauges in the store for dedupctl to show, if Guard.Watch was called.
 func (g *Guard) sendReport(ctx context.Context) {
-	w := g.reports.Load()
+	w := g.reporter.reports.Load()
 	if w == nil {
 		return
 	}

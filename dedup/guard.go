@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/writeback"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,16 +24,13 @@ import (
 // timer, with one exception: it records successes that the store did not take in the background, until
 // [Guard.Flush] is called.
 type Guard struct {
-	store       store.Store
-	transactor  store.Transactor // nil if the store has no transactions
-	inspector   store.Inspector  // nil if the store cannot read a record without a claim
-	withJava    bool             // the store shares its records with the Java library
-	options     Options
-	runObserver RunObserver   // nil unless Options.Observer implements RunObserver
-	grace       time.Duration // how long other owners get after an outage before their keys are taken over
-	epoch       time.Time     // the zero point of the guard's monotonic clock
-	node        store.Owner   // identifies this guard; all its owner IDs are derived from it
-	owners      atomic.Uint64 // how many owner IDs this guard has issued
+	clock
+	store      store.Store
+	transactor store.Transactor // nil if the store has no transactions
+	withJava   bool             // the store shares its records with the Java library
+	options    Options
+	grace      time.Duration // how long other owners get after an outage before their keys are taken over
+	owners     *ownerIDs
 
 	deadlines    *deadline.Limiter
 	scheduler    *scheduler
@@ -44,14 +40,15 @@ type Guard struct {
 	logger       *logger
 	reachability protocol.Reachability
 	losses       lossdetector.Detector
-	isolation    isolation
+	reporter     *reporter
+	deadLetters  deadLetters
+	limiter      *attemptLimiter
+	conflicts    *conflictChecker
 
 	stopWaiting func()          // closes draining; it may be called more than once
 	draining    <-chan struct{} // closed by StopWaiting
-	duplicates  atomic.Int64
-	quickBatch  atomic.Bool // the handlers of the latest batch took less than quickBatchTime in total
+	quickBatch  atomic.Bool     // the handlers of the latest batch took less than quickBatchTime in total
 	watching    atomic.Bool
-	reports     atomic.Pointer[report.Writer] // nil until Watch is called
 
 	claims      pool.Slices[store.Claim]
 	settlements pool.Slices[store.Settlement]
@@ -73,7 +70,8 @@ func New(s store.Store, o Options) (*Guard, error) {
 	}
 	draining := make(chan struct{})
 	g := &Guard{
-		store: s, options: o, epoch: time.Now(), node: store.NewOwner(), logger: newLogger(o.Logger),
+		store: s, options: o, clock: clock{time.Now()}, owners: &ownerIDs{node: store.NewOwner()},
+		logger: newLogger(o.Logger), deadLetters: deadLetters{s},
 		deadlines: deadline.New(o.CallTimeout), breaker: breaker.New(draining), waiters: keywait.New(draining),
 		draining: draining, stopWaiting: sync.OnceFunc(func() { close(draining) }),
 	}
@@ -86,9 +84,17 @@ func New(s store.Store, o Options) (*Guard, error) {
 		g.options.Linger = 0
 	}
 	g.withJava = store.SharesWithJava(s)
-	g.runObserver, _ = o.Observer.(RunObserver)
 	g.transactor, _ = s.(store.Transactor)
-	g.inspector, _ = store.As[store.Inspector](s)
+	g.reporter = newReporter(o.Observer, g.logger, g.waiters)
+	g.limiter = &attemptLimiter{
+		clock: g.clock, store: s, deadlines: g.deadlines, claimTimeout: o.ClaimTimeout, owners: g.owners,
+		deadLetters: g.deadLetters, draining: draining,
+	}
+	inspector, _ := store.As[store.Inspector](s)
+	g.conflicts = &conflictChecker{
+		store: s, inspector: inspector, deadlines: g.deadlines, owners: g.owners, deadLetters: g.deadLetters,
+		logger: g.logger,
+	}
 	g.scheduler = &scheduler{guard: g, firesAt: protocol.Never}
 	g.writeBack = newWriteBack(g)
 	return g, nil
@@ -159,13 +165,13 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 		g.prepare(ctx, enclosing(ctx), &d, a)
 		if d.Tx != nil {
 			a = g.tryTx(ctx, a, d.Tx)
-			g.limitTxAttempts(ctx, a, d.Policy.MaxAttempts)
+			g.limiter.limitTxAttempts(ctx, a, d.Policy.MaxAttempts)
 		} else {
 			a = g.try(ctx, a, fn)
 		}
 		if a.machine.Result.Outcome != protocol.Deferred || !g.waitForKey(ctx, &d, &a.machine) {
 			a.waitTime = d.wait.total
-			return g.report(ctx, a)
+			return g.reporter.report(ctx, a)
 		}
 	}
 }
@@ -186,11 +192,11 @@ func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Contex
 		g.verify(ctx, r)
 	}
 	if r.action.Kind == protocol.Run && r.machine.CountsBeforeRun() {
-		g.begin(ctx, r)
-		g.isolate(ctx, r)
+		g.limiter.begin(ctx, r)
+		g.limiter.isolate(ctx, r)
 	}
 	if r.action.Kind == protocol.Run {
-		g.handlerReturned(r, call(g.observeRun(r), handler), false)
+		g.handlerReturned(r, call(g.reporter.observeRun(r), handler), false)
 	}
 	g.conclude(ctx, r)
 	return &r.attempt
@@ -201,4 +207,16 @@ func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Contex
 // wait for their record, which is still retried until [Guard.Flush] ends. Running handlers go on.
 func (g *Guard) StopWaiting() { g.stopWaiting() }
 
-func (g *Guard) now() time.Duration { return time.Since(g.epoch) }
+// clock is a monotonic clock. All parts of a guard have the same epoch.
+type clock struct{ epoch time.Time }
+
+func (c clock) now() time.Duration { return time.Since(c.epoch) }
+
+// ownerIDs issues the owner IDs of one guard.
+type ownerIDs struct {
+	node   store.Owner // identifies the guard; all its owner IDs are derived from it
+	issued atomic.Uint64
+}
+
+// next returns an unused owner ID that identifies both the guard and the message.
+func (o *ownerIDs) next(message uint64) store.Owner { return o.node.Plus(o.issued.Add(1)).For(message) }

@@ -129,7 +129,7 @@ func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices
 			m := protocol.Machine{Result: protocolResult(&b.results[i]), Began: began}
 			m.Result.Outcome = protocol.Deferred
 			if !b.guard.waitForKey(ctx, &d, &m) {
-				b.setResult(i, b.guard.reportUnclaimed(ctx, &d, publicResult(&m.Result)))
+				b.setResult(i, b.guard.reporter.reportUnclaimed(ctx, &d, publicResult(&m.Result)))
 				return
 			}
 			b.setResult(i, b.guard.Deliver(ctx, d, func(ctx context.Context) error {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
@@ -59,56 +61,69 @@ func (s *isolation) leave(r *run) {
 	}
 }
 
+// attemptLimiter enforces Policy.MaxAttempts. It counts the runs of each message in the store, and isolates the
+// messages that are suspected of crashing their process.
+type attemptLimiter struct {
+	clock
+	store        store.Store
+	deadlines    *deadline.Limiter
+	claimTimeout time.Duration
+	owners       *ownerIDs
+	deadLetters  deadLetters
+	draining     <-chan struct{}
+	isolation    isolation
+}
+
 // begin checks that the claim still holds just before the handler starts, and counts the run towards MaxAttempts if
 // needed. A crash suspect that must wait is not counted yet: another handler may crash the process first.
-func (g *Guard) begin(ctx context.Context, r *run) {
+func (l *attemptLimiter) begin(ctx context.Context, r *run) {
 	if r.action.Kind != protocol.Run {
 		return
 	}
-	g.checkAndCount(ctx, r, nil, false)
-	if r.action.Kind == protocol.Isolate && g.uncountRun(ctx, r) {
+	l.checkAndCount(ctx, r, nil, false)
+	if r.action.Kind == protocol.Isolate && l.uncountRun(ctx, r) {
 		r.counter = store.Owner{}
 	}
 }
 
 // isolate makes a message suspected of crashing the process wait until no other suspect runs, then rechecks its
 // claim and counts the run towards MaxAttempts. It does nothing for other messages.
-func (g *Guard) isolate(ctx context.Context, r *run) {
+func (l *attemptLimiter) isolate(ctx context.Context, r *run) {
 	if r.action.Kind != protocol.Isolate {
 		return
 	}
 	r.isolated = true
-	err := g.isolation.enter(ctx, r, g.draining)
-	g.checkAndCount(ctx, r, err, err == nil)
+	err := l.isolation.enter(ctx, r, l.draining)
+	l.checkAndCount(ctx, r, err, err == nil)
 }
 
 // checkAndCount asks the state machine whether the handler may start, and counts the run towards MaxAttempts if
 // needed. aborted is a reason not to start, or nil. hasTurn says that no other crash suspect is running.
-func (g *Guard) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
-	r.started = g.now()
+func (l *attemptLimiter) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
+	r.started = l.now()
 	r.action, _ = r.step(protocol.Input{Kind: protocol.Begin, Now: r.started, Aborted: cmp.Or(aborted, ctx.Err())})
 	for r.action.Kind == protocol.CountRun {
 		sleep.For(&r.ctx, r.action.After)
-		g.countRun(ctx, r, hasTurn)
+		l.countRun(ctx, r, hasTurn)
 	}
 }
 
 // countRun counts a run towards MaxAttempts. The counter is an extra store record per message, and claiming it adds
 // one. Retries reuse the owner ID, so the store counts them only once.
-func (g *Guard) countRun(ctx context.Context, r *run, hasTurn bool) {
+func (l *attemptLimiter) countRun(ctx context.Context, r *run, hasTurn bool) {
 	if r.counter.IsZero() {
 		r.counter = store.NewOwner()
 	}
-	call, done := g.deadlines.Limit(ctx)
+	call, done := l.deadlines.Limit(ctx)
 	defer done()
-	result, err := single.Of(g.store).Claim(call, store.Claim{
+	result, err := single.Of(l.store).Claim(call, store.Claim{
 		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: limits.MinDuration,
 		AttemptRetention: r.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
 	})
 	if errors.Is(err, store.ErrNotOwner) { // an earlier undo was applied although it failed, so this owner ID is spent
 		r.counter = store.Owner{}
 	}
-	r.started = g.now()
+	r.started = l.now()
 	r.action, _ = r.step(protocol.Input{
 		Kind: protocol.RunCounted, Now: r.started, Turn: hasTurn, ClaimResult: result, Err: err,
 		Jitter: rand.Float64(), Aborted: ctx.Err(),
@@ -116,40 +131,40 @@ func (g *Guard) countRun(ctx context.Context, r *run, hasTurn bool) {
 }
 
 // uncountRun removes a run from the message's attempt count, and reports whether the store has confirmed that.
-func (g *Guard) uncountRun(ctx context.Context, r *run) bool {
-	call, done := g.deadlines.Limit(context.WithoutCancel(ctx))
+func (l *attemptLimiter) uncountRun(ctx context.Context, r *run) bool {
+	call, done := l.deadlines.Limit(context.WithoutCancel(ctx))
 	defer done()
 	release := []store.Settlement{{
 		Key: r.key.OfMessage(r.message), Owner: r.counter, End: store.Release, Err: protocol.ErrNoResult,
 	}}
-	g.store.Settle(call, release)
+	l.store.Settle(call, release)
 	return release[0].Err == nil
 }
 
 // limitTxAttempts counts the failure of a transaction handler after its rollback. If the message has no attempt left,
 // it makes the error permanent and blocks the message.
-func (g *Guard) limitTxAttempts(ctx context.Context, a *attempt, maxAttempts int) {
+func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAttempts int) {
 	result := &a.machine.Result
 	counts := a.uncommitted || (result.Outcome == protocol.Failed && a.machine.CountsAsAttempt())
 	if maxAttempts == 0 || !counts {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.claimTimeout)
 	defer cancel()
-	if g.countFailure(ctx, a) >= maxAttempts {
+	if l.countFailure(ctx, a) >= maxAttempts {
 		result.Outcome = protocol.Failed
 		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts is used up: %w", result.Err))
 	}
 	if IsPermanent(result.Err) {
 		// If this fails, the permanent error still makes the message a dead letter.
-		_ = g.markKey(ctx, a.key, g.newOwner(a.message).AsDead(), a.machine.Config.Retention, true)
+		_ = l.deadLetters.markKey(ctx, a.key, l.owners.next(a.message).AsDead(), a.machine.Config.Retention, true)
 	}
 }
 
 // countFailure adds a finished run to the message's attempt count, and returns the count. It returns 0 if the store
 // does not answer, because the outage has then probably caused the failure.
-func (g *Guard) countFailure(ctx context.Context, a *attempt) int {
-	one := single.Of(g.store)
+func (l *attemptLimiter) countFailure(ctx context.Context, a *attempt) int {
+	one := single.Of(l.store)
 	claim := store.Claim{
 		Key: a.key.OfMessage(a.message), Owner: store.NewOwner(), Lease: limits.MinDuration,
 		AttemptRetention: a.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,

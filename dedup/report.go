@@ -6,15 +6,32 @@ import (
 	"errors"
 	"log/slog"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// reporter tells the observer, the log and the counts for dedupctl what happens.
+type reporter struct {
+	observer    Observer    // may be nil
+	runObserver RunObserver // nil unless observer implements RunObserver
+	logger      *logger
+	waiters     *keywait.Waiters
+	duplicates  atomic.Int64
+	reports     atomic.Pointer[report.Writer] // nil until Watch is called
+}
+
+func newReporter(o Observer, l *logger, waiters *keywait.Waiters) *reporter {
+	runObserver, _ := o.(RunObserver)
+	return &reporter{observer: o, runObserver: runObserver, logger: l, waiters: waiters}
+}
+
 // report passes an ended attempt to the counters, the observer and the log, wakes the deliveries that wait for its
 // key, and returns its result.
-func (g *Guard) report(ctx context.Context, a *attempt) Result {
+func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 	e := Event{
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: publicResult(&a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
@@ -28,40 +45,40 @@ func (g *Guard) report(ctx context.Context, a *attempt) Result {
 	}
 	e.Prevented = e.Duplicate()
 	if e.Prevented {
-		g.duplicates.Add(1)
+		rp.duplicates.Add(1)
 	}
-	if w := g.reports.Load(); w != nil {
+	if w := rp.reports.Load(); w != nil {
 		countEvent(w, &e, a.machine.Config.Retention)
 	}
-	if g.options.Observer != nil {
+	if rp.observer != nil {
 		observerCtx := ctx
 		if a.observerCtx != nil {
 			observerCtx = context.WithoutCancel(a.observerCtx)
 		}
-		g.callObserver(ctx, func() { g.options.Observer.Observe(observerCtx, e) })
+		rp.callObserver(ctx, func() { rp.observer.Observe(observerCtx, e) })
 	}
-	g.waiters.Notify(&a.key)
-	g.logEvent(ctx, &e)
+	rp.waiters.Notify(&a.key)
+	rp.logEvent(ctx, &e)
 	return e.Result
 }
 
 // reportUnclaimed logs and counts a delivery that ends without a new claim, such as a duplicate within a batch.
-func (g *Guard) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
+func (rp *reporter) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
 	var a attempt
 	a.describe(d)
 	a.machine.Result = protocolResult(&r)
-	return g.report(ctx, &a)
+	return rp.report(ctx, &a)
 }
 
 // observeRun tells a RunObserver that the run's handler is about to start, and returns the handler's context.
-func (g *Guard) observeRun(r *run) context.Context {
+func (rp *reporter) observeRun(r *run) context.Context {
 	var ctx context.Context = &r.ctx
-	if g.runObserver == nil {
+	if rp.runObserver == nil {
 		return ctx
 	}
-	g.callObserver(ctx, func() {
+	rp.callObserver(ctx, func() {
 		e := Event{Key: r.key, Redelivered: r.redelivered, Fallback: r.fallback, properties: r.properties}
-		if derived := g.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
+		if derived := rp.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
 			ctx = derived
 			r.observerCtx = derived
 		}
@@ -70,20 +87,20 @@ func (g *Guard) observeRun(r *run) context.Context {
 }
 
 // observeStep tells a StepObserver that a step begins. It returns the step's context and a function to call at its end.
-func (g *Guard) observeStep(ctx context.Context, name string) (context.Context, func(ran bool, err error)) {
+func (rp *reporter) observeStep(ctx context.Context, name string) (context.Context, func(ran bool, err error)) {
 	stepCtx := ctx
 	end := func(bool, error) {}
-	if o, ok := g.options.Observer.(StepObserver); ok {
-		g.callObserver(ctx, func() { stepCtx, end = o.ObserveStep(ctx, name) })
+	if o, ok := rp.observer.(StepObserver); ok {
+		rp.callObserver(ctx, func() { stepCtx, end = o.ObserveStep(ctx, name) })
 	}
-	return cmp.Or(stepCtx, ctx), func(ran bool, err error) { g.callObserver(ctx, func() { end(ran, err) }) }
+	return cmp.Or(stepCtx, ctx), func(ran bool, err error) { rp.callObserver(ctx, func() { end(ran, err) }) }
 }
 
 // callObserver calls the user's observer. A panic is logged and does not affect the delivery.
-func (g *Guard) callObserver(ctx context.Context, observe func()) {
+func (rp *reporter) callObserver(ctx context.Context, observe func()) {
 	defer func() {
 		if v := recover(); v != nil {
-			g.logger.log(ctx, slog.LevelError, "dedup: observer panicked",
+			rp.logger.log(ctx, slog.LevelError, "dedup: observer panicked",
 				slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 		}
 	}()
@@ -121,18 +138,18 @@ func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 }
 
 // logEvent logs an ended delivery. Lines that only say that the store is down are rate-limited.
-func (g *Guard) logEvent(ctx context.Context, e *Event) {
+func (rp *reporter) logEvent(ctx context.Context, e *Event) {
 	defer func() { _ = recover() }() // a panic of the log handler cannot be logged
 	level := e.level()
-	if !g.options.Logger.Enabled(ctx, level) {
+	if !rp.logger.out.Enabled(ctx, level) {
 		return
 	}
 	text := "dedup: delivery " + e.Outcome.String()
 	if kind, ok := e.outageKind(); ok {
-		g.logger.logLimited(ctx, level, kind, text, e.attrs()...)
+		rp.logger.logLimited(ctx, level, kind, text, e.attrs()...)
 		return
 	}
-	g.logger.log(ctx, level, text, e.attrs()...)
+	rp.logger.log(ctx, level, text, e.attrs()...)
 }
 
 // level returns the log level of an event: error if an operator must act, warning for other problems, info for a

@@ -145,7 +145,7 @@ func (s *scheduler) tick(r *run, now time.Duration) (renew bool) {
 			renew = true
 		case protocol.Cancel:
 			r.ctx.cancel(action.Cause)
-			s.guard.isolation.leave(r) // a cancelled handler may never return, and must not block the others
+			s.guard.limiter.isolation.leave(r) // a cancelled handler may never return, and must not block the others
 		case protocol.Orphan:
 			s.orphan(r)
 		default:

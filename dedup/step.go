@@ -116,7 +116,7 @@ func runStep[T any](
 	}
 	ran := true
 	err := errStepPanicked
-	ctx, end := r.guard.observeStep(ctx, name)
+	ctx, end := r.guard.reporter.observeStep(ctx, name)
 	defer func() { end(ran, err) }()
 	result, ran, err := r.stepState().do(context.WithValue(ctx, insideStep{r}, name), c)
 	if err == nil && !ran && !decodeResult(result, &value) { // A new result was decoded before it was saved.

@@ -14,7 +14,7 @@ import (
 // returning an error would make every retry repeat the earlier steps.
 func runShadowStep[T any](ctx context.Context, r *run, c stepCall) (zero T, err error) {
 	err = errStepPanicked
-	ctx, end := r.guard.observeStep(ctx, c.name)
+	ctx, end := r.guard.reporter.observeStep(ctx, c.name)
 	defer func() { end(true, err) }()
 	value, failure := c.callUnrecorded(context.WithValue(ctx, insideStep{r}, c.name), r)
 	if failure != nil && !IsAlreadyDone(failure) {

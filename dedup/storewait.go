@@ -26,7 +26,7 @@ func (g *Guard) waitForStore(
 		claiming := withAction(runs, protocol.Claim)
 		for _, r := range claiming {
 			if r.action.NewOwner {
-				r.owner = g.newOwner(r.message)
+				r.owner = g.owners.next(r.message)
 			}
 		}
 		claim(ctx, claiming)

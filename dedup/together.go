@@ -23,7 +23,7 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 	}
 	var granted, isolated, ended []*run
 	for _, r := range runs {
-		g.begin(ctx, r)
+		g.limiter.begin(ctx, r)
 		switch r.action.Kind {
 		case protocol.Run:
 			granted = append(granted, r)
@@ -42,7 +42,7 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 	}
 	for _, r := range isolated {
 		finishing.Wait()
-		g.isolate(ctx, r)
+		g.limiter.isolate(ctx, r)
 		if r.action.Kind == protocol.Run {
 			b.callBatchHandler(ctx, []*run{r})
 		}

@@ -108,7 +108,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
 		if !dead && err == nil {
 			r.ordered = false
-			r.owner = g.newOwner(r.message)
+			r.owner = g.owners.next(r.message)
 			g.transact(ctx, r)
 			return
 		}
@@ -120,7 +120,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	switch {
 	case granted && failure != nil:
 		if r.action.Kind == protocol.Complete { // a done record with the old owner ID would suggest a commit
-			r.owner = g.newOwner(r.message)
+			r.owner = g.owners.next(r.message)
 		}
 		return
 	case granted:
@@ -159,7 +159,8 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	if r.action.Kind != protocol.Run {
 		return errRolledBack
 	}
-	if err := call(g.observeRun(r), func(ctx context.Context) error { return r.tx.handler(ctx, tx) }); err != nil {
+	handler := func(ctx context.Context) error { return r.tx.handler(ctx, tx) }
+	if err := call(g.reporter.observeRun(r), handler); err != nil {
 		g.handlerReturned(r, err, false)
 		return err
 	}

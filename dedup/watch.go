@@ -109,7 +109,7 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	case application == "":
 		return fmt.Errorf("dedup: watch: %w: the application is empty", store.ErrInvalid)
 	}
-	g.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.node))
+	g.reporter.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.owners.node))
 	g.watching.Store(true)
 	probe := g.losses.NewProbe(monitor, application)
 	for ctx.Err() == nil {
@@ -143,7 +143,7 @@ func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) err
 		g.reachability.Observe(g.now(), settings.Lease, err)
 	}
 	for _, l := range losses {
-		g.reportLoss(ctx, Loss(l))
+		g.reporter.reportLoss(ctx, Loss(l))
 	}
 	if ago, suspected := g.losses.SinceSuspected(); suspected && !suspectedBefore {
 		g.logger.log(ctx, slog.LevelInfo, "dedup: records may be lost: the Verifier is now asked before every run",
@@ -152,9 +152,9 @@ func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) err
 	return err
 }
 
-func (g *Guard) reportLoss(ctx context.Context, l Loss) {
-	if o, ok := g.options.Observer.(LossObserver); ok {
-		g.callObserver(ctx, func() { o.ObserveLoss(ctx, l) })
+func (rp *reporter) reportLoss(ctx context.Context, l Loss) {
+	if o, ok := rp.observer.(LossObserver); ok {
+		rp.callObserver(ctx, func() { o.ObserveLoss(ctx, l) })
 	}
 	attrs := []slog.Attr{slog.String("server", l.Server)}
 	if l.Part != "" {
@@ -162,11 +162,11 @@ func (g *Guard) reportLoss(ctx context.Context, l Loss) {
 	}
 	switch {
 	case l.Certain():
-		g.logger.log(ctx, slog.LevelError, l.Error(), attrs...)
+		rp.logger.log(ctx, slog.LevelError, l.Error(), attrs...)
 	case l.Replaced:
-		g.logger.log(ctx, slog.LevelWarn, l.Error(), attrs...)
+		rp.logger.log(ctx, slog.LevelWarn, l.Error(), attrs...)
 	default: // a server that is full may evict keys every second
-		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: watchProblem}, l.Error(), attrs...)
+		rp.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: watchProblem}, l.Error(), attrs...)
 	}
 }
 
