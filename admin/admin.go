@@ -13,12 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -39,10 +36,15 @@ type Options struct {
 
 // Admin reads and changes the records of one store. It is safe for concurrent use.
 type Admin struct {
-	store     store.Store
-	inspector store.Inspector
-	monitor   store.Monitor
-	options   Options
+	store   store.Store
+	monitor store.Monitor
+	options Options
+
+	reader reader
+	caches caches
+	writer writer
+	finder messageFinder
+	waiter replayWaiter
 }
 
 // callTimeout limits one call to the store.
@@ -59,7 +61,14 @@ func New(s store.Store, o Options) (*Admin, error) {
 	if !inspects || !monitors {
 		return nil, fmt.Errorf("admin: the store must be an Inspector and a Monitor: %w", errors.ErrUnsupported)
 	}
-	return &Admin{s, inspector, monitor, o}, nil
+	rd := reader{application: o.Application, inspector: inspector, monitor: monitor, withJava: store.SharesWithJava(s)}
+	cs := caches{store: s, monitor: monitor}
+	return &Admin{
+		store: s, monitor: monitor, options: o, reader: rd, caches: cs,
+		writer: writer{store: s, monitor: monitor, audit: o.Audit, reader: rd, caches: cs},
+		finder: messageFinder{broker: o.Broker, topics: o.Topics, reader: rd},
+		waiter: replayWaiter{reader: rd, monitor: monitor},
+	}, nil
 }
 
 // Application returns Options.Application.
@@ -83,55 +92,18 @@ func (a *Admin) Retentions(topic string) map[string]time.Duration {
 // Get returns the entry of k; its Status is Absent if there is no record. A key of another application
 // than Options.Application is [store.ErrInvalid].
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
-	r, err := a.record(ctx, k)
+	r, err := a.reader.record(ctx, k)
 	if err != nil {
 		return Entry{}, err
 	}
-	nodes, err := a.latestReports(ctx)
+	nodes, err := a.reader.latestReports(ctx)
 	if err != nil {
 		return Entry{}, err
 	}
 	entries := []Entry{entryOf(k, r, nodes)}
 	if entries[0].Status != Done && entries[0].Status != Dead {
-		entries[0].Cached, _ = a.askCache(ctx, k) // an error shows as CachedUnreachable
+		entries[0].Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
 	}
-	err = a.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
+	err = a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
 	return entries[0], err
-}
-
-// record reads the record of a key. It returns the zero Record if there is none.
-func (a *Admin) record(ctx context.Context, k store.Key) (store.Record, error) {
-	if !a.covers(k.Application) {
-		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, a.Application())
-	}
-	if store.SharesWithJava(a.store) {
-		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= limits.MaxPart {
-			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
-				"whole id: the Java library stores records under it")
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	r, err := a.inspector.Get(ctx, k)
-	if errors.Is(err, store.ErrNoRecord) {
-		return store.Record{}, nil
-	}
-	return r, err
-}
-
-func (a *Admin) covers(application string) bool {
-	return a.options.Application == "" || a.options.Application == application
-}
-
-// latestReports returns the latest status report that each consumer process has saved in the store, by node ID.
-func (a *Admin) latestReports(ctx context.Context) (map[string]*report.Report, error) {
-	all, err := a.reports(ctx)
-	return report.Latest(all), err
-}
-
-func (a *Admin) reports(ctx context.Context) ([]report.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	all, err := report.Read(ctx, a.monitor)
-	return slices.DeleteFunc(all, func(r report.Report) bool { return !a.covers(r.Application) }), err
 }

@@ -28,7 +28,7 @@ type Broker interface {
 var ErrNoConsumer = errors.New("no consumer would run it")
 
 // checkGroup sets an error on each key whose topic has no consumer in the group to receive a replayed message.
-func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
+func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 	refusals := map[string]error{} // by topic
 	for i := range changes {
 		s := &changes[i]
@@ -37,7 +37,7 @@ func (a *Admin) checkGroup(ctx context.Context, c Change, changes []keyChange) {
 			continue
 		}
 		if _, asked := refusals[topic]; !asked {
-			refusals[topic] = a.options.Broker.CheckGroup(ctx, topic, c.DryRun)
+			refusals[topic] = mf.broker.CheckGroup(ctx, topic, c.DryRun)
 		}
 		if refusals[topic] != nil {
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, refusals[topic])
@@ -96,15 +96,15 @@ var ErrIncomplete = errors.New("not everything could be searched")
 // findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
 // record nor the operator names a message.
-func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange) error {
-	if !a.HasBroker() {
+func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []keyChange) error {
+	if mf.broker == nil {
 		return errNoBroker
 	}
 	search := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
 	for i := range changes {
 		s := &changes[i]
-		if s.Err == nil && len(a.options.Topics) > 0 && !slices.Contains(a.options.Topics, s.Entry.Key.Topic) {
+		if s.Err == nil && len(mf.topics) > 0 && !slices.Contains(mf.topics, s.Entry.Key.Topic) {
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
 		}
 		if s.Err == nil {
@@ -115,7 +115,7 @@ func (a *Admin) findMessages(ctx context.Context, c Change, changes []keyChange)
 	if len(open) == 0 {
 		return nil
 	}
-	err := a.options.Broker.Search(ctx, search, func(m Message) bool {
+	err := mf.broker.Search(ctx, search, func(m Message) bool {
 		if s := open[m.Key.Bounded()]; s != nil && s.consider(m, c.MessageID) {
 			delete(open, m.Key.Bounded())
 		}

@@ -44,26 +44,32 @@ var (
 		"restart them, or wait for store.layered.retention")
 )
 
+// caches reads and clears the cache in front of a store, and keeps track of the caches that it cannot reach.
+type caches struct {
+	store   store.Store
+	monitor store.Monitor
+}
+
 // database returns the store without its cache.
-func (a *Admin) database() store.Store {
+func (cs caches) database() store.Store {
 	type index interface {
 		store.Store
 		store.Inspector
 	}
-	if l, ok := a.store.(store.Cacher); ok {
+	if l, ok := cs.store.(store.Cacher); ok {
 		if s, ok := store.As[index](l.Unwrap()); ok {
 			return s
 		}
 	}
-	return a.store
+	return cs.store
 }
 
 // cacheTimeout limits one lookup in the cache.
 const cacheTimeout = 3 * time.Second
 
-// askCache looks a key up in the cache of a layered store. It returns "" if the store has no cache.
-func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
-	l, ok := a.store.(store.Layered)
+// ask looks a key up in the cache of a layered store. It returns "" if the store has no cache.
+func (cs caches) ask(ctx context.Context, k store.Key) (Cached, error) {
+	l, ok := cs.store.(store.Layered)
 	if !ok {
 		return "", nil
 	}
@@ -79,8 +85,8 @@ func (a *Admin) askCache(ctx context.Context, k store.Key) (Cached, error) {
 }
 
 // evict removes a key from the cache. It returns store.ErrNoRecord if there is no cache or the key was not in it.
-func (a *Admin) evict(ctx context.Context, e Entry) error {
-	l, ok := a.store.(store.Layered)
+func (cs caches) evict(ctx context.Context, e Entry) error {
+	l, ok := cs.store.(store.Layered)
 	if !ok || e.Status == Dead { // a dead key cannot be cached as done
 		return store.ErrNoRecord
 	}
@@ -101,10 +107,10 @@ type foreignCaches struct {
 // anyMemory is saved instead of a list of cache IDs. It means that any in-memory cache may still hold the key.
 const anyMemory = "*"
 
-// foreignCaches finds, in the consumers' status reports, the caches of done keys that this Admin cannot clear.
-func (a *Admin) foreignCaches(nodes map[string]*report.Report, application string) (f foreignCaches) {
+// foreign finds, in the consumers' status reports, the caches of done keys that this Admin cannot clear.
+func (cs caches) foreign(nodes map[string]*report.Report, application string) (f foreignCaches) {
 	var own store.Cache
-	if c, ok := store.As[store.Cacher](a.store); ok {
+	if c, ok := store.As[store.Cacher](cs.store); ok {
 		own = c.Cache()
 	}
 	var reported, alive, sharedNow, sharedLately bool
@@ -124,7 +130,7 @@ func (a *Admin) foreignCaches(nodes map[string]*report.Report, application strin
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || (!alive && sharedLately))
-	if _, clears := a.store.(store.Layered); own.Memory != "" && !clears && !reported {
+	if _, clears := cs.store.(store.Layered); own.Memory != "" && !clears && !reported {
 		f.memories = []string{anyMemory}
 		f.retention = own.Retention
 	}
@@ -149,7 +155,7 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 
 // saveMemoryCaches saves, before a done key is forgotten, which in-memory caches may still hold the key. Later
 // commands use that list to warn that the key may still be skipped.
-func (a *Admin) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCaches) error {
+func (cs caches) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
 	if len(text) > limits.MaxMetadata {
 		text = anyMemory
@@ -157,7 +163,7 @@ func (a *Admin) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCach
 	saved := store.Metadata{
 		Group: report.KeyGroup(k), Name: report.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout,
 	}
-	if err := a.monitor.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
+	if err := cs.monitor.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}
 	return nil

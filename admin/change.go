@@ -143,7 +143,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 			return err
 		}
 		sent := a.applyAll(ctx, c, changes, finish)
-		noneRan := len(sent) > 0 && !a.waitForRuns(waiting, c, sent, finish)
+		noneRan := len(sent) > 0 && !a.waiter.waitForRuns(waiting, c, sent, finish)
 		left -= len(part)
 		switch {
 		case ctx.Err() != nil:
@@ -167,7 +167,7 @@ type keyChange struct {
 }
 
 func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChange, error) {
-	nodes, err := a.latestReports(ctx)
+	nodes, err := a.reader.latestReports(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -175,16 +175,16 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	for i, e := range entries {
 		s := &changes[i]
 		s.Entry = e
-		s.caches = a.foreignCaches(nodes, e.Key.Application)
+		s.caches = a.caches.foreign(nodes, e.Key.Application)
 		s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
 	}
 	if c.Action != Replay {
 		return changes, nil
 	}
-	if err := a.findMessages(ctx, c, changes); err != nil {
+	if err := a.finder.findMessages(ctx, c, changes); err != nil {
 		return nil, err
 	}
-	a.checkGroup(ctx, c, changes)
+	a.finder.checkGroup(ctx, c, changes)
 	return changes, nil
 }
 
@@ -202,7 +202,7 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 			if ctx.Err() != nil {
 				break
 			}
-			s.Err = a.reread(ctx, c, s)
+			s.Err = a.writer.reread(ctx, c, s)
 		}
 		if s.Err != nil || c.DryRun {
 			finish(s.Result)
@@ -215,7 +215,7 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 		}
 		begun.Go(func() {
 			defer func() { <-slots }()
-			s.Err = a.write(context.WithoutCancel(ctx), c, s)
+			s.Err = a.writer.write(context.WithoutCancel(ctx), c, s)
 			if s.sent.IsZero() {
 				finish(s.Result)
 			}

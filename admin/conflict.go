@@ -33,7 +33,7 @@ func (a *Admin) markConflicts(ctx context.Context, messages []Message) error {
 		if m.Fingerprint == 0 {
 			continue
 		}
-		r, err := a.record(ctx, m.Key)
+		r, err := a.reader.record(ctx, m.Key)
 		if err != nil {
 			return fmt.Errorf("the fingerprints could not be compared: %w", err)
 		}

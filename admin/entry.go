@@ -2,9 +2,7 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"time"
 
@@ -129,43 +127,4 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(), e.Steps(),
 		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt,
 	})
-}
-
-// annotate fills in Error, Operator and Cached from the store's metadata, for the entries that wanted accepts.
-func (a *Admin) annotate(
-	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
-) error {
-	byGroup := map[string]*Entry{}
-	for i := range entries {
-		if e := &entries[i]; wanted(e) {
-			byGroup[report.KeyGroup(e.Key)] = e
-		}
-	}
-	if len(byGroup) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	metadata, err := a.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
-	for _, n := range metadata {
-		switch e := byGroup[n.Group]; n.Name {
-		case report.MetaError:
-			e.Error = n.Text
-		case report.MetaDead:
-			e.Error = cmp.Or(e.Error, n.Text)
-		case report.MetaOperator:
-			e.Operator = n.Text
-			e.OperatorAt = report.Local(time.Now().Add(-n.Age))
-		case report.MetaMemoryCaches:
-			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
-				e.Cached = CachedInMemory
-			}
-		}
-	}
-	for _, e := range byGroup {
-		if e.Status == Dead {
-			e.Error = cmp.Or(e.Error, "unknown")
-		}
-	}
-	return err
 }

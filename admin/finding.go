@@ -44,7 +44,7 @@ func (a *Admin) resets(ctx context.Context) (all []dedup.Finding) {
 		return []dedup.Finding{diag.Unchecked("offsets", err)}
 	}
 	for _, r := range resets {
-		if a.covers(r.Application) {
+		if a.reader.covers(r.Application) {
 			why, fix := r.Advice()
 			at := report.FormatTime(time.Now().Add(-r.Age))
 			all = append(all, diag.Found("offsets", "at %s: %v", at, r).If(true, diag.Warning, why, fix))
@@ -58,7 +58,7 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) dedup.Finding 
 	for i := range times {
 		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
 		began := time.Now()
-		if _, err := a.record(ctx, k); err != nil {
+		if _, err := a.reader.record(ctx, k); err != nil {
 			return diag.Unchecked("latency", err)
 		}
 		times[i] = time.Since(began).Round(time.Microsecond)

@@ -50,7 +50,7 @@ const pageSize = 1000
 // come without Error and Operator; see also [Admin.OmitsDone].
 func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		if err := a.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
+		if err := a.reader.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
 			yield(Entry{}, err)
 		}
 	}
@@ -69,59 +69,6 @@ func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
 	return has
 }
 
-func (a *Admin) walk(ctx context.Context, s Selection, visit func(Entry) bool) error {
-	if err := s.Validate(); err != nil {
-		return err
-	}
-	stored := []store.Status{store.Status(max(slices.Index(statuses, s.Status), 0))}
-	if s.Status == Dead { // a key whose message used up the broker's retries is stored as retrying
-		stored = append(stored, store.StatusRetrying)
-	}
-	return a.scan(ctx, s, visit, stored...)
-}
-
-// scan pages through the records with the given statuses, and calls visit for each match until it returns false.
-func (a *Admin) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
-	nodes, err := a.latestReports(ctx)
-	if err != nil {
-		return err
-	}
-	for after := ""; len(stored) > 0; {
-		q := store.Query{Application: a.options.Application, Status: stored[0], After: after, Limit: pageSize}
-		entries, next, err := a.page(ctx, q, s, nodes)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
-				return nil
-			}
-		}
-		after = next
-		if next == "" {
-			stored = stored[1:]
-		}
-	}
-	return nil
-}
-
-func (a *Admin) page(
-	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
-) (entries []Entry, next string, _ error) {
-	call, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	page, err := a.inspector.Scan(call, q)
-	if err != nil {
-		return nil, "", err
-	}
-	for _, r := range page.Records {
-		if e := entryOf(r.Locator(), r, nodes); !isInternal(r.Key) && s.matches(&e) {
-			entries = append(entries, e)
-		}
-	}
-	return entries, page.Next, a.annotate(ctx, entries, nodes, func(e *Entry) bool { return e.Status != Done })
-}
-
 // isInternal reports whether the key belongs to one of this library's bookkeeping records and not to a message.
 func isInternal(k store.Key) bool {
 	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
@@ -134,7 +81,7 @@ const maxSelected = 100_000
 // 100,000, it returns the first that it found, and more is true.
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	byName := map[string]Entry{}
-	err := a.walk(ctx, s, func(e Entry) bool {
+	err := a.reader.walk(ctx, s, func(e Entry) bool {
 		more = len(byName) == maxSelected
 		if !more {
 			byName[e.Key.String()] = e
@@ -155,7 +102,7 @@ func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more 
 // if a cache may still hold it as done. If the store cannot be listed, the error wraps [errors.ErrUnsupported]: try
 // [Admin.FindByMessages] then.
 func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
-	reports, err := a.reports(ctx)
+	reports, err := a.reader.reports(ctx)
 	if err != nil {
 		return nil, err
 	}

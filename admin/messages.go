@@ -42,7 +42,7 @@ func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 // A message and its retries, replays and dead letters are returned as one Message, without Send and with the first
 // 64 KiB of the body. An error means that there may be more messages: those found so far are returned with it.
 func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message, error) {
-	found, keyless, err := a.search(ctx, k, depth)
+	found, keyless, err := a.finder.search(ctx, k, depth)
 	if errRecord := a.markConflicts(context.WithoutCancel(ctx), found); errRecord != nil { // ctx may have ended
 		err = errors.Join(err, errRecord)
 	}
@@ -57,7 +57,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message
 // [Admin.Messages] finds for k, and returns the entries that have a record. If that search was incomplete, it returns
 // those found so far with an error that wraps [ErrIncomplete].
 func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
-	messages, _, incomplete := a.search(ctx, k, depth) // a message without a key has no record
+	messages, _, incomplete := a.finder.search(ctx, k, depth) // a message without a key has no record
 	const remedy = "this store cannot be listed, so give the whole key"
 	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
 		return nil, errors.Join(fmt.Errorf("no message tells the tag; %s: %w", remedy, errors.ErrUnsupported), incomplete)
@@ -82,13 +82,20 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 	return found, nil
 }
 
+// messageFinder asks the broker for the messages of keys, and whether a consumer would get their replays.
+type messageFinder struct {
+	broker Broker   // may be nil
+	topics []string // Options.Topics
+	reader reader
+}
+
 // search returns the messages of k, and how many dead letters and retries in its topics have no key.
-func (a *Admin) search(ctx context.Context, k store.Key, depth int) (found []Message, keyless int, _ error) {
-	if !a.HasBroker() {
+func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (found []Message, keyless int, _ error) {
+	if mf.broker == nil {
 		return nil, 0, errNoBroker
 	}
-	k.Application = cmp.Or(k.Application, a.Application())
-	keys, err := a.keysInTopics(ctx, k)
+	k.Application = cmp.Or(k.Application, mf.reader.application)
+	keys, err := mf.keysInTopics(ctx, k)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -96,7 +103,7 @@ func (a *Admin) search(ctx context.Context, k store.Key, depth int) (found []Mes
 	topics := search.Topics()
 	withoutKey := map[uint64]bool{}
 	var full, foreign bool
-	err = a.options.Broker.Search(ctx, search, func(m Message) bool {
+	err = mf.broker.Search(ctx, search, func(m Message) bool {
 		switch {
 		case k.Application != "" && m.Key.Bounded().Application != k.Bounded().Application:
 			foreign = true // a Broker gives all keys the application of its consumer
@@ -147,8 +154,8 @@ func shortened(body []byte) []byte {
 }
 
 // keysInTopics returns a copy of k for each topic of the consumer, or only for k.Topic if that is set.
-func (a *Admin) keysInTopics(ctx context.Context, k store.Key) (keys []store.Key, _ error) {
-	topics, err := a.ownTopics(ctx, k.Application)
+func (mf messageFinder) keysInTopics(ctx context.Context, k store.Key) (keys []store.Key, _ error) {
+	topics, err := mf.ownTopics(ctx, k.Application)
 	if err != nil {
 		return nil, err
 	}
@@ -160,18 +167,18 @@ func (a *Admin) keysInTopics(ctx context.Context, k store.Key) (keys []store.Key
 	switch {
 	case len(topics) == 0:
 		return nil, errors.New("no consumer of this application reports a topic: set admin.Options.Topics")
-	case len(keys) == 0 || !a.covers(k.Application):
+	case len(keys) == 0 || !mf.reader.covers(k.Application):
 		return nil, ErrOtherConsumer
 	}
 	return keys, nil
 }
 
 // ownTopics returns Options.Topics or, if there are none, the topics that the consumers of an application report.
-func (a *Admin) ownTopics(ctx context.Context, application string) ([]string, error) {
-	if len(a.options.Topics) > 0 {
-		return a.options.Topics, nil
+func (mf messageFinder) ownTopics(ctx context.Context, application string) ([]string, error) {
+	if len(mf.topics) > 0 {
+		return mf.topics, nil
 	}
-	reports, err := a.reports(ctx)
+	reports, err := mf.reader.reports(ctx)
 	topics := map[string]report.Counts{}
 	for _, r := range reports {
 		if application == "" || application == r.Application {

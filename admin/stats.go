@@ -58,7 +58,7 @@ func (c *Counts) add(more report.Counts) { *c = Counts(more.Plus(report.Counts(*
 // Stats adds up what consumers have counted since the start of the hour in which since lies, 24 hours back
 // at most. It takes one call to the store.
 func (a *Admin) Stats(ctx context.Context, since time.Time) (Stats, error) {
-	all, err := a.reports(ctx)
+	all, err := a.reader.reports(ctx)
 	if err != nil {
 		return Stats{}, err
 	}

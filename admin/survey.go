@@ -35,7 +35,7 @@ const (
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
 	s := Survey{Began: report.Local(time.Now()), Dead: []Group{}}
-	err := a.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
+	err := a.reader.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
 		switch {
 		case e.Status == Dead:
 			s.addDead(e)
@@ -82,7 +82,7 @@ type Census struct {
 func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) {
 	c := Census{Records: map[Status]int{}}
 	n := 0
-	err := a.walk(ctx, Selection{}, func(e Entry) bool {
+	err := a.reader.walk(ctx, Selection{}, func(e Entry) bool {
 		r := sizing.Record{Key: e.Key}
 		c.Records[e.Status]++
 		c.MemoryBytes += int64(r.Redis()[0].Bytes)

@@ -25,14 +25,20 @@ var errNoneRan = errors.New("none of the messages has run so far, so no more wer
 // pollInterval is how often a replay polls the store to see whether its messages have run.
 const pollInterval = 250 * time.Millisecond
 
+// replayWaiter finds out how the runs of replayed messages end.
+type replayWaiter struct {
+	reader  reader
+	monitor store.Monitor
+}
+
 // waitForRuns polls the records of replayed messages until their handlers have finished or Change.Wait is over, and
 // passes each key's result to finish. It reports whether any handler has finished.
-func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
+func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
 	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
 		sleep.For(ctx, min(pollInterval, time.Until(end)))
 		sent = slices.DeleteFunc(sent, func(s *keyChange) bool {
-			if ctx.Err() != nil || time.Since(end) > callTimeout || !a.pollRun(ctx, s) {
+			if ctx.Err() != nil || time.Since(end) > callTimeout || !w.pollRun(ctx, s) {
 				return false
 			}
 			ended = true
@@ -41,7 +47,7 @@ func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, fi
 		})
 	}
 	for _, s := range sent {
-		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && a.failedSince(ctx, s) {
+		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && w.failedSince(ctx, s) {
 			s.Err = errRetried
 			ended = true
 		}
@@ -53,8 +59,8 @@ func (a *Admin) waitForRuns(ctx context.Context, c Change, sent []*keyChange, fi
 var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
 
 // pollRun reads the record of a replayed key, sets s.Err from it, and reports whether the handler has finished.
-func (a *Admin) pollRun(ctx context.Context, s *keyChange) (ended bool) {
-	r, err := a.record(ctx, s.Entry.Key)
+func (w replayWaiter) pollRun(ctx context.Context, s *keyChange) (ended bool) {
+	r, err := w.reader.record(ctx, s.Entry.Key)
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
 	case err != nil:
 		s.Err = fmt.Errorf("%w as far as is known: %v", ErrNotRun, err)
@@ -74,14 +80,14 @@ func (a *Admin) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 
 // failedSince reports whether a consumer has saved a handler error in the key's metadata since the replay. A failed
 // transaction rolls the record back, so that metadata is the only trace of the failure.
-func (a *Admin) failedSince(ctx context.Context, s *keyChange) bool {
+func (w replayWaiter) failedSince(ctx context.Context, s *keyChange) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if s.Err != ErrNotRun { // the key is running, or the store does not answer
 		return false
 	}
 	since := time.Since(s.sent)
-	metadata, _ := a.monitor.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
+	metadata, _ := w.monitor.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
 	return slices.ContainsFunc(metadata, func(n store.Metadata) bool {
 		return n.Name == report.MetaError && n.Age < since
 	})

@@ -25,36 +25,45 @@ var (
 	errUnaudited = errors.New("the key is unchanged, because its audit line cannot be written")
 )
 
+// writer carries out an operator's action on one key.
+type writer struct {
+	store   store.Store
+	monitor store.Monitor
+	audit   *slog.Logger
+	reader  reader
+	caches  caches
+}
+
 // write changes one key. It writes the audit line first, so that no change is ever missing from the audit log.
-func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
+func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	e := s.Entry
-	unlock, err := a.lock(ctx, e.Key)
+	unlock, err := w.lock(ctx, e.Key)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if err := a.reread(ctx, c, s); err != nil {
+	if err := w.reread(ctx, c, s); err != nil {
 		return err
 	}
 	if (c.Action == Forget || c.Action == Replay) && e.Status != Dead {
-		if _, err := a.askCache(ctx, e.Key); err != nil {
+		if _, err := w.caches.ask(ctx, e.Key); err != nil {
 			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
 		}
 	}
-	audit := a.options.Audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
+	audit := w.audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
 		"who", c.Who, "reason", c.Reason)
 	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
 		return fmt.Errorf("%w: %w", errUnaudited, err)
 	}
-	if err := a.act(ctx, c, s); err != nil {
+	if err := w.act(ctx, c, s); err != nil {
 		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
 		return err
 	}
 	s.Changed = true
 	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
-	_ = a.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
+	_ = w.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
@@ -69,8 +78,8 @@ func (a *Admin) write(ctx context.Context, c Change, s *keyChange) error {
 
 // reread reads a key's record again to get its steps, because the entries of a list have none. It returns an error if
 // the record has changed since it was selected, or if a replay would lose its steps or send a conflicting message.
-func (a *Admin) reread(ctx context.Context, c Change, s *keyChange) error {
-	now, err := a.record(ctx, s.Entry.Key)
+func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
+	now, err := w.reader.record(ctx, s.Entry.Key)
 	switch {
 	case err != nil:
 		return err
@@ -99,8 +108,8 @@ func refusesAllClaims(r store.Record) bool {
 const lease = callTimeout + 10*time.Second
 
 // lock stops other operators from changing a key at the same time, by claiming a separate lock record.
-func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
-	one := single.Of(a.database())
+func (w writer) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
+	one := single.Of(w.caches.database())
 	c := store.Claim{
 		Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second,
 	}
@@ -111,8 +120,8 @@ func (a *Admin) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // if the release fails, the lock expires
 }
 
-func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
-	one := single.Of(a.store)
+func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
+	one := single.Of(w.store)
 	k := s.Entry.Key
 	owner := s.Entry.Record.Owner
 	switch c.Action {
@@ -125,9 +134,9 @@ func (a *Admin) act(ctx context.Context, c Change, s *keyChange) error {
 		retention := cmp.Or(c.Retention, settings.ChangeRetention)
 		return one.CompleteWith(ctx, k, store.NewOwner().For(owner.Message()), retention, fingerprintOf(s.Entry.Record))
 	case Forget:
-		return a.forget(ctx, s)
+		return w.forget(ctx, s)
 	}
-	return a.replay(ctx, s)
+	return w.replay(ctx, s)
 }
 
 // inMemoryCache reports whether a running consumer's in-memory cache may hold the key as done.
@@ -136,47 +145,47 @@ func (s *keyChange) inMemoryCache() bool {
 }
 
 // forget removes a key from the database, then from the cache.
-func (a *Admin) forget(ctx context.Context, s *keyChange) error {
+func (w writer) forget(ctx context.Context, s *keyChange) error {
 	e := s.Entry
 	if e.Status == Done && s.inMemoryCache() {
-		if err := a.saveMemoryCaches(ctx, e.Key, s.caches); err != nil {
+		if err := w.caches.saveMemoryCaches(ctx, e.Key, s.caches); err != nil {
 			return err
 		}
 	}
-	if err := a.resetRuns(ctx, e.Key, e.Record.Owner.Message()); err != nil {
+	if err := w.resetRuns(ctx, e.Key, e.Record.Owner.Message()); err != nil {
 		return err
 	}
-	errIndex := forget(ctx, a.database(), e.Key)
+	errIndex := forget(ctx, w.caches.database(), e.Key)
 	if errIndex != nil && !errors.Is(errIndex, store.ErrNoRecord) {
 		return errIndex
 	}
-	switch err := a.evict(ctx, e); {
+	switch err := w.caches.evict(ctx, e); {
 	case errors.Is(err, store.ErrNoRecord):
 		return errIndex
 	case err != nil:
-		return a.restore(ctx, e, err)
+		return w.restore(ctx, e, err)
 	}
 	return nil
 }
 
 // replay makes a key runnable again and resends its message. It marks the key as retrying before the slow cache
 // eviction, so that dedupctl stuck lists the key if the replay is killed half way.
-func (a *Admin) replay(ctx context.Context, s *keyChange) error {
-	if err := a.resetRuns(ctx, s.Entry.Key, s.message.Number); err != nil {
+func (w writer) replay(ctx context.Context, s *keyChange) error {
+	if err := w.resetRuns(ctx, s.Entry.Key, s.message.Number); err != nil {
 		return err
 	}
-	switch err := a.reopen(ctx, s); {
+	switch err := w.reopen(ctx, s); {
 	case errors.Is(err, ErrChanged):
 		return err
 	case err != nil:
-		return a.restore(ctx, s.Entry, err)
+		return w.restore(ctx, s.Entry, err)
 	}
-	if err := a.evict(ctx, s.Entry); err != nil && !errors.Is(err, store.ErrNoRecord) {
-		return a.restore(ctx, s.Entry, err)
+	if err := w.caches.evict(ctx, s.Entry); err != nil && !errors.Is(err, store.ErrNoRecord) {
+		return w.restore(ctx, s.Entry, err)
 	}
 	began := time.Now()
 	if err := s.message.Send(ctx); err != nil {
-		return a.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
+		return w.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
 	}
 	s.sent = began
 	if s.Entry.Status != Retrying && s.Entry.Status != Dead {
@@ -187,7 +196,7 @@ func (a *Admin) replay(ctx context.Context, s *keyChange) error {
 
 // restore sets a key back to done or dead after a forget or replay failed half way, so that the operator can repeat
 // the command. It returns cause with that advice added.
-func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
+func (w writer) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
 	defer cancel()
 	owner := e.Record.Owner
@@ -195,9 +204,10 @@ func (a *Admin) restore(ctx context.Context, e Entry, cause error) error {
 	switch e.Status {
 	case Done:
 		left := cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
-		err = single.Of(a.database()).CompleteWith(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left, e.Record.Fingerprint)
+		one := single.Of(w.caches.database())
+		err = one.CompleteWith(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left, e.Record.Fingerprint)
 	case Dead:
-		_, err = a.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
+		_, err = w.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
 	default:
 		return fmt.Errorf("%w; repeat the command with the whole key", cause)
 	}
@@ -222,10 +232,10 @@ func forget(ctx context.Context, s store.Store, k store.Key) error {
 
 // resetRuns deletes the run counter and the dead-letter record of a message. Otherwise the replayed message would
 // become a dead letter without running.
-func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) error {
+func (w writer) resetRuns(ctx context.Context, k store.Key, message uint64) error {
 	for _, own := range []store.Key{k.OfMessage(message), k.OfDeadLetter(message)} {
 		// Bypass the cache, which never holds these records.
-		if err := forget(ctx, a.database(), own); err != nil && !errors.Is(err, store.ErrNoRecord) {
+		if err := forget(ctx, w.caches.database(), own); err != nil && !errors.Is(err, store.ErrNoRecord) {
 			return err
 		}
 	}
@@ -234,13 +244,13 @@ func (a *Admin) resetRuns(ctx context.Context, k store.Key, message uint64) erro
 
 // reopen sets a key to retrying before its message is resent, so that dedupctl stuck lists the key if the message
 // gets lost. It claims a dead or retrying key where it can: deleting might erase a success that has just happened.
-func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
+func (w writer) reopen(ctx context.Context, s *keyChange) (err error) {
 	e := s.Entry
 	switch {
 	case refusesAllClaims(e.Record):
-		err = forget(ctx, a.database(), e.Key)
+		err = forget(ctx, w.caches.database(), e.Key)
 	case e.Record.Status == store.StatusDead: // only a different message may claim a dead key
-		_, err = a.claimAndRelease(ctx, e, store.NewOwner().For(e.Record.Owner.Message()+1))
+		_, err = w.claimAndRelease(ctx, e, store.NewOwner().For(e.Record.Owner.Message()+1))
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
@@ -248,7 +258,7 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 	case err != nil:
 		return err
 	}
-	s.runs, err = a.claimAndRelease(ctx, e, store.NewOwner().For(s.message.Number))
+	s.runs, err = w.claimAndRelease(ctx, e, store.NewOwner().For(s.message.Number))
 	if errors.Is(err, ErrChanged) && e.Status == Done {
 		return fmt.Errorf("%w: its done record is removed, and a duplicate is running it now", err)
 	}
@@ -258,8 +268,8 @@ func (a *Admin) reopen(ctx context.Context, s *keyChange) (err error) {
 // claimAndRelease claims a key and releases it at once, which leaves the key retrying under the given owner ID. It
 // returns how many runs of the key have failed. The record keeps its steps and its count of attempts, and does not
 // expire sooner than it would have.
-func (a *Admin) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
-	one := single.Of(a.database())
+func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
+	one := single.Of(w.caches.database())
 	k := e.Key
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})

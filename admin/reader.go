@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// reader reads the records, and what consumers report about them. It changes nothing.
+type reader struct {
+	application string // "" for all
+	inspector   store.Inspector
+	monitor     store.Monitor
+	withJava    bool // the store shares its records with the Java library
+}
+
+// record reads the record of a key. It returns the zero Record if there is none.
+func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) {
+	if !rd.covers(k.Application) {
+		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, rd.application)
+	}
+	if rd.withJava {
+		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= limits.MaxPart {
+			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
+				"whole id: the Java library stores records under it")
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	r, err := rd.inspector.Get(ctx, k)
+	if errors.Is(err, store.ErrNoRecord) {
+		return store.Record{}, nil
+	}
+	return r, err
+}
+
+func (rd reader) covers(application string) bool {
+	return rd.application == "" || rd.application == application
+}
+
+// latestReports returns the latest status report that each consumer process has saved in the store, by node ID.
+func (rd reader) latestReports(ctx context.Context) (map[string]*report.Report, error) {
+	all, err := rd.reports(ctx)
+	return report.Latest(all), err
+}
+
+func (rd reader) reports(ctx context.Context) ([]report.Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	all, err := report.Read(ctx, rd.monitor)
+	return slices.DeleteFunc(all, func(r report.Report) bool { return !rd.covers(r.Application) }), err
+}
+
+func (rd reader) walk(ctx context.Context, s Selection, visit func(Entry) bool) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	stored := []store.Status{store.Status(max(slices.Index(statuses, s.Status), 0))}
+	if s.Status == Dead { // a key whose message used up the broker's retries is stored as retrying
+		stored = append(stored, store.StatusRetrying)
+	}
+	return rd.scan(ctx, s, visit, stored...)
+}
+
+// scan pages through the records with the given statuses, and calls visit for each match until it returns false.
+func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
+	nodes, err := rd.latestReports(ctx)
+	if err != nil {
+		return err
+	}
+	for after := ""; len(stored) > 0; {
+		q := store.Query{Application: rd.application, Status: stored[0], After: after, Limit: pageSize}
+		entries, next, err := rd.page(ctx, q, s, nodes)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
+				return nil
+			}
+		}
+		after = next
+		if next == "" {
+			stored = stored[1:]
+		}
+	}
+	return nil
+}
+
+func (rd reader) page(
+	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
+) (entries []Entry, next string, _ error) {
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	page, err := rd.inspector.Scan(call, q)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, r := range page.Records {
+		if e := entryOf(r.Locator(), r, nodes); !isInternal(r.Key) && s.matches(&e) {
+			entries = append(entries, e)
+		}
+	}
+	return entries, page.Next, rd.annotate(ctx, entries, nodes, func(e *Entry) bool { return e.Status != Done })
+}
+
+// annotate fills in Error, Operator and Cached from the store's metadata, for the entries that wanted accepts.
+func (rd reader) annotate(
+	ctx context.Context, entries []Entry, nodes map[string]*report.Report, wanted func(*Entry) bool,
+) error {
+	byGroup := map[string]*Entry{}
+	for i := range entries {
+		if e := &entries[i]; wanted(e) {
+			byGroup[report.KeyGroup(e.Key)] = e
+		}
+	}
+	if len(byGroup) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	metadata, err := rd.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
+	for _, n := range metadata {
+		switch e := byGroup[n.Group]; n.Name {
+		case report.MetaError:
+			e.Error = n.Text
+		case report.MetaDead:
+			e.Error = cmp.Or(e.Error, n.Text)
+		case report.MetaOperator:
+			e.Operator = n.Text
+			e.OperatorAt = report.Local(time.Now().Add(-n.Age))
+		case report.MetaMemoryCaches:
+			if e.Status != Done && anyCacheAlive(n.Text, nodes) {
+				e.Cached = CachedInMemory
+			}
+		}
+	}
+	for _, e := range byGroup {
+		if e.Status == Dead {
+			e.Error = cmp.Or(e.Error, "unknown")
+		}
+	}
+	return err
+}
