@@ -124,10 +124,10 @@ type Topic struct {
 	Tags string `yaml:"tags"` // "A || B"; empty: all
 	Key  string `yaml:"key"`  // see key.Parse; empty: default
 
-	KeyWithoutTag bool   `yaml:"key_without_tag"` // see listener.Topic
+	KeyWithoutTag bool   `yaml:"key_without_tag"` // see key.Topic
 	MissingKey    string `yaml:"missing_key"`     // see key.Missing; empty: default
 
-	SameKeyAs   []string `yaml:"same_key_as,omitempty"` // see listener.Topic
+	SameKeyAs   []string `yaml:"same_key_as,omitempty"` // see key.Topic
 	Fingerprint string   `yaml:"fingerprint,omitempty"` // a key expression; empty: none
 
 	Policy `yaml:",inline"`

@@ -80,7 +80,7 @@ func configured(ctx context.Context, charge listener.Handler) {
 
 func keys() listener.Options {
 	return listener.Options{
-		Topics: []listener.Topic{
+		Topics: []key.Topic{
 			{Name: "orders", Key: key.JSON("order.no"), MissingKey: key.MissingDeadLetter},
 			{Name: "refunds", Key: key.Property("REFUND_ID"), MissingKey: key.MissingDeadLetter},
 		},
@@ -95,12 +95,12 @@ func afterPrefix(m *key.Message) (string, error) {
 	return no, dedup.Permanent(err)
 }
 
-func tags() listener.Topic {
-	return listener.Topic{Name: "orders", Key: key.Keys(), KeyWithoutTag: true}
+func tags() key.Topic {
+	return key.Topic{Name: "orders", Key: key.Keys(), KeyWithoutTag: true}
 }
 
-func fingerprint() listener.Topic {
-	return listener.Topic{Name: "orders", Key: key.JSON("order.no"), Fingerprint: key.JSON("order.amount")}
+func fingerprint() key.Topic {
+	return key.Topic{Name: "orders", Key: key.JSON("order.no"), Fingerprint: key.JSON("order.amount")}
 }
 
 func idempotent(bank interface {
@@ -302,8 +302,8 @@ func beside() {
 	_ = l // the consumer is left out
 }
 
-func shadow() listener.Topic {
-	return listener.Topic{
+func shadow() key.Topic {
+	return key.Topic{
 		Name:   "orders",
 		Key:    key.JSON("order.no"),
 		Policy: dedup.Policy{Mode: dedup.Shadow},

@@ -22,7 +22,7 @@ import (
 func ExampleDedupConcurrentListener_Wrap() {
 	records, _ := memstore.New(memstore.Options{})
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Topics: []listener.Topic{{
+		Topics: []key.Topic{{
 			Name: "orders", Key: key.JSON("order.no"), MissingKey: key.MissingDeadLetter,
 		}},
 		Guard: quiet(),
@@ -87,7 +87,7 @@ func ExampleTopic() {
 	records, _ := memstore.New(memstore.Options{})
 	number := key.JSON("no")
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Topics: []listener.Topic{
+		Topics: []key.Topic{
 			{Name: "events", Key: number, MissingKey: key.MissingDeadLetter},
 			{Name: "orders", Key: number, MissingKey: key.MissingDeadLetter, KeyWithoutTag: true},
 		},

@@ -62,7 +62,7 @@ func TestAKeyFunctionThatFailsDefersTheMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders", Key: f}}})
+				r := newFixture(t, listener.Options{Topics: []key.Topic{{Name: "orders", Key: f}}})
 				cb := r.Each(r.handler())
 				want(t, cb, retry, 3, orders("1")...)
 				want(t, cb, success, 0, delivered("refunds", "2", 0))

@@ -34,7 +34,7 @@ func TestAMessageWithoutItsKeyIsTreatedAsItsTopicSays(t *testing.T) {
 		{"a key that fails is buried at once", `no JSON`, key.MissingDeadLetter, 0, retry, buried},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newFixture(t, listener.Options{Topics: []listener.Topic{
+			r := newFixture(t, listener.Options{Topics: []key.Topic{
 				{Name: "orders", Key: key.JSON("order.nr"), MissingKey: c.missing},
 			}})
 			m := delivered("orders", "1", c.retries)
@@ -95,7 +95,7 @@ func TestMissingKeysHaveNames(t *testing.T) {
 	}
 	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
-		MissingKey: 4, Topics: []listener.Topic{{Name: "orders", MissingKey: 9}},
+		MissingKey: 4, Topics: []key.Topic{{Name: "orders", MissingKey: 9}},
 	})
 	for _, part := range []string{"Options.MissingKey is Missing(4)", "Topics[0] (orders): MissingKey is Missing(9)"} {
 		if err == nil || !strings.Contains(err.Error(), part) {
@@ -106,7 +106,7 @@ func TestMissingKeysHaveNames(t *testing.T) {
 
 func TestTheTagIsPartOfTheKeyUnlessTheTopicSaysOtherwise(t *testing.T) {
 	for without, runs := range map[bool]int{false: 2, true: 1} {
-		r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders", KeyWithoutTag: without}}})
+		r := newFixture(t, listener.Options{Topics: []key.Topic{{Name: "orders", KeyWithoutTag: without}}})
 		cb := r.Each(r.handler())
 		for _, tag := range []string{"paid", "created"} {
 			m := delivered("orders", "A-1", 0)
@@ -122,7 +122,7 @@ func TestTheTagIsPartOfTheKeyUnlessTheTopicSaysOtherwise(t *testing.T) {
 func TestBesideTheJavaOriginalTheTagStaysInTheKey(t *testing.T) {
 	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", shared{mem}, listener.Options{
-		Topics: []listener.Topic{{Name: "orders", KeyWithoutTag: true}},
+		Topics: []key.Topic{{Name: "orders", KeyWithoutTag: true}},
 	})
 	if err == nil || !strings.Contains(err.Error(), "Topics[0] (orders): KeyWithoutTag") {
 		t.Errorf("got %v, want the field to be refused", err)
@@ -130,7 +130,7 @@ func TestBesideTheJavaOriginalTheTagStaysInTheKey(t *testing.T) {
 }
 
 func TestADeliveryTellsTheKeyOfAMessage(t *testing.T) {
-	r := newFixture(t, listener.Options{Namespace: "NS", Topics: []listener.Topic{
+	r := newFixture(t, listener.Options{Namespace: "NS", Topics: []key.Topic{
 		{Name: "orders", Key: key.JSON("no"), KeyWithoutTag: true},
 		{Name: "strict", Key: key.JSON("no"), MissingKey: key.MissingDeadLetter},
 	}})

@@ -26,9 +26,6 @@ const defaultLastWait = 100 * time.Second
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
 func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels() }
 
-// Topic says how the messages of one topic are treated.
-type Topic = key.Topic
-
 // Options are the settings of a listener. The zero value works for a consumer
 // with the client's defaults.
 type Options struct {
@@ -39,7 +36,7 @@ type Options struct {
 	Application string
 
 	Namespace  string       // the consumer's WithNamespace; messages of another namespace are deferred
-	Topics     []Topic      // topics that need more than Key and Policy
+	Topics     []key.Topic  // topics that need more than Key and Policy
 	Key        key.Func     // for all other topics; nil: DefaultKey
 	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault
 	Policy     dedup.Policy // for all other topics

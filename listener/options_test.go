@@ -21,7 +21,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	_, err := listener.NewDedupConcurrentListener("", nil, listener.Options{
 		MaxReconsumeTimes: -2, ConsumeTimeout: -1, BatchSize: 2000, Parallel: -1,
 		LastWait: -1, DelayLevels: []time.Duration{0}, Policy: dedup.Policy{Lease: -1},
-		Topics: []listener.Topic{{}, {Name: "a", Policy: dedup.Policy{Retention: -1}}, {Name: "a"}},
+		Topics: []key.Topic{{}, {Name: "a", Policy: dedup.Policy{Retention: -1}}, {Name: "a"}},
 	})
 	if err == nil {
 		t.Fatal("accepted")
@@ -46,7 +46,7 @@ func TestKeysThatNoMessageCanHaveAreRefused(t *testing.T) {
 	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		Key: key.Property(""),
-		Topics: []listener.Topic{
+		Topics: []key.Topic{
 			{Name: "orders", Key: key.JSON("")},
 			{Name: "refunds", Key: func(*key.Message) (string, error) {
 				t.Error("a key function was called without a message")
@@ -66,14 +66,14 @@ func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
 	mem := newFixture(t, listener.Options{}).store
 	_, err := listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		Policy: dedup.Policy{MaxConsumeTime: time.Minute}, // each is sound alone
-		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
+		Topics: []key.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
 	if err == nil || !strings.Contains(err.Error(), "(slow): Policy: store: invalid argument: Policy.Lease is ") {
 		t.Errorf("got %v, want the contradiction: every message of the topic would be deferred", err)
 	}
 	_, err = listener.NewDedupConcurrentListener("g", mem, listener.Options{
 		Policy: dedup.Policy{MaxConsumeTime: 2 * time.Hour}, Guard: quiet(),
-		Topics: []listener.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
+		Topics: []key.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
 	if err != nil {
 		t.Errorf("got %v, want a sound listener", err)
@@ -125,7 +125,7 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		}, "Options.Policy.Lease is 50s: after a crash of its consumer a message is retried for 50s at most", true},
 		"keep": {func(o *listener.Options) { o.Policy.Retention-- }, "raise Retention", true},
 		"keep of a topic": {func(o *listener.Options) {
-			o.Topics = []listener.Topic{{Name: "orders", Policy: dedup.Policy{Retention: time.Second}}}
+			o.Topics = []key.Topic{{Name: "orders", Policy: dedup.Policy{Retention: time.Second}}}
 		}, "Options.Topics[0] (orders): Policy.Retention is 1s", true},
 		"horizon":                    {func(o *listener.Options) { o.Policy.AttemptRetention-- }, "AttemptRetention", false},
 		"horizon, with a Verifier":   {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.Verifier = verifier }, "AttemptRetention", true},
@@ -206,14 +206,14 @@ func TestANilCallbackAcknowledgesNothing(t *testing.T) {
 }
 
 func TestAForgottenKeyIsToldAtStart(t *testing.T) {
-	keyed := listener.Topic{Name: "orders", Key: key.Keys()}
+	keyed := key.Topic{Name: "orders", Key: key.Keys()}
 	for name, c := range map[string]struct {
 		options listener.Options
 		want    string
 	}{
 		"nothing chosen":      {listener.Options{}, "all topics: Key is not set"},
-		"one topic forgotten": {listener.Options{Topics: []listener.Topic{keyed, {Name: "refunds"}}}, "topic refunds: Key is not set"},
-		"every topic chosen":  {listener.Options{Topics: []listener.Topic{keyed}}, ""},
+		"one topic forgotten": {listener.Options{Topics: []key.Topic{keyed, {Name: "refunds"}}}, "topic refunds: Key is not set"},
+		"every topic chosen":  {listener.Options{Topics: []key.Topic{keyed}}, ""},
 		"chosen for all":      {listener.Options{Key: key.MessageID()}, ""},
 	} {
 		var log strings.Builder
@@ -235,7 +235,7 @@ func TestMessagesThatMissTheirKeyAreToldOncePerTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", mem, listener.Options{
-		Topics: []listener.Topic{{Name: "orders", Key: key.JSON("no")}},
+		Topics: []key.Topic{{Name: "orders", Key: key.JSON("no")}},
 		Guard:  dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))},
 	})
 	if err != nil {

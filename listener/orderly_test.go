@@ -456,7 +456,7 @@ func TestAnOrderlyListenerRefusesWhatCannotKeepOrder(t *testing.T) {
 		"Options.Parallel":         {Parallel: 2},
 		"Options.Policy.Retention": {Policy: dedup.Policy{Retention: time.Minute}},
 		"(orders): Policy.OnStoreDown": {
-			Topics: []listener.Topic{{Name: "orders", Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}},
+			Topics: []key.Topic{{Name: "orders", Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}},
 		},
 	} {
 		_, err := listener.NewDedupOrderlyListener("billing", q.store, o)

@@ -125,7 +125,7 @@ func TestTwoCallbacksOfOneTopicKeepTheirMessages(t *testing.T) {
 
 func TestATopicWithoutAKeyOfItsOwnTakesTheListeners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFixture(t, listener.Options{Topics: []listener.Topic{{Name: "orders"}}})
+		r := newFixture(t, listener.Options{Topics: []key.Topic{{Name: "orders"}}})
 		want(t, r.Each(r.handler()), success, 0, orders("1")...)
 		if got := r.events[0].Key.ID; got != "1" {
 			t.Errorf("key: got %q, want 1 from KEYS", got)

@@ -24,7 +24,7 @@ import (
 // Options.DrainTimeout, and returns that error.
 //
 // Run returns an error at once if the store cannot be used, if a topic, the group or a right is missing, or if
-// the key setting of a topic has changed; see [Topic].SameKeyAs. You can then call it again. It waits up to
+// the key setting of a topic has changed; see [key.Topic].SameKeyAs. You can then call it again. It waits up to
 // 30 seconds for the brokers of each topic.
 func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
 	managed := l.client.Load()

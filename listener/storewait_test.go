@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -133,7 +134,7 @@ func TestWaitingForTheStoreLeavesTheHandlerItsTime(t *testing.T) {
 				p := dedup.Policy{Lease: lease, MaxConsumeTime: maxConsume, StoreWait: c.limit}
 				for what, o := range map[string]listener.Options{
 					"all":   {ConsumeTimeout: c.timeout, Policy: p},
-					"topic": {ConsumeTimeout: c.timeout, Topics: []listener.Topic{{Name: "orders", Policy: p}}},
+					"topic": {ConsumeTimeout: c.timeout, Topics: []key.Topic{{Name: "orders", Policy: p}}},
 				} {
 					r, l := newSwitchableStore(t, o)
 					l.lost.Store(true)

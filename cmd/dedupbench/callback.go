@@ -45,7 +45,7 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 	return func(s workload, handle listener.Handler) (listener.Callback, error) {
 		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{Linger: s.Linger}}
 		if s.Fingerprint {
-			o.Topics = []listener.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
+			o.Topics = []key.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
 		}
 		if s.Retention > 0 {
 			o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}

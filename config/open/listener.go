@@ -43,7 +43,7 @@ func listenerOptions(c config.Config, o Options) (listener.Options, error) {
 	shared, err := options.Shared(c, listener.DefaultKey(), o.Verifiers, o.Guard)
 	m := c.RocketMQ
 	out := listener.Options{
-		Application: shared.Application, Policy: shared.Policy, Guard: shared.Guard,
+		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
 		DrainTimeout: shared.DrainTimeout, NoWatch: shared.NoWatch, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Namespace:         m.Namespace,
 		MaxReconsumeTimes: int32(m.MaxReconsumeTimes),
@@ -52,9 +52,6 @@ func listenerOptions(c config.Config, o Options) (listener.Options, error) {
 		DelayLevels:       m.DelayLevels,
 		Parallel:          m.Parallel,
 		Decompress:        o.Decompress,
-	}
-	for _, t := range shared.Topics {
-		out.Topics = append(out.Topics, listener.Topic(t))
 	}
 	return out, err
 }

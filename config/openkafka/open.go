@@ -62,7 +62,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 	shared, err := options.Shared(c, kafkalistener.DefaultKey(), o.Verifiers, o.Guard)
 	k := c.Kafka
 	out := kafkalistener.Options{
-		Application: shared.Application, Policy: shared.Policy, Guard: shared.Guard,
+		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
 		DrainTimeout: shared.DrainTimeout, NoWatch: shared.NoWatch, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Parallel: k.Parallel, Window: k.Window, Retries: k.Retries,
 		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic,
@@ -71,12 +71,6 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 		if order.String() == k.Order {
 			out.Order = order
 		}
-	}
-	for _, t := range shared.Topics {
-		out.Topics = append(out.Topics, kafkalistener.Topic{
-			Name: t.Name, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, SameKeyAs: t.SameKeyAs,
-			Fingerprint: t.Fingerprint,
-		})
 	}
 	return out, err
 }

@@ -43,7 +43,7 @@ func (m *member) callback() (listener.Callback, error) {
 	records := crashableStore{m.records, &m.crashed} // a real application passes its store directly
 	var err error
 	m.dedup, err = listener.NewDedupConcurrentListener(m.name, records, listener.Options{
-		Topics: []listener.Topic{{
+		Topics: []key.Topic{{
 			Name:       m.name,
 			Key:        key.JSON("order.no"),  // messages with the same order number are duplicates
 			MissingKey: key.MissingDeadLetter, // an order without a number is not charged

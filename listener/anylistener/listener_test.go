@@ -208,7 +208,7 @@ func TestHandle(t *testing.T) {
 			f.wantCounts(3, 0)
 		},
 		"dead letters of different topics are no duplicates": func(f *fixture) {
-			f.options.Topics = []anylistener.Topic{{Name: "%DLQ%shop", KeyWithoutTag: true}}
+			f.options.Topics = []key.Topic{{Name: "%DLQ%shop", KeyWithoutTag: true}}
 			f.start()
 			for topic, header := range map[string]string{"shop-dead": "dedup-topic", "%DLQ%shop": "RETRY_TOPIC"} {
 				for _, origin := range []string{"payments", "refunds", "payments"} {

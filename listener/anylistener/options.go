@@ -14,9 +14,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Topic says how the messages of one topic are treated.
-type Topic = key.Topic
-
 // Options are the settings of a listener. Key and DeadLetter are required.
 type Options struct {
 	// Key finds the business key of a message. It may be nil if every entry of Topics has a Key.
@@ -36,7 +33,7 @@ type Options struct {
 	// the same Application and store skip each other's messages.
 	Application string
 
-	Topics     []Topic      // Run checks their key settings at its start; other topics work, too
+	Topics     []key.Topic  // Run checks their key settings at its start; other topics work, too
 	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault, which takes Message.ID
 	Policy     dedup.Policy // for all other topics; its BusyWait is 1 s if it is 0
 

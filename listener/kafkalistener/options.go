@@ -42,9 +42,6 @@ func (o Order) String() string {
 	return fmt.Sprintf("Order(%d)", uint8(o))
 }
 
-// Topic says how the messages of one topic are treated.
-type Topic = key.Topic
-
 // Options are the settings of a listener. The zero value works.
 type Options struct {
 	// Application is the first part of every key. Leave it empty: it is then the consumer
@@ -52,7 +49,7 @@ type Options struct {
 	// store skip each other's records.
 	Application string
 
-	Topics     []Topic      // topics that need more than Key and Policy
+	Topics     []key.Topic  // topics that need more than Key and Policy
 	Key        key.Func     // for all other topics; nil: the place of the record, see DefaultKey
 	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault
 	Policy     dedup.Policy // for all other topics

@@ -25,7 +25,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 	_, err = kafkalistener.New("", records, kafkalistener.Options{
 		Order: 9, Parallel: -1, Window: -1, DrainTimeout: -1, MissingKey: 7, Key: key.JSON(""),
 		Retries: []time.Duration{-1}, RetryTopic: "a b", DeadLetterTopic: "a b",
-		Topics: []kafkalistener.Topic{{KeyWithoutTag: true}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
+		Topics: []key.Topic{{KeyWithoutTag: true}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
 		Policy: dedup.Policy{Retention: time.Second},
 	})
 	if err == nil {

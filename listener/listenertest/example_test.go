@@ -24,7 +24,7 @@ type payments interface {
 
 func consume(c listener.Subscriber, records store.Store, pay payments) error {
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Topics: []listener.Topic{{
+		Topics: []key.Topic{{
 			Name: "orders", Key: key.JSON("order"), MissingKey: key.MissingDeadLetter,
 		}},
 		Guard: dedup.Options{Observer: listenertest.Observer(), Logger: slog.New(slog.DiscardHandler)},

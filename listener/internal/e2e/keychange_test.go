@@ -30,7 +30,7 @@ import (
 func deploy(t *testing.T, s store.Store, words string) func() string {
 	t.Helper()
 	fields := strings.Fields(words)
-	topic := listener.Topic{Name: "orders", Key: func(*key.Message) (string, error) { return "17", nil }}
+	topic := key.Topic{Name: "orders", Key: func(*key.Message) (string, error) { return "17", nil }}
 	if fields[0] != "custom" {
 		topic.Key = sure(key.Parse(fields[0], listener.DefaultKey()))
 	}
@@ -45,7 +45,7 @@ func deploy(t *testing.T, s store.Store, words string) func() string {
 		topic.Policy.Retention, _ = time.ParseDuration(word) // 0 for other words
 	}
 	l := sure(listener.NewDedupConcurrentListener("billing", s, listener.Options{
-		Topics: []listener.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Topics: []key.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	}))
 	return func() (got string) {
 		m := delivered("orders", "17", 0)

@@ -25,6 +25,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -375,7 +376,7 @@ func (d *driver) commit(queue int, offset int64) {
 
 func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listener, error) {
 	options := listener.Options{
-		Topics:            []listener.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
+		Topics:            []key.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
 		MaxReconsumeTimes: int32(o.Retries), Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
@@ -175,7 +176,7 @@ func (c consumer) Stop() error { return c.stop() }
 
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
 	l, err := anylistener.New(d.group, s, anylistener.Options{
-		Topics: []anylistener.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}}, DeadLetter: d.deadLetter,
+		Topics: []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}}, DeadLetter: d.deadLetter,
 		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
 		Retries: slices.Repeat([]time.Duration{500 * time.Millisecond}, o.Retries),
 	})

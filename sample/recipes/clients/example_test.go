@@ -46,7 +46,7 @@ func ExampleConsumeKafkaGo() {
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
 	check(err)
 	l, err := anylistener.New("billing", records, anylistener.Options{
-		Topics:     []anylistener.Topic{{Name: "orders", Key: key.JSON("order.no")}},
+		Topics:     []key.Topic{{Name: "orders", Key: key.JSON("order.no")}},
 		MissingKey: key.MissingDeadLetter,
 		DeadLetter: saveDeadLetter,
 	})

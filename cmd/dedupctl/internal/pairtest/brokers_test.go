@@ -206,10 +206,7 @@ func (b *kafka) consume(ctx context.Context, topics []string) error {
 		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoWatch: true, NoSweep: true,
 	}
 	for _, topic := range topics {
-		t := b.s.topic(topic)
-		o.Topics = append(o.Topics, kafkalistener.Topic{
-			Name: topic, Key: t.Key, MissingKey: t.MissingKey, Policy: t.Policy, Fingerprint: t.Fingerprint,
-		})
+		o.Topics = append(o.Topics, b.s.topic(topic))
 	}
 	l, err := kafkalistener.New(b.s.group, b.s.records, o)
 	if err != nil {
@@ -269,7 +266,7 @@ func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	o := anylistener.Options{DeadLetter: b.deadLetter, Retries: retryPauses, Guard: b.s.guard(), NoWatch: true, NoSweep: true}
 	subscribed := map[string]chan message{}
 	for _, topic := range topics {
-		o.Topics = append(o.Topics, anylistener.Topic(b.s.topic(topic)))
+		o.Topics = append(o.Topics, b.s.topic(topic))
 		subscribed[topic] = b.queues[topic]
 	}
 	l, err := anylistener.New(b.s.group, b.s.records, o)

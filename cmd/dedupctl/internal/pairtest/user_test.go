@@ -14,7 +14,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -34,8 +33,8 @@ var (
 	}
 )
 
-func (s *scenario) topic(name string) listener.Topic {
-	t := listener.Topic{Name: name, Key: s.customKey}
+func (s *scenario) topic(name string) key.Topic {
+	t := key.Topic{Name: name, Key: s.customKey}
 	t.MissingKey, _ = key.ParseMissing(s.testCase["MissingKey"]) // The values are the valid names.
 	t.Policy.OnStoreDown = storeDownActions[s.testCase["OnStoreDown"]]
 	if s.is("Key", "JSON") {

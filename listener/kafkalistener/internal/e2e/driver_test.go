@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -203,7 +204,7 @@ func (d *driver) hasOffsets(t brokertest.Topic) bool {
 
 func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.Listener, error) {
 	return kafkalistener.New(d.group, s, kafkalistener.Options{
-		Topics: []kafkalistener.Topic{{Name: d.Name(orders), Fingerprint: o.Fingerprint}},
+		Topics: []key.Topic{{Name: d.Name(orders), Fingerprint: o.Fingerprint}},
 		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard, Parallel: o.Parallel,
 		Order: d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
 	})

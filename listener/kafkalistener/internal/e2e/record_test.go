@@ -32,7 +32,7 @@ func TestRetriesAndDeadLettersAreTheStoredRecord(t *testing.T) {
 		overwrite(m.Source.(kafkalistener.Record).Record)
 		return "", nil
 	}
-	for name, topic := range map[string]kafkalistener.Topic{
+	for name, topic := range map[string]key.Topic{
 		"handler": {Key: kafkalistener.DefaultKey()}, "key": {Key: overwriting}, "fingerprint": {Fingerprint: overwriting},
 	} {
 		for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
@@ -43,7 +43,7 @@ func TestRetriesAndDeadLettersAreTheStoredRecord(t *testing.T) {
 	}
 }
 
-func keepsStoredRecord(r *fixture, topic kafkalistener.Topic, order kafkalistener.Order) {
+func keepsStoredRecord(r *fixture, topic key.Topic, order kafkalistener.Order) {
 	content := func(m *kgo.Record) string { // The format tells nil from empty.
 		return fmt.Sprintf("%#v %#v %#v", m.Key, m.Value, m.Headers[:min(len(m.Headers), 1)])
 	}
@@ -56,7 +56,7 @@ func keepsStoredRecord(r *fixture, topic kafkalistener.Topic, order kafkalistene
 	topic.Name = r.orders
 	ran := &handlerLog{}
 	stop := r.start(kafkalistener.Options{
-		Order: order, Topics: []kafkalistener.Topic{topic}, Retries: []time.Duration{time.Second},
+		Order: order, Topics: []key.Topic{topic}, Retries: []time.Duration{time.Second},
 	}, func(_ context.Context, m *kgo.Record) error {
 		ran.add(content(m))
 		overwrite(m)
