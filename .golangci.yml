@@ -98,6 +98,7 @@ linters:
           files: ["${config-path}/listener/*.go", "!$test"]
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: administration is in listener/rmqadmin}
+            - {pkg: reflect, desc: code that reaches into the RocketMQ client is in listener/internal/push}
 
         drivers-are-the-users-choice:
           list-mode: lax

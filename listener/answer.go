@@ -9,12 +9,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
-
-// deadLetter is the delay level that sends a message straight to the
-// dead-letter queue.
-const deadLetter = -1
 
 // answer returns the single ConsumeResult that the client takes for a whole batch. If any message needs a retry, all
 // are redelivered, and the done ones are then skipped. The batch is dead-lettered only if all its messages are dead.
@@ -24,12 +21,12 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	}
 	open := slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() && !it.Result.Unrecorded })
 	if orderly, ok := primitive.GetOrderlyCtx(ctx); ok && orderly != nil {
-		l.core.Log.Error("dedup: "+errOrderlyConsumer.Error(), "consumerGroup", l.group)
+		l.core.Log.Error("dedup: "+push.ErrOrderlyConsumer.Error(), "consumerGroup", l.group)
 		var msgs []*primitive.MessageExt
 		for _, it := range items {
 			msgs = append(msgs, it.Source)
 		}
-		return suspend(orderly, msgs, firstPause)
+		return push.Suspend(orderly, msgs, firstPause)
 	}
 	for _, it := range items {
 		rmq.SetOrigin(it.Source)
@@ -42,14 +39,14 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 
 // level returns the delay level for retrying a batch; open lists the messages that are not recorded as done. The delay
 // outlasts other consumers' leases on their keys. It is at least as long as [dedup.RetryAfter] has asked for. level
-// returns deadLetter if all messages are dead. It returns the level that the handler has set if all open messages have
-// failed and none has asked for a delay.
+// returns push.DeadLetterLevel if all messages are dead. It returns the level that the handler has set if all open
+// messages have failed and none has asked for a delay.
 func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item) int {
 	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
-		return deadLetter
+		return push.DeadLetterLevel
 	}
 	deferred := func(it *item) bool { return it.Result.Outcome != dedup.Failed }
-	chosen := handlersLevel(ctx)
+	chosen := push.HandlersLevel(ctx)
 	if !slices.ContainsFunc(open, deferred) && (chosen < 0 || !slices.ContainsFunc(open, isDelayed)) {
 		return chosen
 	}
@@ -59,15 +56,6 @@ func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item
 		longest = table.longer(longest, table.forRetry(&it.Result, it.Source.ReconsumeTimes))
 	}
 	return longest
-}
-
-// handlersLevel returns the delay level that the handler has set in the client's context. With 0 the broker chooses,
-// and a negative level asks for the dead-letter queue.
-func handlersLevel(ctx context.Context) int {
-	if c, _ := primitive.GetConcurrentlyCtx(ctx); c != nil {
-		return c.DelayLevelWhenNextConsume
-	}
-	return 0
 }
 
 // isDelayed reports whether the message must wait because of [dedup.RetryAfter].

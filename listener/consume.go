@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -31,20 +32,20 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 			return consumer.ConsumeRetryLater, nil
 		}
 		r := l.routeOf(ctx, msgs[0], h)
-		managed := l.client.Load()
+		managed := l.consumers.Current()
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
 		if managed == nil || c == nil || r.err != nil {
 			return l.consumeUnlessDraining(ctx, r, msgs), nil
 		}
-		if level, refused := refusedLevel(msgs[0]); refused {
-			return l.sendBackAgain(ctx, c, msgs, level), nil
+		if level, refused := push.RefusedLevel(msgs[0]); refused {
+			return l.sender.SendBackAgain(ctx, c, msgs, level), nil
 		}
-		managed.monitor.observe(ctx, msgs[0])
+		managed.Observe(ctx, msgs[0])
 		result := l.consumeUnlessDraining(ctx, r, msgs)
 		if result == consumer.ConsumeSuccess || l.gate.isStopped() { // A stopped client sends nothing back.
 			return result, nil
 		}
-		return l.prepareSendBack(ctx, msgs, c.DelayLevelWhenNextConsume), nil
+		return l.sender.PrepareSendBack(ctx, msgs, c.DelayLevelWhenNextConsume), nil
 	}
 }
 
@@ -70,7 +71,7 @@ func (l *DedupConcurrentListener) consume(
 	ctx context.Context, r route, msgs []*primitive.MessageExt,
 ) (_ consumer.ConsumeResult, interrupted bool) {
 	defer l.gate.leave()
-	if l.send.Load() == nil {
+	if !l.sender.CanSend() {
 		l.warned.Do(l.warnOfPlainConsumer)
 	}
 	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
@@ -109,7 +110,7 @@ func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Topic = rmq.OriginalTopic(m, l.options.Namespace)
 	to.Err = l.restore(m)
 	to.Origin = rmq.DeadLetterSource(m)
-	seen := l.afterInterceptors(m)
+	seen := l.copies.AfterInterceptors(m)
 	if seen != m {
 		to.Err = l.restore(seen)
 	}

@@ -27,13 +27,6 @@ func unstarted(more ...consumer.Option) []consumer.Option {
 	}, more...)
 }
 
-func wantError(t *testing.T, err error, part string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), part) {
-		t.Errorf("got %v, want an error with %q", err, part)
-	}
-}
-
 func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, listener.Options{})
@@ -65,15 +58,6 @@ func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
 	wantError(t, newFixture(t, listener.Options{}).Run(t.Context(), newPushConsumer(t, unstarted()...)), "ConsumerOptions")
 }
 
-func newPushConsumer(t *testing.T, options ...consumer.Option) rocketmq.PushConsumer {
-	t.Helper()
-	c, err := rocketmq.NewPushConsumer(options...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 func TestSubscribeRefusesABroadcastingConsumer(t *testing.T) {
 	t.Parallel()
 	c, err := rocketmq.NewPushConsumer(unstarted(consumer.WithConsumerModel(consumer.BroadCasting))...)
@@ -96,26 +80,6 @@ func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 	wantError(t, r.Subscribe(c, "orders", paid, succeed), "created || paid")
 	if err := errors.Join(c.Unsubscribe("orders"), r.Subscribe(c, "orders", paid, succeed)); err != nil {
 		t.Errorf("got %v, want a new subscription after Unsubscribe", err)
-	}
-}
-
-func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {
-	t.Parallel()
-	for given, want := range map[string]string{
-		"": "*", " * ": "*", "paid || *": "*", "||": "*", "paid||created": "paid||created",
-		"paid ||\tcreated\n": "paid || created",
-		"已支付":                "已支付 || dedup-hash-25=K;DE", // both have the hash 23935227 in Java
-		`say "paid"`:         "", `a\b`: "", "\xff": "",
-	} {
-		got, err := listener.BrokerSelector(consumer.MessageSelector{Expression: given})
-		if want == "" {
-			wantError(t, err, "compare the tag in the handler")
-			continue
-		}
-		again, _ := listener.BrokerSelector(got)
-		if err != nil || got.Expression != want || got.Type != consumer.TAG || again != got {
-			t.Errorf("%q: got %v, then %v, %v; want the tags %q", given, got, again, err, want)
-		}
 	}
 }
 

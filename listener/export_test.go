@@ -8,17 +8,11 @@ import (
 
 // SendWith replaces the requests with which a listener sends single messages.
 func (l *base) SendWith(send func(context.Context, *primitive.Message, int32) error) {
-	l.sendWith(send)
+	l.sender.Use(send)
 }
-
-// BrokerSelector is the selector that the client gets.
-var BrokerSelector = brokerSelector
 
 // ClientConsumerWarnings are the warnings for a consumer that is made without ConsumerOptions.
 func (o Options) ClientConsumerWarnings() []string { return o.warnings(false) }
-
-// ClientLogger is the logger that LogTo installs.
-var ClientLogger = clientLogger
 
 // Warnings are the conflicts that the constructor logs.
 func (o Options) Warnings() []string { return o.warnings(true) }

@@ -3,14 +3,12 @@ package listener_test
 import (
 	"context"
 	"log/slog"
-	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -23,21 +21,21 @@ import (
 
 // These are short names for the helpers of package pushtest.
 var (
-	errBoom        = pushtest.ErrBoom
-	delivered      = pushtest.Delivered
-	orders         = pushtest.Orders
-	consume        = pushtest.Consume
-	want           = pushtest.Want
-	succeed        = pushtest.Succeed
-	eventually     = pushtest.Eventually
-	skipIfShort    = pushtest.SkipIfShort
-	skipRacyClient = pushtest.SkipRacyClient
+	errBoom         = pushtest.ErrBoom
+	delivered       = pushtest.Delivered
+	orders          = pushtest.Orders
+	consume         = pushtest.Consume
+	want            = pushtest.Want
+	succeed         = pushtest.Succeed
+	eventually      = pushtest.Eventually
+	skipIfShort     = pushtest.SkipIfShort
+	skipRacyClient  = pushtest.SkipRacyClient
+	wantError       = pushtest.WantError
+	newPushConsumer = pushtest.NewPushConsumer
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(keepClientLogger) == "" {
-		rlog.SetLogger(listener.ClientLogger(slog.New(slog.DiscardHandler)))
-	}
+	listener.LogTo(slog.New(slog.DiscardHandler))
 	pushtest.Main(m, 8)
 }
 

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
 
 // gate counts running consumer callbacks so that shutdown can wait for them, and rejects new ones once it is closed.
@@ -94,7 +96,7 @@ func (c valuesContext) Value(key any) any {
 		v = c.values.Value(key)
 	}
 	if delivery, _ := v.(*primitive.ConsumeMessageContext); delivery != nil {
-		return cloneConsumerContext(*delivery)
+		return push.CloneConsumerContext(*delivery)
 	}
 	return v
 }

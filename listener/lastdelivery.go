@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
-
-	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
 
 // rescueLastDeliveries keeps a message out of the dead-letter queue if its last retry met a busy key or a store
@@ -27,7 +24,8 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 	for _, it := range items {
 		if errors.Is(it.Delivery.Err, core.ErrNoHandler) {
 			retries := it.Source.ReconsumeTimes
-			it.Moved = l.sendRetry(ctx, it.Source, levels(l.options.DelayLevels).forRetry(&it.Result, retries), retries)
+			level := levels(l.options.DelayLevels).forRetry(&it.Result, retries)
+			it.Moved = l.sender.SendRetry(ctx, it.Source, level, retries)
 			continue
 		}
 		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it))
@@ -55,7 +53,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	if allFinished(items) || l.draining(items) {
 		return
 	}
-	requested := handlersLevel(ctx) < 0
+	requested := push.HandlersLevel(ctx) < 0
 	var marking backport.WaitGroup
 	defer marking.Wait()
 	for _, it := range items {
@@ -88,25 +86,12 @@ func worthWaiting(it *item) bool {
 // two duplicates that always fail could find each other's claim and escape the dead-letter queue for ever.
 const maxRepublished = 3
 
-// timesRepublished returns how often the listener has republished m with its retry count reset.
-func timesRepublished(m *primitive.MessageExt) int {
-	if !rmq.IsSentBack(m) {
-		return 0
-	}
-	n, _ := strconv.Atoi(m.GetProperty(rmq.RepublishedProperty)) // A missing property counts as 0.
-	return n
-}
-
 // republish sends the message to the group's retry topic with its retry count reset, and reports whether that worked.
 func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool {
-	before := timesRepublished(it.Source)
-	if before >= maxRepublished {
+	if push.TimesRepublished(it.Source) >= maxRepublished {
 		return false
 	}
-	m := l.copyOf(it.Source, rmq.RetryPrefix)
-	m.WithProperty(rmq.RepublishedProperty, strconv.Itoa(before+1))
-	m.WithDelayTimeLevel(levels(l.options.DelayLevels).forRetry(&it.Result, 0))
-	it.Moved = l.publish(ctx, it.Source, m, 0)
+	it.Moved = l.sender.Republish(ctx, it.Source, levels(l.options.DelayLevels).forRetry(&it.Result, 0))
 	return it.Moved
 }
 
@@ -125,7 +110,7 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 	}
 	for i, it := range items {
 		if !it.Finished() {
-			it.Moved = l.sendBack(ctx, it.Source, l.level(ctx, items[i:i+1], items[i:i+1]))
+			it.Moved = l.sender.SendBack(ctx, it.Source, l.level(ctx, items[i:i+1], items[i:i+1]))
 		}
 	}
 }

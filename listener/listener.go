@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"regexp"
 	"sync"
-	"sync/atomic"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -87,10 +87,9 @@ type base struct {
 	ready   chan struct{} // closed when Run has started the consumer
 	done    chan struct{} // closed when Shutdown has ended
 
-	client atomic.Pointer[client]   // nil unless the consumer was made with ConsumerOptions
-	send   atomic.Pointer[sendFunc] // nil unless the consumer was made with ConsumerOptions
-
-	intercepted sync.Map // from a message of the client to the interceptors' copy, while its callback runs
+	consumers *push.Factory
+	sender    *push.Sender
+	copies    push.Copies
 
 	callback func(*handler) Callback // registers a handler and returns the function that the client calls
 }
@@ -117,7 +116,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.group = group
 	l.options = o
 	l.store = s
-	l.callback = func(h *handler) Callback { return l.onOriginals(callback(h)) }
+	l.callback = func(h *handler) Callback { return l.copies.OnOriginals(callback(h)) }
 	l.gate = newGate()
 	l.ready = make(chan struct{})
 	l.done = make(chan struct{})
@@ -131,14 +130,34 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 		return err
 	}
 	l.configured = l.sharedSettings()
+	l.initPush()
 	for _, w := range o.warnings(true) {
 		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
 	}
-	if isOldClient() {
+	if push.IsOldClient() {
 		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+
 			"this library cannot see that: remove the client's replace line from your go.mod", "consumerGroup", group)
 	}
 	return nil
+}
+
+// initPush gives package push what it needs of the listener.
+func (l *base) initPush() {
+	o := &l.options
+	settings := rmq.SettingsOf(l)
+	l.sender = push.NewSender(settings, o.MaxReconsumeTimes, levels(o.DelayLevels).brokerDefault)
+	l.consumers = &push.Factory{
+		Listener: settings,
+		Limits: push.Limits{
+			BatchSize: o.BatchSize, ConsumeTimeout: o.ConsumeTimeout,
+			MaxReconsumeTimes: o.MaxReconsumeTimes, DefaultMaxReconsumeTimes: o.defaultMaxReconsumeTimes(),
+		},
+		Sender:        l.sender,
+		HandledTopics: l.core.Topics,
+		Decompress:    l.restore,
+		OnAttach:      l.core.DisableFallback,
+		Stopped:       l.gate.stopped,
+	}
 }
 
 // keyAlias normalises the name of a key function: "property:KEYS" becomes "keys", since both read the same field.
@@ -176,7 +195,7 @@ func (l *base) SubscribeTx(
 func (l *base) subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h *handler,
 ) error {
-	selector, err := brokerSelector(selector)
+	selector, err := push.BrokerSelector(selector)
 	if err == nil {
 		err = l.core.CheckHandler(topic, h)
 	}
@@ -194,23 +213,26 @@ func (l *base) subscribe(
 	return nil
 }
 
+var errSubscribed = errors.New("the consumer has subscribed to this topic already, and would drop the messages of " +
+	"the first subscription: subscribe once, with tags such as \"created || paid\"")
+
 // checkSubscription refuses a second subscription to a topic, and a consumer with unsupported settings.
 func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageSelector) error {
-	model, ok := c.(interface{ GetModel() string })
+	model, ok := push.ModelOf(c)
 	if !ok { // c is a test double or the user's wrapper, whose settings cannot be read.
 		return nil
 	}
-	if model.GetModel() == consumer.BroadCasting.String() {
-		return errBroadcasting
+	if model == consumer.BroadCasting.String() {
+		return push.ErrBroadcasting
 	}
-	if err := l.checkGroup(groupOf(c)); err != nil {
+	if err := l.checkGroup(push.GroupOf(c)); err != nil {
 		return err
 	}
-	if _, subscribed := subscriptions(c)[rmq.InNamespace(l.options.Namespace, topic)]; subscribed {
+	if _, subscribed := push.Subscriptions(c)[rmq.InNamespace(l.options.Namespace, topic)]; subscribed {
 		return errSubscribed
 	}
-	if managed := l.client.Load(); managed != nil {
-		return managed.checkNewTopic(topic, s)
+	if managed := l.consumers.Current(); managed != nil {
+		return managed.CheckNewTopic(topic, s)
 	}
 	l.core.Log.Warn("dedup: without the listener's ConsumerOptions the client can skip messages in silence when a "+
 		"topic grows or is trimmed: pass them to rocketmq.NewPushConsumer", "consumerGroup", l.group, "topic", topic)
@@ -289,18 +311,8 @@ func (l *base) refuse(mistake string) Callback {
 	l.core.Log.Error("dedup: "+mistake+": every message will be sent back", "consumerGroup", l.group)
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		if c, _ := primitive.GetOrderlyCtx(ctx); c != nil || l.options.orderly {
-			return suspend(c, msgs, firstPause), nil
+			return push.Suspend(c, msgs, firstPause), nil
 		}
 		return consumer.ConsumeRetryLater, nil
 	}
-}
-
-var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuccess")
-
-// asError turns the two results of a client callback into one error. Only ConsumeSuccess without an error is nil.
-func asError(r consumer.ConsumeResult, err error) error {
-	if err == nil && r != consumer.ConsumeSuccess {
-		return errRetryLater
-	}
-	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -31,13 +32,8 @@ const (
 	batchTime = time.Second
 )
 
-var (
-	errOrderlyConsumer = errors.New("this listener is for concurrent consumers: use NewDedupOrderlyListener, or " +
-		"remove WithConsumerOrder(true)")
-	errConcurrentConsumer = errors.New("this listener is for orderly consumers: set WithConsumerOrder(true), or " +
-		"use NewDedupConcurrentListener")
-	errDirect = errors.New("listener: a message that is resent directly could overtake its queue: use dedupctl replay")
-)
+var errDirect = errors.New("listener: a message that is resent directly could overtake its queue: " +
+	"use dedupctl replay")
 
 // DedupOrderlyListener runs handlers once per business key, and keeps order: within a queue, a message starts only
 // after all earlier ones are recorded as done or are in the dead-letter queue. Queues run in parallel. It is safe for
@@ -86,7 +82,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			if v := recover(); v != nil { // A panic would silently stop the queue, or crash the process.
 				l.core.Log.Error("dedup: a panic outside the handler blocks the queue", "consumerGroup", l.group,
 					"error", &dedup.PanicError{Value: v}, "stack", string(debug.Stack()))
-				result = suspend(c, msgs, firstPause)
+				result = push.Suspend(c, msgs, firstPause)
 			}
 		}()
 		concurrent, _ := primitive.GetConcurrentlyCtx(ctx)
@@ -103,13 +99,13 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 		case isDirect(msgs[0]):
 			return consumer.SuspendCurrentQueueAMoment, errDirect
 		case concurrent != nil: // For this result, a concurrent consumer sends the messages to the retry topic.
-			l.core.Log.Error("dedup: no message runs: "+errConcurrentConsumer.Error(), "consumerGroup", l.group)
+			l.core.Log.Error("dedup: no message runs: "+push.ErrConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
 		}
 		r := l.routeOf(ctx, msgs[0], h)
 		if r.err != nil { // Another group may read the same queue, so it must not touch the queue's state.
 			l.core.Log.Error("dedup: a queue is blocked", "consumerGroup", l.group, "topic", r.Topic, "error", r.err)
-			return suspend(c, msgs, maxQueueWait), nil
+			return push.Suspend(c, msgs, maxQueueWait), nil
 		}
 		if c == nil { // The context has none if a test calls the callback directly.
 			c = primitive.NewConsumeOrderlyContext()
@@ -132,7 +128,7 @@ func (l *DedupOrderlyListener) consume(
 			return consumer.ConsumeSuccess
 		}
 		if pause > 0 || time.Since(began) >= batchTime {
-			return suspend(c, msgs, min(pause, maxQueueWait))
+			return push.Suspend(c, msgs, min(pause, maxQueueWait))
 		}
 	}
 }
@@ -166,8 +162,8 @@ func (l *DedupOrderlyListener) consumeNext(
 func (l *DedupOrderlyListener) advance(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
 ) bool {
-	if managed := l.client.Load(); managed != nil && h.batch == nil {
-		managed.monitor.observe(ctx, m)
+	if managed := l.consumers.Current(); managed != nil && h.batch == nil {
+		managed.Observe(ctx, m)
 	}
 	// The batch is kept, so that every attempt has the same key.
 	if h.batch == nil || (h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil) {
@@ -192,8 +188,8 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	it.Source.ReconsumeTimes = reconsumed
 
 	pauses := []time.Duration{retry.Backoff(h.failures, firstPause, maxPause)}
-	if managed := l.client.Load(); managed != nil && managed.settings.SuspendCurrentQueueTimeMillis > 0 {
-		pauses[0] = managed.settings.SuspendCurrentQueueTimeMillis
+	if managed := l.consumers.Current(); managed != nil && managed.SuspendTime() > 0 {
+		pauses[0] = managed.SuspendTime()
 	}
 	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
 		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
@@ -225,16 +221,16 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 		if recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery); recorded || err != nil {
 			return err
 		}
-		if l.send.Load() == nil {
+		if !l.sender.CanSend() {
 			return errors.New("to publish a dead letter, make the consumer with the listener's ConsumerOptions")
 		}
-		h.published = l.publish(ctx, it.Source, l.copyOf(it.Source, rmq.DeadLetterPrefix), int32(h.failures)+1)
+		h.published = l.sender.SendDeadLetter(ctx, it.Source, int32(h.failures)+1)
 		if h.published {
 			l.core.LogDeadLetter(it)
 		}
 	}
 	if !h.published {
-		time.AfterFunc(blockedTime, l.core.Health.Block(fmt.Sprint(it.Source.Queue)))
+		l.sender.ReportBlocked(fmt.Sprint(it.Source.Queue))
 		return errors.New("the broker has not taken the dead letter")
 	}
 	if !it.Delivery.Ordered { // In shadow mode, a store outage must not block the queue.
@@ -256,17 +252,4 @@ func (l *DedupOrderlyListener) waitAfter(err error, h *head) bool {
 			"topic", it.Delivery.Key.Topic, "msgId", it.Source.MsgId, "error", err)
 	}
 	return false
-}
-
-// suspend returns the result that makes an orderly consumer deliver msgs again after the pause d. With
-// ConsumeRetryLater, the consumer would skip them. It resets their retry counts, because the client dead-letters a
-// whole batch that exceeds its limit. c may be nil.
-func suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d time.Duration) consumer.ConsumeResult {
-	for _, m := range msgs {
-		m.ReconsumeTimes = -1 // The client adds one before it delivers the message again.
-	}
-	if c != nil {
-		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
-	}
-	return consumer.SuspendCurrentQueueAMoment
 }

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -27,13 +27,13 @@ import (
 // the key setting of a topic has changed; see [key.Topic].SameKeyAs. You can then call it again. It waits up to
 // 30 seconds for the brokers of each topic.
 func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
-	managed := l.client.Load()
+	managed := l.consumers.Current()
 	switch {
 	case c == nil || managed == nil:
 		return errors.New("listener: run: make the consumer with rocketmq.NewPushConsumer(l.ConsumerOptions(…)...), " +
 			"and pass name servers or a resolver to ConsumerOptions, not after them")
-	case managed.err != nil:
-		return fmt.Errorf("listener: run: %w", managed.err)
+	case managed.Err() != nil:
+		return fmt.Errorf("listener: run: %w", managed.Err())
 	case l.gate.isStopped():
 		return errors.New("listener: run: the listener was shut down: make a new one")
 	}
@@ -42,7 +42,7 @@ func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
 		return errors.New("listener: run: subscribe to a topic first")
 	}
 	return l.core.Run(ctx, slices.Sorted(maps.Keys(topics)), func() error {
-		if err := managed.start(ctx, c, topics); err != nil {
+		if err := managed.Start(ctx, c, topics); err != nil {
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -75,7 +75,7 @@ func (l *base) Probes() http.Handler { return l.core.Probes(l.ready) }
 // subscribedTopics returns the selectors of the consumer's subscriptions by topic, without the namespace.
 func (l *base) subscribedTopics(c Subscriber) map[string]consumer.MessageSelector {
 	topics := map[string]consumer.MessageSelector{}
-	all := subscriptions(c)
+	all := push.Subscriptions(c)
 	if all == nil { // c is the user's wrapper, so only the topics from the listener's Subscribe are known.
 		for _, topic := range l.core.Topics() {
 			topics[topic] = Tags()
@@ -114,9 +114,7 @@ func (l *base) Shutdown(ctx context.Context, c Stopper) error {
 		return errShutDown
 	}
 	defer close(l.done)
-	if s, ok := c.(interface{ Suspend() }); ok {
-		s.Suspend() // The client panics if a pull returns while its Shutdown closes the queues.
-	}
+	push.StopPulling(c)
 	errDrain := l.core.Drain(ctx, l.gate.runningCount, l.gate.idle)
 	errStop := l.stop(c)
 	return errors.Join(errDrain, errStop, l.core.Guard.Flush(ctx))
@@ -124,28 +122,16 @@ func (l *base) Shutdown(ctx context.Context, c Stopper) error {
 
 var errShutDown = errors.New("listener: shutdown was called before")
 
-// offsetPause is how long shutdown sleeps so that the RocketMQ client can update its offsets after the last
-// callbacks return; it gives no signal for that. Without the pause, acknowledged messages could be redelivered.
-const offsetPause = 100 * time.Millisecond
-
 // stop shuts the push consumer down, and then unblocks the callbacks that are waiting in consumeUnlessDraining.
 func (l *base) stop(c Stopper) error {
 	defer close(l.gate.stopped)
-	time.Sleep(offsetPause)
-	shutdown := shutDown
-	if managed := l.client.Load(); managed != nil {
-		shutdown = managed.stop
+	push.AwaitOffsets()
+	shutdown := push.Shutdown
+	if managed := l.consumers.Current(); managed != nil {
+		shutdown = managed.Shutdown
 	}
 	if err := shutdown(c); err != nil {
 		return fmt.Errorf("listener: shutdown of the consumer: %w", err)
 	}
 	return nil
-}
-
-// shutDown stops a push consumer between two of its heartbeats, so that no late heartbeat adds it to the group again.
-func shutDown(c Stopper) error {
-	resume := pauseHeartbeats(c)
-	defer resume()
-	err := c.Shutdown()
-	return errors.Join(err, leaveGroup(c))
 }

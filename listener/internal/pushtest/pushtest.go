@@ -7,9 +7,11 @@ import (
 	"errors"
 	"flag"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -118,4 +120,22 @@ func Main(m *testing.M, n int) {
 		_ = p.Value.Set(strconv.Itoa(n)) // The flag takes any number.
 	}
 	m.Run()
+}
+
+// WantError checks that the text of err contains part.
+func WantError(t *testing.T, err error, part string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), part) {
+		t.Errorf("got %v, want an error with %q", err, part)
+	}
+}
+
+// NewPushConsumer returns a push consumer that has not started.
+func NewPushConsumer(t *testing.T, options ...consumer.Option) rocketmq.PushConsumer {
+	t.Helper()
+	c, err := rocketmq.NewPushConsumer(options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }

@@ -1,4 +1,4 @@
-package listener
+package push
 
 import (
 	"context"
@@ -29,6 +29,10 @@ const (
 
 // monitor polls the brokers while a consumer runs. It corrects out-of-range offsets in the queues assigned to this
 // consumer, and reports problems that keep messages from arriving, such as a deleted topic.
+//
+// Client bug: if an offset lies beyond the end of its queue, the client pauses for 10 seconds and then takes the
+// offset that the broker suggests. It only logs a warning, although that can skip messages
+// (TestClientMovesAnOffsetOutOfRange).
 type monitor struct {
 	brokers rmq.GroupClient
 	queues  *assignment
@@ -215,14 +219,6 @@ func (m *monitor) storeTime(ctx context.Context, q primitive.MessageQueue) (int6
 func (m *monitor) remember(ctx context.Context, q primitive.MessageQueue, storeTime int64) {
 	m.queues.storeTimes.Store(q, storeTime)
 	m.brokers.SaveHistory(ctx, q.Topic, rmq.History{StoreTimes: map[string]int64{rmq.QueueName(q): storeTime}})
-}
-
-// observe remembers the broker timestamp of a delivered message if it has offset 0. Comparing it later reveals a
-// topic that was deleted and recreated, even between two polls.
-func (m *monitor) observe(ctx context.Context, msg *primitive.MessageExt) {
-	if msg.QueueOffset == 0 && msg.Queue != nil && msg.Queue.Topic != "" {
-		m.remember(ctx, *msg.Queue, msg.StoreTimestamp)
-	}
 }
 
 // storeMoves commits all pending offset corrections. The client can overwrite one for up to releaseTime after losing

@@ -1,7 +1,6 @@
-package listener
+package push
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,23 +13,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-var (
-	errSubscribed = errors.New("the consumer has subscribed to this topic already, and would drop the messages of " +
-		"the first subscription: subscribe once, with tags such as \"created || paid\"")
-	errBroadcasting = errors.New("a broadcasting consumer drops the messages that it cannot finish, and its instances " +
-		"would skip each other's: use clustering, with one consumer group for each instance (see docs/brokers.md)")
-)
-
-// Tags returns the selector for messages with one of the given tags. Use it with the push consumer's own Subscribe
-// if a tag is not ASCII: the client alone would get no message with such a tag. The listener's Subscribe needs none.
-func Tags(tags ...string) consumer.MessageSelector {
-	s, _ := brokerSelector(consumer.MessageSelector{Expression: strings.Join(tags, " || ")}) // Run reports a bad tag.
-	return s
-}
+// allTags selects every message of a topic.
+var allTags = consumer.MessageSelector{Type: consumer.TAG, Expression: "*"}
 
 // checkSelector returns an error if the client would not get the messages that a subscription asks for.
 func checkSelector(s consumer.MessageSelector) error {
-	working, err := brokerSelector(s)
+	working, err := BrokerSelector(s)
 	if err == nil && working != s {
 		return fmt.Errorf("the client would miss messages with the tags %q: subscribe with the selector of "+
 			"listener.Tags, or with the listener's Subscribe", s.Expression)
@@ -38,13 +26,14 @@ func checkSelector(s consumer.MessageSelector) error {
 	return err
 }
 
-// brokerSelector rewrites a tag selector so that the broker delivers the messages that it asks for. Rewriting a
+// BrokerSelector rewrites a tag selector so that the broker delivers the messages that it asks for. Rewriting a
 // selector twice does no harm.
 //
-// The broker filters by the hashes of tags. It hashes their UTF-16 units, while the client sends the hashes of
-// their UTF-8 bytes, so a tag that is not ASCII would never match. For each such tag an ASCII tag is added that
-// has the right hash. The client then compares the tags themselves.
-func brokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error) {
+// Client bug: the broker filters by the hashes of the tags' UTF-16 units, while the client sends the hashes of their
+// UTF-8 bytes, so a tag that is not ASCII never matches. For each such tag an ASCII tag is added that has the right
+// hash; the client then compares the tags themselves. The client also takes " * " for a tag, leaves out the type, and
+// does not escape tags (TestClientSendsWrongSelectors).
+func BrokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error) {
 	if s.Type != "" && s.Type != consumer.TAG {
 		return s, nil
 	}

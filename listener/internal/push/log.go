@@ -1,4 +1,4 @@
-package listener
+package push
 
 import (
 	"context"
@@ -43,28 +43,10 @@ func quietBuiltInLogger() {
 	}
 }
 
-// LogTo sends the log of the RocketMQ client to l, or to slog.Default() if l is nil. Call it
-// once, before you make the first consumer, producer or admin: it sets unguarded globals of
-// the client.
+// NewLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
 //
-// Fields become attributes. Levels stay, except that the harmless errors caused by txmsg.Publisher.Start become
-// debug messages. A fatal message is logged at slog.LevelError+4 and does not end the process. Message bodies and
-// properties stay out of the log. Set level and output in the handler of l; rlog.SetLogLevel does nothing.
-//
-// LogTo also logs panics inside the client's goroutines, which the client swallows, unless you have set
-// primitive.DefaultPanicHandler. With v2.1.2 of the client, such a panic ends the process instead.
-func LogTo(l *slog.Logger) {
-	logger := clientLogger(l)
-	rlog.SetLogger(logger)
-	if panicHandler == nil {
-		panicHandler = func(cause any) {
-			logger.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
-		}
-	}
-}
-
-// clientLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
-func clientLogger(l *slog.Logger) rlog.Logger {
+// Client bug: it logs whole messages with their bodies (TestClientLogsMessageBodies).
+func NewLogger(l *slog.Logger) rlog.Logger {
 	if l == nil {
 		l = slog.Default()
 	}
@@ -170,4 +152,15 @@ func redact(text string) string {
 		}
 	}
 	return text
+}
+
+// LogTo sends the log of the client to l.
+func LogTo(l *slog.Logger) {
+	logger := NewLogger(l)
+	rlog.SetLogger(logger)
+	if panicHandler == nil {
+		panicHandler = func(cause any) {
+			logger.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package listener_test
+package push_test
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"os/exec"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -20,13 +19,16 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 const secret = "s3cr3t"
 
 func secretMessage(id string) *primitive.MessageExt {
-	m := message("body "+secret, "KEYS", secret, "TOKEN", secret)
+	m := pushtest.Delivered("orders", secret, 0)
+	m.WithProperty("TOKEN", secret)
 	m.MsgId = id
 	m.TransactionId = secret
 	m.Queue = &primitive.MessageQueue{Topic: "orders"}
@@ -37,7 +39,7 @@ func secretMessage(id string) *primitive.MessageExt {
 func logged(t *testing.T, log func(rlog.Logger)) (map[string]any, string) {
 	t.Helper()
 	var out bytes.Buffer
-	log(listener.ClientLogger(slog.New(slog.NewJSONHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+	log(push.NewLogger(slog.New(slog.NewJSONHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	line := map[string]any{}
 	if err := json.Unmarshal(out.Bytes(), &line); err != nil {
 		t.Fatalf("%v in %q", err, out.String())
@@ -143,7 +145,7 @@ func TestClientLoggerKeepsLevelsAndNeverExits(t *testing.T) {
 func TestClientLoggerLeavesLevelAndOutputToTheHandler(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	l := listener.ClientLogger(slog.New(slog.NewTextHandler(&out, nil)))
+	l := push.NewLogger(slog.New(slog.NewTextHandler(&out, nil)))
 	l.Level("debug")
 	l.Debug("quiet", map[string]any{"field": 1})
 	l.Info("", nil)
@@ -160,38 +162,11 @@ func viaRlog(l rlog.Logger) { l.Info("x", nil) }
 func TestClientLoggerReportsTheCallersLine(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	l := listener.ClientLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{AddSource: true})))
+	l := push.NewLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{AddSource: true})))
 	_, _, line, _ := runtime.Caller(0)
 	viaRlog(l)
-	if want := fmt.Sprintf("rlog_test.go:%d ", line+1); !strings.Contains(out.String(), want) {
+	if want := fmt.Sprintf("log_test.go:%d ", line+1); !strings.Contains(out.String(), want) {
 		t.Errorf("got %s, want source %s", out.String(), want)
-	}
-}
-
-// TestLogTo runs in a process of its own, because the client's logger is global.
-func TestLogTo(t *testing.T) {
-	t.Parallel()
-	if os.Getenv("LISTENER_TEST_LOG_TO") == "1" {
-		listener.LogTo(slog.New(slog.NewTextHandler(os.Stdout, nil)))
-		rlog.Fatal("still alive", nil)
-		primitive.WithRecover(func() { panic(secretMessage("U1")) })
-		return
-	}
-	self := exec.Command(os.Args[0], "-test.run=^TestLogTo$")
-	self.Env = append(os.Environ(), "LISTENER_TEST_LOG_TO=1")
-	out, err := self.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for _, want := range []string{
-		`level=ERROR+4 msg="still alive"`, "panic inside the RocketMQ client", "panic.msgId=[U1]", "TestLogTo.func1",
-	} {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("got %s, want %q in it", out, want)
-		}
-	}
-	if strings.Contains(string(out), secret) {
-		t.Errorf("got the secret in %s", out)
 	}
 }
 
@@ -209,25 +184,33 @@ type strictLogger struct{ rlog.Logger }
 
 func (strictLogger) Level(string) { panic("the level of the user's logger was changed") }
 
-// This test runs in a process of its own, because the client's logger is global.
 func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
-	t.Parallel()
-	if os.Getenv(keepClientLogger) == "1" {
-		f := newFixture(t, listener.Options{})
-		f.ConsumerOptions(nil)
+	out := outputOf(t, func() {
+		new(push.Factory).Options(nil, nil)
 		rlog.Warning("noise", nil)
 		rlog.Error("trouble", nil)
 		rlog.SetLogger(strictLogger{})
-		f.ConsumerOptions(nil)
-		return
-	}
-	self := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	self.Env = append(os.Environ(), keepClientLogger+"=1", "ROCKETMQ_GO_LOG_LEVEL=")
-	out, err := self.CombinedOutput()
-	if err != nil || strings.Contains(string(out), "noise") || !strings.Contains(string(out), "trouble") {
-		t.Errorf("got %v and the output %s, want only the error", err, out)
+		new(push.Factory).Options(nil, nil)
+	})
+	if strings.Contains(out, "noise") || !strings.Contains(out, "trouble") {
+		t.Errorf("got the output %s, want the error and no warning", out)
 	}
 }
 
-// keepClientLogger is the environment variable that keeps TestMain from replacing the client's logger.
-const keepClientLogger = "LISTENER_TEST_KEEP_CLIENT_LOGGER"
+func TestLogTo(t *testing.T) {
+	out := outputOf(t, func() {
+		listener.LogTo(slog.New(slog.NewTextHandler(os.Stdout, nil)))
+		rlog.Fatal("still alive", nil)
+		primitive.WithRecover(func() { panic(secretMessage("U1")) })
+	})
+	for _, want := range []string{
+		`level=ERROR+4 msg="still alive"`, "panic inside the RocketMQ client", "panic.msgId=[U1]", "TestLogTo.func1",
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("got %s, want %q in it", out, want)
+		}
+	}
+	if strings.Contains(out, secret) {
+		t.Errorf("got the secret in %s", out)
+	}
+}

@@ -1,4 +1,4 @@
-package listener
+package push
 
 import (
 	"crypto/tls"
@@ -15,6 +15,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// These errors say that a consumer is of a kind that the listener cannot work with.
+var (
+	ErrOrderlyConsumer = errors.New("this listener is for concurrent consumers: use NewDedupOrderlyListener, or " +
+		"remove WithConsumerOrder(true)")
+	ErrConcurrentConsumer = errors.New("this listener is for orderly consumers: set WithConsumerOrder(true), or " +
+		"use NewDedupConcurrentListener")
+	ErrBroadcasting = errors.New("a broadcasting consumer drops the messages that it cannot finish, and its instances " +
+		"would skip each other's: use clustering, with one consumer group for each instance (see docs/brokers.md)")
 )
 
 // clientSettings is a copy of the RocketMQ client's unexported options, filled by reflection on field names.
@@ -101,19 +111,22 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 		}
 	}
 	s.filterHooks = *pointerTo[[]hooks.FilterMessageHook](privateField(options.Addr().Interface(), "filterMessageHooks"))
-	s.useTLS = !isOldClient() && options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
+	s.useTLS = !IsOldClient() && options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
 	return nil
 }
 
-// isOldClient reports whether the RocketMQ client lacks TLS support. That is the case if a replace directive in go.mod
+// IsOldClient reports whether the RocketMQ client lacks TLS support. That is the case if a replace directive in go.mod
 // pins it to v2.1.2.
-func isOldClient() bool {
+func IsOldClient() bool {
 	_, hasTLS := backport.WithTLS[consumer.Option]()
 	return !hasTLS
 }
 
 // validate returns an error for each client setting that the listener cannot work with.
-func (s *clientSettings) validate(l *base) error {
+//
+// Client bug: an orderly consumer ignores WithLimiter (TestClientIgnoresTheLimiterIfOrderly), and with
+// WithAutoCommit(false) it skips a suspended message (TestClientSkipsASuspendedMessageWithoutAutoCommit).
+func (s *clientSettings) validate(l rmq.Settings, limits Limits) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -127,43 +140,22 @@ func (s *clientSettings) validate(l *base) error {
 		refuse(got != want, "%s is '%v', but the listener has '%v': leave the option out and set %s",
 			option, got, want, field)
 	}
-	o := &l.options
 	if s.MaxReconsumeTimes == -1 {
-		s.MaxReconsumeTimes = o.defaultMaxReconsumeTimes()
+		s.MaxReconsumeTimes = limits.DefaultMaxReconsumeTimes
 	}
-	same("WithGroupName", s.GroupName, l.group, "the group of NewDedupConcurrentListener or NewDedupOrderlyListener")
-	same("WithNamespace", s.Namespace, o.Namespace, "Options.Namespace")
-	same("WithConsumeMessageBatchMaxSize", s.ConsumeMessageBatchMaxSize, o.BatchSize, "Options.BatchSize")
-	same("WithMaxReconsumeTimes", s.MaxReconsumeTimes, o.MaxReconsumeTimes, "Options.MaxReconsumeTimes")
-	same("WithConsumeTimeout", s.ConsumeTimeout, o.ConsumeTimeout, "Options.ConsumeTimeout")
-	refuse(s.ConsumerModel != consumer.Clustering, "%w", errBroadcasting)
-	refuse(s.ConsumeOrderly && !o.orderly, "%w", errOrderlyConsumer)
-	refuse(!s.ConsumeOrderly && o.orderly, "%w", errConcurrentConsumer)
-	refuse(!s.AutoCommit && o.orderly, "with WithAutoCommit(false) the client skips a failed message: leave it out")
-	refuse(s.Limiter != nil && o.orderly, "an orderly consumer ignores WithLimiter: call the limiter in the handler")
+	same("WithGroupName", s.GroupName, l.Group, "the group of NewDedupConcurrentListener or NewDedupOrderlyListener")
+	same("WithNamespace", s.Namespace, l.Namespace, "Options.Namespace")
+	same("WithConsumeMessageBatchMaxSize", s.ConsumeMessageBatchMaxSize, limits.BatchSize, "Options.BatchSize")
+	same("WithMaxReconsumeTimes", s.MaxReconsumeTimes, limits.MaxReconsumeTimes, "Options.MaxReconsumeTimes")
+	same("WithConsumeTimeout", s.ConsumeTimeout, limits.ConsumeTimeout, "Options.ConsumeTimeout")
+	refuse(s.ConsumerModel != consumer.Clustering, "%w", ErrBroadcasting)
+	refuse(s.ConsumeOrderly && !l.Orderly, "%w", ErrOrderlyConsumer)
+	refuse(!s.ConsumeOrderly && l.Orderly, "%w", ErrConcurrentConsumer)
+	refuse(!s.AutoCommit && l.Orderly, "with WithAutoCommit(false) the client skips a failed message: leave it out")
+	refuse(s.Limiter != nil && l.Orderly, "an orderly consumer ignores WithLimiter: call the limiter in the handler")
 	refuse(s.FromWhere == consumer.ConsumeFromTimestamp, "ConsumeFromTimestamp skips messages of the retry topic "+
 		"and of new queues: leave it out, and set the offsets with mqadmin resetOffsetByTime")
 	return errors.Join(errs...)
-}
-
-// subscriptions returns the selectors of a push consumer by topic, with the namespace. It takes reflection, because
-// the client's method returns a type that cannot be imported. It returns nothing for other types.
-func subscriptions(c any) map[string]consumer.MessageSelector {
-	if c == nil {
-		return nil
-	}
-	list := reflect.ValueOf(c).MethodByName("SubscriptionDataList")
-	if !list.IsValid() {
-		return nil
-	}
-	selectors := map[string]consumer.MessageSelector{}
-	for _, subscription := range list.Call(nil)[0].Seq2() {
-		field := func(name string) string { return subscription.Elem().FieldByName(name).String() }
-		selectors[field("Topic")] = consumer.MessageSelector{
-			Type: consumer.ExpressionType(field("ExpType")), Expression: field("SubString"),
-		}
-	}
-	return selectors
 }
 
 // client returns a remoting client with the push consumer's name servers, credentials and TLS setting.

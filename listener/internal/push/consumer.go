@@ -1,0 +1,212 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// Consumer starts and stops a push consumer that was made with [Factory.Options], and keeps its offsets valid.
+type Consumer struct {
+	settings *clientSettings
+	err      error // lists the settings that the listener cannot work with
+	brokers  rmq.GroupClient
+	monitor  *monitor
+	log      *slog.Logger
+	current  *atomic.Pointer[Consumer] // the only consumer of the listener that may get queues
+
+	mu          sync.Mutex            // guards the fields below, and is held while a topic is prepared
+	stopMonitor func()                // nil until the consumer has started
+	push        rocketmq.PushConsumer // nil unless Start has started it
+	stopped     bool
+}
+
+// Err returns an error that lists the client settings that the listener cannot work with, or nil.
+func (c *Consumer) Err() error { return c.err }
+
+// SuspendTime returns the value of the client's option WithSuspendCurrentQueueTimeMillis, or 0.
+//
+// Client bug: it ignores that option when a callback suspends its queue (TestClientIgnoresItsSuspendTime).
+func (c *Consumer) SuspendTime() time.Duration { return c.settings.SuspendCurrentQueueTimeMillis }
+
+// Observe remembers the broker timestamp of a delivered message if it has offset 0. Comparing it later reveals a
+// topic that was deleted and recreated, even between two polls.
+func (c *Consumer) Observe(ctx context.Context, msg *primitive.MessageExt) {
+	if msg.QueueOffset == 0 && msg.Queue != nil && msg.Queue.Topic != "" {
+		c.monitor.remember(ctx, *msg.Queue, msg.StoreTimestamp)
+	}
+}
+
+// Start commits the group's initial offsets, creates its retry topic, and starts the consumer and the monitor.
+func (c *Consumer) Start(
+	ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector,
+) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopMonitor != nil || c.stopped {
+		return errors.New("the consumer was started or stopped before: make a new one, and call only Run, not its Start")
+	}
+	var names []string
+	for topic, selector := range topics {
+		name := rmq.InNamespace(c.settings.Namespace, topic)
+		if err := c.prepare(ctx, name, selector); err != nil {
+			return err
+		}
+		names = append(names, name)
+	}
+	if err := c.prepareRetries(ctx, names); err != nil {
+		return err
+	}
+	if err := push.Start(); err != nil {
+		c.stopped = true
+		return fmt.Errorf("%w; the client cannot start twice, so make a new consumer", err)
+	}
+	c.push = push
+	c.monitor.subscribed = func(topic string) bool {
+		all := Subscriptions(push)
+		_, subscribed := all[topic]
+		return subscribed || all == nil
+	}
+	c.stopMonitor = c.monitor.start()
+	return nil
+}
+
+// CheckNewTopic vets a new subscription: it fails if the consumer's settings are unsupported. If the consumer is
+// already running, it also checks the topic's key setting and selector, and commits its initial offsets.
+func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil || c.stopMonitor == nil {
+		return c.err
+	}
+	if err := c.brokers.Health.CheckKeys(context.Background(), topic); err != nil {
+		return err
+	}
+	return c.prepare(context.Background(), rmq.InNamespace(c.settings.Namespace, topic), selector)
+}
+
+// Shutdown stops the push consumer, and then the offset monitor. The monitor goes last because the consumer's final
+// commit can overwrite an offset that the monitor has corrected. Afterwards Start fails.
+//
+// Client bug: it panics in Shutdown if it has not started (TestClientPanicsInShutdownBeforeStart).
+func (c *Consumer) Shutdown(push Stopper) error {
+	c.mu.Lock()
+	c.stopped = true
+	stopMonitor := c.stopMonitor
+	c.mu.Unlock()
+	if stopMonitor != nil {
+		defer stopMonitor()
+	}
+	// A start subscribes the consumer to its retry topic.
+	all := Subscriptions(push)
+	_, started := all[rmq.RetryPrefix+rmq.InNamespace(c.settings.Namespace, c.settings.GroupName)]
+	if all != nil && !started {
+		return nil
+	}
+	return Shutdown(push)
+}
+
+// subscriptions returns the selectors by topic, or nil unless Start has started the consumer.
+func (c *Consumer) subscriptions() map[string]consumer.MessageSelector {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Subscriptions(c.push)
+}
+
+func (c *Consumer) isRunning() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stopMonitor != nil && !c.stopped
+}
+
+// assign is the client's rebalance strategy. It takes no queues of a topic whose initial offsets could not be
+// committed, because the client would read those queues from their oldest message.
+func (c *Consumer) assign(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+	if len(all) == 0 {
+		return nil
+	}
+	if err := c.ensurePrepared(all[0].Topic); err != nil {
+		c.log.Error("dedup: the consumer gets no messages of this topic; the next rebalance tries again",
+			"topic", all[0].Topic, "error", err)
+		return nil
+	}
+	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
+}
+
+// ensurePrepared commits a topic's initial offsets if Start has not, as when the user starts the consumer directly.
+func (c *Consumer) ensurePrepared(topic string) error {
+	if c.current.Load() != c {
+		return errors.New("its listener serves another consumer: give each consumer a listener of its own")
+	}
+	if _, prepared := c.monitor.topics.Load(topic); prepared {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil || c.stopped {
+		return cmp.Or(c.err, errors.New("the listener was shut down"))
+	}
+	if c.stopMonitor == nil {
+		c.stopMonitor = c.monitor.start()
+	}
+	return c.prepare(context.Background(), topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
+}
+
+// prepare gives the group a valid offset in every queue of a topic, checks that the brokers support the selector,
+// and adds the topic to the offset monitor. The topic name includes the namespace.
+//
+// Client bug: with ConsumeFromLastOffset it skips the messages of every queue without an offset, also of a queue that
+// was added to a topic that the group consumes (TestClientSkipsTheMessagesOfANewQueue).
+func (c *Consumer) prepare(ctx context.Context, topic string, selector consumer.MessageSelector) error {
+	if err := checkSelector(selector); err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	prepared, err := c.brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
+	for _, r := range prepared.Resets {
+		c.brokers.Health.Reset(ctx, r)
+	}
+	if err == nil {
+		err = c.brokers.CheckFilter(ctx, topic, selector)
+	}
+	if err == nil {
+		c.monitor.watch(topic, prepared)
+	}
+	return err
+}
+
+// prepareTimeout limits the broker requests that set up one topic before it is consumed.
+const prepareTimeout = 30 * time.Second
+
+// prepareRetries creates the group's retry topic on the brokers of the given topics, and commits its initial
+// offsets. A failed creation is only logged, because the first retry also creates the topic.
+//
+// Client bug: its first heartbeat creates the retry topic, but it looks for that topic only every 30 seconds
+// (TestClientDoesNotLookUpAMissingRoute).
+func (c *Consumer) prepareRetries(ctx context.Context, topics []string) error {
+	creating, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	topic := rmq.RetryPrefix + c.brokers.Group
+	if err := c.brokers.CreateRetryTopic(creating, topics); err != nil {
+		c.log.Warn("dedup: the retry topic could not be created, so the first retry can take a minute",
+			"topic", topic, "error", err)
+	}
+	err := c.prepare(ctx, topic, allTags)
+	if rmq.IsTopicMissing(err) {
+		c.monitor.watch(topic, rmq.Prepared{})
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package push
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/hooks"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// pullFilter sees the messages of each pull before the client forms batches of them.
+type pullFilter struct {
+	hooks     []hooks.FilterMessageHook // the user's
+	namespace string
+	orderly   bool
+	batches   bool // the batch size is above 1
+
+	subscriptions func() map[string]consumer.MessageSelector // returns nil if they are unknown
+	handledTopics func() []string
+	decompress    func(*primitive.MessageExt) error
+	sender        *Sender
+	stopped       <-chan struct{}
+	log           *slog.Logger
+}
+
+// apply runs the user's filter hooks, and returns the messages to deliver. If a hook fails, it keeps the messages.
+//
+// Client bug: it ignores the error of a hook and skips all its messages (TestClientSkipsMessagesIfAFilterHookFails).
+func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
+	msgs := pull.Msg
+	for _, hook := range f.hooks {
+		pull.Msg = slices.Clone(msgs)
+		kept, err := hook(pull)
+		if err != nil {
+			f.log.Error("dedup: a hook of WithFilterMessageHook has failed, so its messages are not filtered",
+				"topic", pull.MQ.Topic, "error", err)
+			continue
+		}
+		msgs = kept
+	}
+	if pull.MQ.Topic == rmq.RetryPrefix+f.sender.group {
+		return f.checkRetries(pull.MQ, msgs), nil
+	}
+	return msgs, nil
+}
+
+// checkRetries logs the retries of topics for which the client has no callback, and returns the messages to deliver.
+//
+// Client bug: it answers ConsumeRetryLater for a whole batch that begins with such a retry
+// (TestClientFailsABatchThatBeginsWithAnUnknownTopic). An orderly consumer would skip the retry, so it becomes a dead
+// letter here. For a concurrent one, it is sent back alone here if a message that can run follows it.
+func (f *pullFilter) checkRetries(
+	q *primitive.MessageQueue, msgs []*primitive.MessageExt,
+) (kept []*primitive.MessageExt) {
+	subscribed := f.subscriptions()
+	if subscribed == nil {
+		return msgs
+	}
+	handled := f.handledTopics() // The client keeps a callback after Unsubscribe.
+	canRun := func(m *primitive.MessageExt) bool {
+		_, ok := subscribed[rmq.OriginalTopic(m, "")]
+		return ok || slices.Contains(handled, rmq.OriginalTopic(m, f.namespace))
+	}
+	for i, m := range msgs {
+		if canRun(m) {
+			kept = append(kept, m)
+			continue
+		}
+		f.log.Error("dedup: a retry cannot run here: subscribe all processes of the group to its topic",
+			"topic", rmq.OriginalTopic(m, f.namespace), "msgId", m.MsgId,
+			"deadLetter", f.orderly || f.sender.noRetryLeft(m))
+		sharesBatch := f.batches && slices.ContainsFunc(msgs[i:], canRun)
+		if !f.orderly && !sharesBatch {
+			kept = append(kept, m)
+			continue
+		}
+		m.Queue = q         // The client sets it only after the hooks.
+		_ = f.decompress(m) // After an error, the copy has a property that names its compression.
+		if f.orderly {
+			f.awaitDeadLetter(m)
+			continue
+		}
+		sent := f.sender.SendBack(context.Background(), m, 0)
+		if !sent {
+			kept = append(kept, m)
+		}
+	}
+	return kept
+}
+
+// awaitDeadLetter publishes m to the dead-letter queue, and tries again until that works or the consumer has stopped.
+func (f *pullFilter) awaitDeadLetter(m *primitive.MessageExt) {
+	for !f.sender.SendDeadLetter(context.Background(), m, m.ReconsumeTimes+1) {
+		select {
+		case <-f.stopped:
+			return
+		case <-time.After(retryPause):
+		}
+	}
+}

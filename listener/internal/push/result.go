@@ -1,0 +1,55 @@
+package push
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// Callback is the function type that a push consumer subscribes with.
+type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)
+
+// DeadLetterLevel is the delay level that sends a message straight to the
+// dead-letter queue.
+const DeadLetterLevel = -1
+
+var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuccess")
+
+// AsError turns the two results of a client callback into one error. Only ConsumeSuccess without an error is nil.
+//
+// Client bug: it acknowledges a batch whose callback returns an error with the zero result
+// (TestClientAcknowledgesAfterAnError).
+func AsError(r consumer.ConsumeResult, err error) error {
+	if err == nil && r != consumer.ConsumeSuccess {
+		return errRetryLater
+	}
+	return err
+}
+
+// HandlersLevel returns the delay level that the handler has set in the client's context. With 0 the broker chooses,
+// and a negative level asks for the dead-letter queue.
+func HandlersLevel(ctx context.Context) int {
+	if c, _ := primitive.GetConcurrentlyCtx(ctx); c != nil {
+		return c.DelayLevelWhenNextConsume
+	}
+	return 0
+}
+
+// Suspend returns the result that makes an orderly consumer deliver msgs again after the pause d, and resets their
+// retry counts. c may be nil.
+//
+// Client bug: an orderly consumer skips messages after ConsumeRetryLater (apache/rocketmq-client-go#1229,
+// TestClientSkipsRetryLaterIfOrderly). It counts every suspension as a retry of the whole batch, and dead-letters the
+// batch by that count (TestClientDeadLettersASuspendedMessage).
+func Suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d time.Duration) consumer.ConsumeResult {
+	for _, m := range msgs {
+		m.ReconsumeTimes = -1 // The client adds one before it delivers the message again.
+	}
+	if c != nil {
+		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
+	}
+	return consumer.SuspendCurrentQueueAMoment
+}

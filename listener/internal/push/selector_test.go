@@ -1,0 +1,30 @@
+package push_test
+
+import (
+	"testing"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
+)
+
+func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"": "*", " * ": "*", "paid || *": "*", "||": "*", "paid||created": "paid||created",
+		"paid ||\tcreated\n": "paid || created",
+		"已支付":                "已支付 || dedup-hash-25=K;DE", // both have the hash 23935227 in Java
+		`say "paid"`:         "", `a\b`: "", "\xff": "",
+	} {
+		got, err := push.BrokerSelector(consumer.MessageSelector{Expression: given})
+		if want == "" {
+			pushtest.WantError(t, err, "compare the tag in the handler")
+			continue
+		}
+		again, _ := push.BrokerSelector(got)
+		if err != nil || got.Expression != want || got.Type != consumer.TAG || again != got {
+			t.Errorf("%q: got %v, then %v, %v; want the tags %q", given, got, again, err, want)
+		}
+	}
+}

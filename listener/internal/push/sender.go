@@ -1,0 +1,174 @@
+package push
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// blockedTime is how long metrics show a queue as blocked after a retry could not be sent to the broker. It is
+// longer than the client takes to try again, so the gauge has no gaps while the failure lasts.
+const blockedTime = 15 * time.Second
+
+// SendFunc publishes a message to the group's retry topic or dead-letter queue, whichever its Topic names. The
+// message arrives with the given number of retries already used.
+type SendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error
+
+// Sender publishes single messages to a group's retry topic and dead-letter queue. Each method that sends reports
+// whether the original may be acknowledged. It is safe for concurrent use.
+//
+// Client bug: it can only send a whole batch back, because it ignores AckIndex (TestClientIgnoresAckIndex). If the
+// broker refuses that, it publishes the retry without the delay level (TestClientDropsTheLevelOfARefusedRetry).
+type Sender struct {
+	group             string // with its namespace
+	maxReconsumeTimes int32
+	defaultLevel      func(reconsumeTimes int32) int
+	log               *slog.Logger
+	health            *health.Reporter
+	send              atomic.Pointer[SendFunc]
+}
+
+// NewSender returns a Sender that sends nothing until Use is called. defaultLevel returns the delay level that the
+// broker would choose for a retry.
+func NewSender(l rmq.Settings, maxReconsumeTimes int32, defaultLevel func(reconsumeTimes int32) int) *Sender {
+	return &Sender{
+		group: l.QualifiedGroup(), maxReconsumeTimes: maxReconsumeTimes, defaultLevel: defaultLevel,
+		log: l.Log, health: l.Health,
+	}
+}
+
+// Use sets the function that sends the requests to the brokers.
+func (s *Sender) Use(send SendFunc) { s.send.Store(&send) }
+
+// CanSend reports whether Use was called. That is the case if the consumer was made with [Factory.Options].
+func (s *Sender) CanSend() bool { return s.send.Load() != nil }
+
+// ReportBlocked makes the metrics show a queue as blocked for the next seconds.
+func (s *Sender) ReportBlocked(queue string) { time.AfterFunc(blockedTime, s.health.Block(queue)) }
+
+// SendBackAgain publishes the retries that the broker has refused to store; see [RefusedLevel].
+//
+// Client bug: instead of repeating the request, it calls the callback again every five seconds, and counts each call
+// as a retry (TestClientRunsARefusedRetryAgain).
+func (s *Sender) SendBackAgain(
+	ctx context.Context, c *primitive.ConsumeConcurrentlyContext, msgs []*primitive.MessageExt, level int,
+) consumer.ConsumeResult {
+	c.DelayLevelWhenNextConsume = level
+	for _, m := range msgs {
+		m.ReconsumeTimes-- // The client has counted the refusal as a retry.
+	}
+	if s.sendAllBack(ctx, msgs, level) {
+		return consumer.ConsumeSuccess
+	}
+	s.ReportBlocked(c.MQ.String())
+	return consumer.ConsumeRetryLater
+}
+
+// PrepareSendBack adds a property to messages that need a retry, so that they are recognised if the broker refuses
+// the retry and the client redelivers them. If a retry would get the wrong topic, it publishes the retries itself.
+func (s *Sender) PrepareSendBack(
+	ctx context.Context, msgs []*primitive.MessageExt, level int,
+) consumer.ConsumeResult {
+	if slices.ContainsFunc(msgs, rmq.HasForeignRetryTopic) && s.sendAllBack(ctx, msgs, level) {
+		return consumer.ConsumeSuccess
+	}
+	for _, m := range msgs {
+		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level, " ", m.ReconsumeTimes))
+	}
+	return consumer.ConsumeRetryLater
+}
+
+// SendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left, as the
+// broker would.
+func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
+	if level == DeadLetterLevel || s.noRetryLeft(m) {
+		return s.SendDeadLetter(ctx, m, m.ReconsumeTimes+1)
+	}
+	if level == 0 {
+		level = s.defaultLevel(m.ReconsumeTimes)
+	}
+	return s.SendRetry(ctx, m, level, m.ReconsumeTimes+1)
+}
+
+// SendRetry publishes one message to the retry topic.
+func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
+	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+	if TimesRepublished(m) > 0 {
+		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
+	}
+	return s.publish(ctx, m, retry, reconsumeTimes)
+}
+
+// SendDeadLetter publishes one message to the dead-letter queue.
+func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) bool {
+	return s.publish(ctx, m, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes)
+}
+
+// Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
+func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
+	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+	retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
+	return s.publish(ctx, m, retry, 0)
+}
+
+// sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
+// retries the whole batch, so the earlier messages are delivered twice.
+func (s *Sender) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
+	for _, m := range msgs {
+		if !s.SendBack(ctx, m, level) {
+			return false
+		}
+	}
+	return true
+}
+
+// publish sends the retry or dead letter made from a message, and reports whether the original may be acknowledged.
+func (s *Sender) publish(
+	ctx context.Context, m *primitive.MessageExt, c *primitive.Message, reconsumeTimes int32,
+) bool {
+	send := s.send.Load()
+	if send == nil {
+		return false
+	}
+	err := (*send)(context.WithoutCancel(ctx), c, reconsumeTimes)
+	if err != nil {
+		s.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
+			"topic", c.Topic, "msgId", m.MsgId, "error", err)
+	}
+	return err == nil
+}
+
+func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {
+	return m.ReconsumeTimes >= s.maxReconsumeTimes
+}
+
+// RefusedLevel reports whether m is being redelivered because the broker refused to store its retry, and returns the
+// delay level that was asked for. Such a message has the same OffsetMsgId as before and a retry count one higher.
+func RefusedLevel(m *primitive.MessageExt) (level int, refused bool) {
+	if m.ReconsumeTimes == 0 {
+		return 0, false
+	}
+	var id string
+	var retries int32
+	_, err := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level, &retries)
+	return level, err == nil && id == m.OffsetMsgId && m.ReconsumeTimes == retries+1
+}
+
+// TimesRepublished returns how often the listener has republished m with its retry count reset.
+func TimesRepublished(m *primitive.MessageExt) int {
+	if !rmq.IsSentBack(m) {
+		return 0
+	}
+	n, _ := strconv.Atoi(m.GetProperty(rmq.RepublishedProperty)) // A missing property counts as 0.
+	return n
+}
