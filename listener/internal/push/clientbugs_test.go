@@ -340,7 +340,5 @@ func TestClientStaysInItsGroupAfterShutdown(t *testing.T) {
 	instance := store.NewOwner().String()
 	f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
 	f.stop(f.start(succeed, consumer.WithInstance(instance)))
-	if got := f.members("billing"); !strings.Contains(got, instance) {
-		t.Errorf("got the members %q, want the stopped consumer", got)
-	}
+	f.wantMember("billing", instance, true)
 }

@@ -4,3 +4,14 @@ package push
 func PrivateField[T any](root any, path ...string) *T {
 	return pointerTo[T](privateField(root, path...))
 }
+
+// EndHeartbeats is the first step of Shutdown.
+var EndHeartbeats = endHeartbeats
+
+// SendHeartbeat does what the timer of a consumer's client does every 30 seconds.
+func SendHeartbeat(c any) {
+	privateField(c, "defaultConsumer", "client").Interface().(heartbeatSender).SendHeartbeatToAllBrokerWithLock()
+}
+
+// LeaveGroup is the last step of Shutdown.
+var LeaveGroup = leaveGroup

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -180,4 +181,11 @@ func (f *fixture) members(group string) string {
 	fields := map[string]string{"consumerGroup": group}
 	body, _ := remoting.Caller{}.Call(f.Context(), f.broker.NameServer(), remoting.ConsumerIDs, fields) // An empty group is an error.
 	return string(body)
+}
+
+func (f *fixture) wantMember(group, instance string, want bool) {
+	f.Helper()
+	if got := strings.Contains(f.members(group), instance); got != want {
+		f.Errorf("the consumer is a member of %s: got %v, want %v", group, got, want)
+	}
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
+// heartbeatTimeout is how long the RocketMQ client waits for the answer to a heartbeat.
+const heartbeatTimeout = 3 * time.Second
+
 // Stopper is a push consumer, or the user's wrapper of one.
 type Stopper interface{ Shutdown() error }
 
@@ -33,46 +36,59 @@ func StopPulling(c Stopper) {
 // (apache/rocketmq-client-go#672, TestClientDoesNotWaitForCallbacksInShutdown).
 func AwaitOffsets() { time.Sleep(100 * time.Millisecond) }
 
-// Shutdown stops a push consumer between two of its heartbeats, so that no late heartbeat adds it to the group again.
+// Shutdown stops a push consumer, and makes the brokers give its queues to the other members at once.
 func Shutdown(c Stopper) error {
-	resume := pauseHeartbeats(c)
-	defer resume()
+	endHeartbeats(c)
 	err := c.Shutdown()
 	return errors.Join(err, leaveGroup(c))
 }
 
-// heartbeatTimeout is how long the RocketMQ client waits for the answer to a heartbeat.
-const heartbeatTimeout = 3 * time.Second
-
-// pauseHeartbeats waits for the answer to a heartbeat that a push consumer has sent, at most for heartbeatTimeout. The
-// consumer then sends no other until resume is called. For other types, pauseHeartbeats does nothing.
-//
-// A broker that handles a heartbeat after its connection has closed takes the consumer back into the group. Nobody
-// reads that consumer's share of the queues until the broker removes it, two minutes later.
-func pauseHeartbeats(c any) (resume func()) {
-	mu := heartbeatMutex(c)
-	if mu == nil {
-		return func() {}
-	}
-	paused := make(chan struct{})
-	resumed := make(chan struct{})
-	go func() {
-		mu.Lock()
-		defer mu.Unlock()
-		close(paused)
-		<-resumed
-	}()
-	select {
-	case <-paused:
-	case <-time.After(heartbeatTimeout):
-	}
-	return func() { close(resumed) }
+// heartbeatSender is the part of the client that all consumers and producers with one instance name share.
+type heartbeatSender interface {
+	UnregisterConsumer(group string)
+	SendHeartbeatToAllBrokerWithLock()
 }
 
-// heartbeatMutex returns the mutex that a push consumer holds from sending a heartbeat until its answer, or nil for
-// other types. It uses reflection, because the client does not export the mutex.
-func heartbeatMutex(c any) *sync.Mutex {
-	return pointerTo[sync.Mutex](privateField(c, "defaultConsumer", "client", "hbMutex"))
+// endHeartbeats takes a push consumer out of all later heartbeats. It then waits for the answer to a heartbeat that
+// was sent before, at most for heartbeatTimeout. For other types it does nothing.
+//
+// Client bug: Shutdown closes the connections while a heartbeat is unanswered
+// (TestClientDoesNotWaitForAHeartbeatInShutdown). A broker that handles that heartbeat afterwards takes the consumer
+// back into the group, and nobody reads its share of the queues for two minutes.
+func endHeartbeats(c any) {
+	field := privateField(c, "defaultConsumer", "client")
+	if !field.IsValid() || isShutDown(c) { // After a shutdown, a new consumer may have the same group and instance.
+		return
+	}
+	client, ok := field.Interface().(heartbeatSender)
+	if !ok {
+		return
+	}
+	client.UnregisterConsumer(GroupOf(c))
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		// This call waits for the previous heartbeat. It sends one only if other consumers or producers remain.
+		client.SendHeartbeatToAllBrokerWithLock()
+	}()
+	select {
+	case <-answered:
+	case <-time.After(heartbeatTimeout):
+	}
+}
+
+// isShutDown reports whether the Shutdown of a push consumer has been called.
+func isShutDown(c any) bool {
+	done := pointerTo[chan struct{}](privateField(c, "done"))
+	if done == nil {
+		return false
+	}
+	select {
+	case <-*done:
+		return true
+	default:
+		return false
+	}
 }
 
 // leaveGroup tells the masters that a stopped push consumer has left its group. For other types it does nothing.
