@@ -100,6 +100,11 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: administration is in listener/rmqadmin}
             - {pkg: reflect, desc: code that reaches into the RocketMQ client is in listener/internal/push}
 
+        no-unsafe:
+          list-mode: lax
+          files: [$all, "!$test"]
+          deny:
+            - {pkg: unsafe, desc: "it would also allow go:linkname, which the compiler cannot check"}
         drivers-are-the-users-choice:
           list-mode: lax
           files: [$all, "!${config-path}/{cmd,config/open,config/openkafka,sample}/**", "!**test/*.go", "!$test"]

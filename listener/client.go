@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
@@ -31,8 +32,8 @@ import (
 // You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
 // options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
 //
-// If the client still has its built-in logger and ROCKETMQ_GO_LOG_LEVEL is not set, its log is limited to errors, for
-// the whole process. For more, call rlog.SetLogLevel afterwards, or use [LogTo].
+// If the client's built-in logger still logs at the level info and ROCKETMQ_GO_LOG_LEVEL is not set, it logs one line
+// and is then limited to errors, for the whole process. For more, call rlog.SetLogLevel afterwards, or use [LogTo].
 func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
 	return l.consumers.Options(nameServers, more)
 }
@@ -53,6 +54,5 @@ func Tags(tags ...string) consumer.MessageSelector {
 // debug messages. A fatal message is logged at slog.LevelError+4 and does not end the process. Message bodies and
 // properties stay out of the log. Set level and output in the handler of l; rlog.SetLogLevel does nothing.
 //
-// LogTo also logs panics inside the client's goroutines, which the client swallows, unless you have set
-// primitive.DefaultPanicHandler. With v2.1.2 of the client, such a panic ends the process instead.
-func LogTo(l *slog.Logger) { push.LogTo(l) }
+// The client swallows most panics inside its own goroutines. To log them, set primitive.DefaultPanicHandler.
+func LogTo(l *slog.Logger) { rlog.SetLogger(push.NewLogger(l)) }

@@ -107,11 +107,16 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	_ "time/tzdata" // lets TZ choose the zone of all times in a container without zone files
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
 
 func main() {
+	primitive.DefaultPanicHandler = logClientPanic
 	if os.Getpid() == 1 && len(os.Args) > 1 && os.Args[1] == "consume" {
 		code, err := runAsInit()
 		if err != nil {
@@ -123,4 +128,9 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ()))
+}
+
+// logClientPanic logs a panic that the RocketMQ client would swallow. The client's logger keeps message bodies out.
+func logClientPanic(cause any) {
+	rlog.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
 }

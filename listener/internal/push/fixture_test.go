@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -27,7 +28,7 @@ const childProcess = "PUSH_TEST_CHILD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childProcess) == "" {
-		push.LogTo(slog.New(slog.DiscardHandler))
+		listener.LogTo(slog.New(slog.DiscardHandler))
 	}
 	pushtest.Main(m, 32)
 }

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -12,8 +13,8 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
@@ -25,22 +26,33 @@ import (
 // process after one; this one only logs it.
 const levelFatal = slog.LevelError + 4
 
-// currentLogger is the logger that the RocketMQ client uses. Package rlog has no function that returns it.
+// quietBuiltInLogger limits the client's built-in logger to errors, if it logs at its default level of info. It leaves
+// the user's own logger alone, because setting the level of that one could silence the whole service.
 //
-//go:linkname currentLogger github.com/apache/rocketmq-client-go/v2/rlog.rLog
-var currentLogger rlog.Logger
-
-// panicHandler is primitive.DefaultPanicHandler. Version 2.1.2 of the client lacks it, so there it has no effect.
-//
-//go:linkname panicHandler github.com/apache/rocketmq-client-go/v2/primitive.DefaultPanicHandler
-var panicHandler func(cause any)
-
-// quietBuiltInLogger limits the client's built-in logger to errors. It leaves the user's own logger alone, because
-// setting the level of that one could silence the whole service.
+// Client bug: the built-in logger prints message bodies in its warnings (TestClientLogsMessageBodies). Package rlog
+// does not tell which logger it has, so this function logs one line and sees who formats it.
 func quietBuiltInLogger() {
-	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") == "" && fmt.Sprintf("%T", currentLogger) == "*rlog.defaultLogger" {
+	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") != "" {
+		return
+	}
+	var probe loggerProbe
+	rlog.Info(probeMessage, map[string]any{"logger": &probe})
+	if probe.builtIn.Load() {
 		rlog.SetLogLevel("error")
 	}
+}
+
+const probeMessage = "dedup: checking the logger of the RocketMQ client"
+
+// loggerProbe is a field of a log line. It notes whether the client's built-in logger has formatted it.
+type loggerProbe struct{ builtIn atomic.Bool }
+
+func (p *loggerProbe) String() string {
+	if !bytes.Contains(debug.Stack(), []byte("rocketmq-client-go/v2/rlog.(*defaultLogger)")) {
+		return "custom; its level is not changed"
+	}
+	p.builtIn.Store(true)
+	return "built-in; it now logs only errors, see listener.LogTo"
 }
 
 // NewLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
@@ -74,7 +86,7 @@ func (b slogAdapter) Error(msg string, fields map[string]any) {
 
 func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
 	ctx := context.Background()
-	if !b.handler.Enabled(ctx, level) || (msg == "" && len(fields) == 0) {
+	if !b.handler.Enabled(ctx, level) || msg == probeMessage || (msg == "" && len(fields) == 0) {
 		return
 	}
 	var caller [1]uintptr
@@ -152,15 +164,4 @@ func redact(text string) string {
 		}
 	}
 	return text
-}
-
-// LogTo sends the log of the client to l.
-func LogTo(l *slog.Logger) {
-	logger := NewLogger(l)
-	rlog.SetLogger(logger)
-	if panicHandler == nil {
-		panicHandler = func(cause any) {
-			logger.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
-		}
-	}
 }

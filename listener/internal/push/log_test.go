@@ -182,6 +182,8 @@ func TestClientLoggerLogsTheRollbackOfAProbeAsDebug(t *testing.T) {
 // strictLogger is a user's logger whose level must not be changed.
 type strictLogger struct{ rlog.Logger }
 
+func (strictLogger) Info(msg string, fields map[string]any) { fmt.Println(msg, fields) }
+
 func (strictLogger) Level(string) { panic("the level of the user's logger was changed") }
 
 func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
@@ -201,16 +203,15 @@ func TestLogTo(t *testing.T) {
 	out := outputOf(t, func() {
 		listener.LogTo(slog.New(slog.NewTextHandler(os.Stdout, nil)))
 		rlog.Fatal("still alive", nil)
-		primitive.WithRecover(func() { panic(secretMessage("U1")) })
+		rlog.Error("failed", map[string]any{"message": secretMessage("U1")})
+		new(push.Factory).Options(nil, nil)
 	})
-	for _, want := range []string{
-		`level=ERROR+4 msg="still alive"`, "panic inside the RocketMQ client", "panic.msgId=[U1]", "TestLogTo.func1",
-	} {
+	for _, want := range []string{`level=ERROR+4 msg="still alive"`, "message.msgId=[U1]"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("got %s, want %q in it", out, want)
 		}
 	}
-	if strings.Contains(out, secret) {
-		t.Errorf("got the secret in %s", out)
+	if strings.Contains(out, secret) || strings.Contains(out, "checking the logger") {
+		t.Errorf("got %s, want neither the secret nor the check of the logger", out)
 	}
 }
