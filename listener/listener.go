@@ -65,8 +65,8 @@ type Listener interface {
 	Healthy() error
 	Stats() dedup.Stats
 	Gauges() []store.Gauge
-	Delivery(*primitive.MessageExt) (dedup.Delivery, error)
 	configured
+	keyed
 }
 
 // DedupConcurrentListener makes the handlers of one consumer group run once per business key. One listener serves
@@ -79,6 +79,7 @@ type DedupConcurrentListener struct {
 // base is the part that the concurrent and the orderly listener share.
 type base struct {
 	configured
+	keyed
 	group   string
 	options Options
 	store   store.Store
@@ -129,6 +130,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	if err != nil {
 		return err
 	}
+	l.keyed = l.core
 	l.configured = l.sharedSettings()
 	l.initPush()
 	for _, w := range o.warnings(true) {
@@ -288,12 +290,6 @@ func (l *base) Tx(h TxHandler) Callback {
 	}
 	l.core.ExpectTx()
 	return l.callback(l.txHandler(h))
-}
-
-// Delivery returns the key that m gets and the policy of its topic. Fallback is true if m has no business key.
-// An error says why m would not run. Like a real delivery, it decompresses m in place.
-func (l *base) Delivery(m *primitive.MessageExt) (dedup.Delivery, error) {
-	return l.core.Delivery(m)
 }
 
 // Stats returns the gauges of the engine.

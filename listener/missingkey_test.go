@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -137,14 +138,14 @@ func TestADeliveryTellsTheKeyOfAMessage(t *testing.T) {
 	m := delivered("NS%orders", "1", 0)
 	m.WithTag("paid")
 	m.Body = []byte(`{"no":7}`)
-	if d, err := r.Delivery(m); err != nil || d.Key.String() != "NS%25billing:orders::7" || d.Fallback {
+	if d, err := core.DeliveryOf(r, m); err != nil || d.Key.String() != "NS%25billing:orders::7" || d.Fallback {
 		t.Errorf("got %v, fallback %t, %v", d.Key, d.Fallback, err)
 	}
 	m.Body = []byte(`{}`)
-	if d, err := r.Delivery(m); err != nil || !d.Fallback {
+	if d, err := core.DeliveryOf(r, m); err != nil || !d.Fallback {
 		t.Errorf("no key: got %+v, %v, want a fallback", d, err)
 	}
-	if _, err := r.Delivery(delivered("strict", "1", 0)); !errors.Is(err, listener.ErrKey) {
+	if _, err := core.DeliveryOf(r, delivered("strict", "1", 0)); !errors.Is(err, listener.ErrKey) {
 		t.Errorf("no key in a strict topic: got %v", err)
 	}
 }

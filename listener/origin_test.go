@@ -6,6 +6,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -55,7 +56,7 @@ func TestDefaultKeyIsWhereTheMessageWasFirstStoredAndItsID(t *testing.T) {
 		if got != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
 		}
-		d, err := r.Delivery(c.msg)
+		d, err := core.DeliveryOf(r, c.msg)
 		if other, known := numbers[d.Message]; err == nil && known && other != c.want {
 			t.Errorf("%s: its runs are counted with those of %q", name, other)
 		}

@@ -8,19 +8,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Delivery returns the key and the policy that a consumer of c would use for m; see
-// [listener.DedupConcurrentListener.Delivery]. It connects to nothing.
+// Delivery returns the key and the policy that a consumer of c would use for m. Fallback is true if m has no
+// business key. An error says why m would not run. It connects to nothing.
 func Delivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) {
 	l, err := keysOnly(c, nil, Options{})
 	if err != nil {
 		return dedup.Delivery{}, err
 	}
-	return l.Delivery(m)
+	return core.DeliveryOf(l, m)
 }
 
 // noStore is a placeholder store for a listener that only computes the keys of messages and never consumes.

@@ -38,8 +38,16 @@ type Message struct {
 	Origin string
 }
 
-// Delivery returns the key and the policy that a message gets. The error says why it would not run.
-func (c *Consumer[M]) Delivery(source M) (dedup.Delivery, error) {
+// Keyed is a [Consumer], or a listener that embeds one as this interface. Its method is unexported, so it does not
+// become a part of the listener's API.
+type Keyed[M any] interface {
+	delivery(source M) (dedup.Delivery, error)
+}
+
+// DeliveryOf returns the key and the policy that a message gets. The error says why it would not run.
+func DeliveryOf[M any](k Keyed[M], source M) (dedup.Delivery, error) { return k.delivery(source) }
+
+func (c *Consumer[M]) delivery(source M) (dedup.Delivery, error) {
 	var m Message
 	var d dedup.Delivery
 	c.broker.Decode(source, &m)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
 // offsetRange is the half-open range [from, to) of offsets in a partition.
@@ -166,7 +167,7 @@ func (b *Broker) reportMatch(r *kgo.Record, all bool, found func(admin.Message) 
 		retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0
 		r = original(r)
 	}
-	d, err := b.listener.consumer.Delivery(&item{record: r})
+	d, err := consumer.DeliveryOf(b.listener.consumer, &item{record: r})
 	return (err != nil && !all) || found(admin.Message{
 		Key: d.Key, Number: d.Message, ID: fmt.Sprintf("%d@%d", r.Partition, r.Offset), Sent: r.Timestamp,
 		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,

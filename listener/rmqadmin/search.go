@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -219,7 +220,7 @@ func (s search) report(from rmq.QueueSet, body []byte) error {
 			m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
 			retries = max(retries-1, 0)
 		}
-		d, err := s.listener.Delivery(m)
+		d, err := core.DeliveryOf(s.listener, m)
 		send := func(ctx context.Context) error { return s.servers.Replay(ctx, from, m) }
 		if (err == nil || s.wanted.All) && !s.found(admin.Message{
 			Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(m.BornTimestamp), Send: send,

@@ -26,6 +26,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -350,7 +351,7 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 			}
 			d.must(err)
 			for _, m := range primitive.DecodeMessage(answer.Body) {
-				_, _ = l.Delivery(m) // it restores the properties that did not fit
+				_, _ = core.DeliveryOf(l, m) // it restores the properties that did not fit
 				all = append(all, brokertest.Message{Body: m.Body, Headers: m.GetProperties()})
 			}
 		}
