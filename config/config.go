@@ -17,16 +17,15 @@ import (
 // Config is a whole configuration. Read it with [Load], or fill in [Default] and call
 // [Config.Validate]. Printing, encoding and logging it never shows a secret.
 type Config struct {
-	Application      string        `yaml:"application"`        // first part of every key
-	RocketMQ         RocketMQ      `yaml:"rocketmq"`           // the consumer
-	Kafka            Kafka         `yaml:"kafka"`              // the consumer, instead of RocketMQ
-	Store            Store         `yaml:"store"`              // where records are kept
-	Defaults         Policy        `yaml:"defaults"`           // for all topics that do not set their own
-	Topics           []Topic       `yaml:"topics"`             // to subscribe to
-	DrainTimeout     time.Duration `yaml:"drain_timeout"`      // how long a stop waits for running handlers
-	Linger           time.Duration `yaml:"linger"`             // how long a claim may wait to be batched with others
-	MaxPendingWrites int           `yaml:"max_pending_writes"` // successes that may wait to be recorded
-	Log              Log           `yaml:"log"`
+	Application  string        `yaml:"application"`   // first part of every key
+	RocketMQ     RocketMQ      `yaml:"rocketmq"`      // the consumer
+	Kafka        Kafka         `yaml:"kafka"`         // the consumer, instead of RocketMQ
+	Store        Store         `yaml:"store"`         // where records are kept
+	Defaults     Policy        `yaml:"defaults"`      // for all topics that do not set their own
+	Topics       []Topic       `yaml:"topics"`        // to subscribe to
+	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long a stop waits for running handlers
+	Linger       time.Duration `yaml:"linger"`        // how long a claim may wait to be batched with others
+	Log          Log           `yaml:"log"`
 
 	loadWarnings Problems // warnings about the file or the environment, found by Load
 }
@@ -46,8 +45,7 @@ type RocketMQ struct {
 	// Parallel defaults to 1 and MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
 	Orderly bool `yaml:"orderly"`
 
-	MessageModel               string        `yaml:"message_model"` // clustering
-	ConsumeFrom                string        `yaml:"consume_from"`  // first or last, for a new group
+	ConsumeFrom                string        `yaml:"consume_from"` // first or last, for a new group
 	ConsumeMessageBatchMaxSize int           `yaml:"consume_message_batch_max_size"`
 	PullBatchSize              int           `yaml:"pull_batch_size"`
 	ConsumeGoroutines          int           `yaml:"consume_goroutines"` // batches at once, per topic
@@ -82,11 +80,9 @@ type Redis struct {
 	PoolSize      int           `yaml:"pool_size"` // 0: the client's default
 	DialTimeout   time.Duration `yaml:"dial_timeout"`
 	ReadTimeout   time.Duration `yaml:"read_timeout"`
-	WriteTimeout  time.Duration `yaml:"write_timeout"`
 	Prefix        string        `yaml:"prefix"`         // begins the name of every record; empty with JavaCompatible
 	AllowEviction bool          `yaml:"allow_eviction"` // accept a server that may drop records
 	NoInfo        bool          `yaml:"no_info"`        // never send INFO, for proxies that refuse it
-	NoPipelining  bool          `yaml:"no_pipelining"`  // send every request by itself
 	Compact       int           `yaml:"compact"`        // expected done keys, for compact records; 0: off
 
 	JavaCompatible bool `yaml:"java_compatible"` // share records with the Java library
@@ -145,7 +141,6 @@ type Log struct {
 func Default() Config {
 	return Config{
 		RocketMQ: RocketMQ{
-			MessageModel:               "clustering",
 			ConsumeFrom:                "last",
 			ConsumeMessageBatchMaxSize: settings.RocketMQBatchSize,
 			PullBatchSize:              32, // the most that a broker gives by default
@@ -164,29 +159,23 @@ func Default() Config {
 			Watch:   true,
 			Layered: Layered{Index: "mysql", Recent: "redis", Retention: settings.CacheRetention},
 			Redis: Redis{
-				DialTimeout:  5 * time.Second,
-				ReadTimeout:  settings.RedisReadTimeout,
-				WriteTimeout: settings.RedisReadTimeout,
-				Prefix:       settings.RedisPrefix,
+				DialTimeout: 5 * time.Second,
+				ReadTimeout: settings.RedisReadTimeout,
+				Prefix:      settings.RedisPrefix,
 			},
 			MySQL: MySQL{
-				MaxOpen:      40, // enough for a transaction in each handler, with either broker
-				MaxLifetime:  30 * time.Minute,
-				DialTimeout:  5 * time.Second,
-				ReadTimeout:  10 * time.Second, // the sweeper's timeout for one batch
-				WriteTimeout: 5 * time.Second,
-				Retries:      settings.MySQLRetries,
-				Skew:         settings.MySQLSkew,
+				MaxOpen:     40, // enough for a transaction in each handler, with either broker
+				MaxLifetime: 30 * time.Minute,
+				DialTimeout: 5 * time.Second,
+				ReadTimeout: 10 * time.Second, // the sweeper's timeout for one batch
+				Skew:        settings.MySQLSkew,
 			},
 			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},
-			Sweep: Sweep{
-				Enabled: true, Every: settings.SweepEvery, Batch: settings.SweepBatch,
-			},
+			Sweep:  Sweep{Enabled: true, Batch: settings.SweepBatch},
 		},
-		DrainTimeout:     settings.DrainTimeout,
-		Linger:           settings.Linger,
-		MaxPendingWrites: settings.MaxPendingWrites,
-		Log:              Log{Level: "info", Format: "text"},
+		DrainTimeout: settings.DrainTimeout,
+		Linger:       settings.Linger,
+		Log:          Log{Level: "info", Format: "text"},
 	}
 }
 

@@ -58,7 +58,6 @@ func decode(tree map[string]any, c *Config, r *report) error {
 var zeroWords = map[string][]string{
 	"linger":               {"off", "0", "0s", "0ms", "0us"},
 	"defaults.busy_wait":   {"off", "0", "0s", "0ms", "0us"},
-	"store.mysql.max_idle": {"all"},
 	"kafka.sasl.mechanism": {"none"},
 }
 

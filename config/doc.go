@@ -36,7 +36,6 @@
 //	                               they then skip each other's messages
 //	drain_timeout       30s        how long a stop waits for running handlers and their records
 //	linger              200us      how long a claim may wait under load, to be batched with others
-//	max_pending_writes  10000      size of the write-back queue; when it is full, no handler starts
 //
 //	rocketmq.name_servers                    required        list of host:port or http://host:port
 //	rocketmq.group                           required        consumer group
@@ -51,7 +50,6 @@
 //	                                                         server
 //	rocketmq.orderly                         false           keep the order of each queue; parallel is then 1, and
 //	                                                         max_reconsume_times has no limit unless you set it
-//	rocketmq.message_model                   clustering      broadcasting is refused; give each instance a group
 //	rocketmq.consume_from                    last            first or last message of the topic: where a new group
 //	                                                         begins
 //	rocketmq.consume_message_batch_max_size  1               messages per batch, 1 to 1024
@@ -119,11 +117,9 @@
 //	store.redis.pool_size               the client's  connections per server
 //	store.redis.dial_timeout            5s            time to connect
 //	store.redis.read_timeout            1s            time to wait for an answer; below a 12th of every lease
-//	store.redis.write_timeout           1s            time to send a request
 //	store.redis.prefix                  dedup:        prefix of all records; leave it out with java_compatible
 //	store.redis.allow_eviction          false         accept a server that drops records when its memory is full
 //	store.redis.no_info                 false         never send INFO, for proxies that refuse it; hides evictions
-//	store.redis.no_pipelining           false         send each request alone instead of in a pipeline
 //	store.redis.compact                 0             done keys that you expect; above 0 each takes about 27 bytes
 //	store.redis.java_compatible         false         share records with consumers that use the Java library
 //
@@ -142,15 +138,12 @@
 //	store.mysql.tls.key_file     none          PEM file with its private key
 //	store.mysql.tls.server_name  from address  name in the certificate of the server
 //	store.mysql.max_open         40            connections, 4 to 10000
-//	store.mysql.max_idle         all           connections that stay open when idle, up to max_open
 //	store.mysql.max_lifetime     30m           age at which a connection is replaced
 //	store.mysql.dial_timeout     5s            time to connect; timeout in the dsn has priority
 //	store.mysql.read_timeout     10s           time to wait for an answer, 2s or more; readTimeout in the dsn has
 //	                                           priority
-//	store.mysql.write_timeout    5s            time to send a request; writeTimeout in the dsn has priority
 //	store.mysql.table            dedup_record  table of the records; t_rocketmq_dedup with java_compatible
 //	store.mysql.migrate          false         create or update the table at start
-//	store.mysql.retries          3             retries after a temporary error, 0 to 100
 //	store.mysql.java_compatible  false         share records with consumers that use the Java library
 //	store.mysql.skew             10s           how far the clocks of the Java consumers may be from the server, up to 1h
 //
@@ -161,7 +154,6 @@
 //	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
 //
 //	store.sweep.enabled  true  delete expired records; with mysql and sqlite
-//	store.sweep.every    10s   shortest time for a pass through all records, up to 24h
 //	store.sweep.batch    5000  records examined at a time, 1 to 10000
 //
 //	defaults.lease              30s          how long a key stays blocked when its consumer dies

@@ -21,14 +21,11 @@ type MySQL struct {
 	PasswordFile string        `yaml:"password_file"`
 	TLS          TLS           `yaml:"tls"`
 	MaxOpen      int           `yaml:"max_open"`     // connections
-	MaxIdle      int           `yaml:"max_idle"`     // connections that stay open when idle; 0: all
 	MaxLifetime  time.Duration `yaml:"max_lifetime"` // of a connection
-	DialTimeout  time.Duration `yaml:"dial_timeout"` // a value in the DSN overrides this and the next two
+	DialTimeout  time.Duration `yaml:"dial_timeout"` // a value in the DSN overrides this and the next one
 	ReadTimeout  time.Duration `yaml:"read_timeout"`
-	WriteTimeout time.Duration `yaml:"write_timeout"`
 	Table        string        `yaml:"table"`   // empty: the default of package mysqlstore
 	Migrate      bool          `yaml:"migrate"` // create or update the table at start
-	Retries      int           `yaml:"retries"` // of a request after a temporary error
 
 	JavaCompatible bool          `yaml:"java_compatible"` // share records with the Java library
 	Skew           time.Duration `yaml:"skew"`            // how far clocks of Java consumers may be from the server
@@ -46,17 +43,12 @@ func (c MySQL) check(r *report) {
 	}
 	c.TLS.check(path+".tls", r)
 	r.between(path+".max_open", c.MaxOpen, 4, 10_000)
-	if r.valid(path + ".max_open") {
-		r.between(path+".max_idle", c.MaxIdle, 0, c.MaxOpen)
-	}
 	r.atLeast(path+".max_lifetime", c.MaxLifetime, time.Second)
 	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
 	r.atLeast(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
-	r.atLeast(path+".write_timeout", c.WriteTimeout, time.Millisecond)
 	if c.Table != "" && (len(c.Table) > 64 || !mysqlTable.MatchString(c.Table)) {
 		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
 	}
-	r.between(path+".retries", c.Retries, 0, 100)
 	r.within(path+".skew", c.Skew, time.Millisecond, time.Hour)
 }
 

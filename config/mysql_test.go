@@ -20,11 +20,11 @@ topics: [{name: orders, key: keys}]
 func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 	for name, value := range map[string]string{
 		"MYSQL_ADDRESS": "db-2:3307", "MYSQL_DATABASE": "shop", "MYSQL_USERNAME": "u", "MYSQL_PASSWORD": "hunter2",
-		"MYSQL_MAX_OPEN": "32", "MYSQL_MAX_IDLE": "8", "MYSQL_MAX_LIFETIME": "5m", "MYSQL_DIAL_TIMEOUT": "2s",
-		"MYSQL_READ_TIMEOUT": "3s", "MYSQL_WRITE_TIMEOUT": "4s", "MYSQL_TABLE": "done", "MYSQL_MIGRATE": "true",
-		"MYSQL_RETRIES": "0", "MYSQL_JAVA_COMPATIBLE": "true", "MYSQL_SKEW": "1m", "MYSQL_TLS_ENABLED": "true",
+		"MYSQL_MAX_OPEN": "32", "MYSQL_MAX_LIFETIME": "5m", "MYSQL_DIAL_TIMEOUT": "2s",
+		"MYSQL_READ_TIMEOUT": "3s", "MYSQL_TABLE": "done", "MYSQL_MIGRATE": "true",
+		"MYSQL_JAVA_COMPATIBLE": "true", "MYSQL_SKEW": "1m", "MYSQL_TLS_ENABLED": "true",
 		"MYSQL_TLS_INSECURE": "true", "SQLITE_FILE": "records.db", "SQLITE_TABLE": "seen",
-		"SQLITE_SYNCHRONOUS": "normal", "SQLITE_BUSY_TIMEOUT": "1s", "SWEEP_ENABLED": "false", "SWEEP_EVERY": "2m",
+		"SQLITE_SYNCHRONOUS": "normal", "SQLITE_BUSY_TIMEOUT": "1s", "SWEEP_ENABLED": "false",
 		"SWEEP_BATCH": "50", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
 	} {
 		t.Setenv("DEDUP_STORE_"+name, value)
@@ -39,15 +39,15 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 		Layered: config.Layered{Index: "sqlite", Recent: "memory", Retention: 5 * time.Minute},
 		MySQL: config.MySQL{
 			Address: "db-2:3307", Database: "shop", Username: "u", Password: "hunter2",
-			TLS: config.TLS{Enabled: true, Insecure: true}, MaxOpen: 32, MaxIdle: 8, MaxLifetime: 5 * time.Minute,
-			DialTimeout: 2 * time.Second, ReadTimeout: 3 * time.Second, WriteTimeout: 4 * time.Second,
-			Table: "done", Migrate: true, Retries: 0, JavaCompatible: true, Skew: time.Minute,
+			TLS: config.TLS{Enabled: true, Insecure: true}, MaxOpen: 32, MaxLifetime: 5 * time.Minute,
+			DialTimeout: 2 * time.Second, ReadTimeout: 3 * time.Second,
+			Table: "done", Migrate: true, JavaCompatible: true, Skew: time.Minute,
 		},
 		SQLite: config.SQLite{
 			File: filepath.Join(filepath.Dir(file), "records.db"), Table: "seen", Synchronous: "normal",
 			BusyTimeout: time.Second,
 		},
-		Sweep: config.Sweep{Enabled: false, Every: 2 * time.Minute, Batch: 50},
+		Sweep: config.Sweep{Enabled: false, Batch: 50},
 	}
 	if fmt.Sprint(c.Store) != fmt.Sprint(want) || c.Store.MySQL.Password.Reveal() != "hunter2" {
 		t.Errorf("got\n%+v\nwant\n%+v", c.Store, want)

@@ -31,7 +31,6 @@ func (c Redis) check(r *report) {
 	r.between(path+".pool_size", c.PoolSize, 0, 100_000)
 	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
 	r.atLeast(path+".read_timeout", c.ReadTimeout, time.Millisecond)
-	r.atLeast(path+".write_timeout", c.WriteTimeout, time.Millisecond)
 	c.TLS.check(path+".tls", r)
 }
 

@@ -56,7 +56,7 @@ func (c Config) check(r *report) {
 	c.Store.check(r)
 	c.checkTopics(r)
 	r.atLeast("drain_timeout", c.DrainTimeout, time.Millisecond)
-	guard := dedup.Options{Linger: c.Linger, MaxPendingWrites: c.MaxPendingWrites}
+	guard := dedup.Options{Linger: c.Linger}
 	for _, e := range settings.FieldErrors(guard.Validate()) {
 		r.fieldError(keyOf[Config](e.Field), e)
 	}
@@ -78,12 +78,6 @@ func (m RocketMQ) check(r *report) {
 	}
 	m.checkNames(r)
 	r.oneOf("rocketmq.consume_from", m.ConsumeFrom, "first", "last")
-	if m.MessageModel == "broadcasting" {
-		r.wrong("rocketmq.message_model", shown(m.MessageModel),
-			"not supported: a broadcasting consumer drops what it cannot finish; "+
-				"want clustering, with one consumer group for each instance (see docs/brokers.md)")
-	}
-	r.oneOf("rocketmq.message_model", m.MessageModel, "clustering")
 	r.between("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize, 1, 1024)
 	r.between("rocketmq.pull_batch_size", m.PullBatchSize, 1, 1024)
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)

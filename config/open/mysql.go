@@ -55,7 +55,7 @@ func newMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlst
 	}
 	db := sql.OpenDB(mysqlstore.Connector(connector))
 	db.SetMaxOpenConns(c.MaxOpen)
-	db.SetMaxIdleConns(cmp.Or(c.MaxIdle, c.MaxOpen))
+	db.SetMaxIdleConns(c.MaxOpen)
 	db.SetConnMaxLifetime(c.MaxLifetime)
 	newStore := mysqlstore.New
 	if c.JavaCompatible {
@@ -69,10 +69,7 @@ func newMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlst
 }
 
 func storeOptions(c config.MySQL) mysqlstore.Options {
-	o := mysqlstore.Options{Table: c.Table, Retries: c.Retries}
-	if c.Retries == 0 {
-		o.Retries = -1 // in package mysqlstore, 0 is the default and -1 is no retries
-	}
+	o := mysqlstore.Options{Table: c.Table}
 	if c.JavaCompatible {
 		o.Skew = c.Skew
 	}
@@ -112,6 +109,9 @@ var sessionDefaults = map[string]string{
 	"sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
 }
 
+// mysqlWriteTimeout is how long sending a request may take, unless the DSN has a writeTimeout.
+const mysqlWriteTimeout = 5 * time.Second
+
 // driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in timeouts and
 // session variables. The result contains the password: never print it.
 func driverOptions(c config.MySQL) (*mysql.Config, error) {
@@ -135,7 +135,7 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	}
 	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
-	o.WriteTimeout = cmp.Or(o.WriteTimeout, c.WriteTimeout)
+	o.WriteTimeout = cmp.Or(o.WriteTimeout, mysqlWriteTimeout)
 	params := maps.Clone(sessionDefaults)
 	for name, value := range o.Params {
 		delete(params, strings.ToLower(name))

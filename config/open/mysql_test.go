@@ -256,7 +256,7 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 		return o
 	}
 	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
-	if filled.Timeout != m.DialTimeout || filled.ReadTimeout != m.ReadTimeout || filled.WriteTimeout != m.WriteTimeout ||
+	if filled.Timeout != m.DialTimeout || filled.ReadTimeout != m.ReadTimeout || filled.WriteTimeout != 5*time.Second ||
 		filled.Params["innodb_lock_wait_timeout"] != "1" || filled.Params["time_zone"] != "'+08:00'" ||
 		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 5 {
 		t.Errorf("got %v, %v, %v and %v, want what the configuration says", filled.Timeout, filled.ReadTimeout,
@@ -274,12 +274,11 @@ func TestTheStoreIsGivenWhatTheConfigurationSays(t *testing.T) {
 	t.Parallel()
 	m := config.Default().Store.MySQL
 	m.Table = "seen"
-	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Retries: 3}); got != want {
+	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	m.Retries = 0
 	m.JavaCompatible = true
-	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Retries: -1, Skew: 10 * time.Second}); got != want {
+	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Skew: 10 * time.Second}); got != want {
 		t.Errorf("never, and beside the original: got %+v, want %+v", got, want)
 	}
 }

@@ -150,18 +150,6 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 	}
 }
 
-func TestTheWriteBackQueueIsAsLongAsTheConfigurationSays(t *testing.T) {
-	t.Parallel()
-	c := unusual()
-	c.MaxPendingWrites = 7
-	for own, want := range map[int]int{0: 7, 3: 3} {
-		l, err := open.ListenerOptions(c, open.Options{Guard: dedup.Options{MaxPendingWrites: own}})
-		if err != nil || l.Guard.MaxPendingWrites != want {
-			t.Errorf("options say %d: got %d, %v; want %d", own, l.Guard.MaxPendingWrites, err, want)
-		}
-	}
-}
-
 func TestTheClaimDelayIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
 	t.Parallel()
 	for configured, want := range map[time.Duration]time.Duration{7 * time.Millisecond: 7 * time.Millisecond, 0: -1} {
@@ -257,10 +245,10 @@ func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
 	c := configured()
 	c.DrainTimeout = time.Minute
 	c.Store.Watch = false
-	c.Store.Sweep = config.Sweep{Every: time.Hour, Batch: 7}
+	c.Store.Sweep = config.Sweep{Batch: 7}
 	o, err := open.ListenerOptions(c, open.Options{})
 	must(t, err)
-	if !o.NoWatch || !o.NoSweep || o.DrainTimeout != time.Minute || o.Sweep.Every != time.Hour || o.Sweep.Batch != 7 {
+	if !o.NoWatch || !o.NoSweep || o.DrainTimeout != time.Minute || o.Sweep.Batch != 7 {
 		t.Errorf("got %+v, want the settings of the file", o)
 	}
 }

@@ -120,7 +120,6 @@ func newRedis(c config.Redis, minLease time.Duration) (redis.UniversalClient, *r
 		MinLease:      minLease,
 		AllowEviction: c.AllowEviction,
 		NoInfo:        c.NoInfo,
-		NoPipelining:  c.NoPipelining,
 		Compact:       c.Compact,
 	})
 	if err != nil {
@@ -149,7 +148,7 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		PoolSize:              c.PoolSize,
 		DialTimeout:           c.DialTimeout,
 		ReadTimeout:           c.ReadTimeout,
-		WriteTimeout:          c.WriteTimeout,
+		WriteTimeout:          c.ReadTimeout,
 		ContextTimeoutEnabled: true,
 		Protocol:              2, // RESP3 costs more and gives nothing here
 		MaxRetries:            3,

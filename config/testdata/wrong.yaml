@@ -8,7 +8,6 @@ rocketmq:
   namespace: shop%eu
   access_key: AK
   secretKey: hunter2
-  message_model: broadcasting
   consume_from: yesterday
   consumeTimeout: 15m
   consume_timeout: 0s

@@ -20,7 +20,7 @@ const (
 
 // words translates descriptions such as "required" in the "default" column of the settings table into Chinese.
 var words = map[string]string{
-	"required": "必填", "none": "无", "all": "全部", "off": "关闭", "the group": "消费者组名", "asked for": "自动查询",
+	"required": "必填", "none": "无", "off": "关闭", "the group": "消费者组名",
 	"unique": "自动生成", "the client's": "客户端的默认值", "the system's": "系统自带", "from addrs": "取自 addrs",
 	"from address": "取自 address", "from brokers": "取自 brokers", "as in defaults": "同 defaults",
 }

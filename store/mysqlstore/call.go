@@ -95,7 +95,7 @@ func (s *Store) run(ctx context.Context, calls []call) []call {
 func (s *Store) doBatched(ctx context.Context, one []call) []call {
 	for try := 0; ; try++ {
 		one = s.tryBatched(ctx, one)
-		if !one[0].shouldRetry() || try == s.options.Retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
+		if !one[0].shouldRetry() || try == s.options.retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return one
 		}
 	}
@@ -137,7 +137,7 @@ func (s *Store) doDirect(ctx context.Context, calls []*call) {
 		s.execBatch(ctx, calls)
 		release()
 		calls = batcher.Filter(calls, (*call).shouldRetry)
-		if len(calls) > 0 && (try == s.options.Retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff)) {
+		if len(calls) > 0 && (try == s.options.retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff)) {
 			return
 		}
 	}

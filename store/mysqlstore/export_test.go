@@ -88,3 +88,9 @@ func (s *Store) SaveScope(ctx context.Context, k store.Key, application, topic s
 
 // SetScanRows sets how many rows a page of a scan examines.
 func (s *Store) SetScanRows(n int) { s.rangeRows = n }
+
+// WithRetries returns options with which a failed call is repeated n times, or never if n is -1.
+func (o Options) WithRetries(n int) Options {
+	o.retries = n
+	return o
+}

@@ -86,7 +86,7 @@ func TestAnOpenTransactionDoesNotBlockNeighbouringKeys(t *testing.T) {
 			for _, isolation := range []string{"READ-COMMITTED", "REPEATABLE-READ"} {
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					db := pool(t, address, "tx_isolation=%27"+isolation+"%27")
-					s, err := open(db, mysqlstore.Options{Table: table(t, db), Retries: -1})
+					s, err := open(db, mysqlstore.Options{Table: table(t, db)}.WithRetries(-1))
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -162,7 +162,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
-		s := migrated(t, db, mysqlstore.Options{Retries: 1}) // Each try waits for the lock timeout.
+		s := migrated(t, db, mysqlstore.Options{}.WithRetries(1)) // Each try waits for the lock timeout.
 		k := newKey()
 		token := store.NewOwner()
 		claims(t, s, request(k, token), 1)

@@ -15,7 +15,7 @@ import (
 func lossy(t *testing.T, address string, retries int) (*mysqlstore.Store, *testserver.Proxy) {
 	proxy := testserver.NewProxy(t, address)
 	db := pool(t, proxy.Addr(), "")
-	s := migrated(t, db, mysqlstore.Options{Retries: retries})
+	s := migrated(t, db, mysqlstore.Options{}.WithRetries(retries))
 	knows(t, s)
 	return s, proxy
 }

@@ -17,18 +17,16 @@ type Options struct {
 	// "t_rocketmq_dedup". Stores with different tables do not share records.
 	Table string
 
-	// Retries is how often a call is repeated after a temporary failure, such as a
-	// broken connection. Default 3; -1 for never.
-	Retries int
-
 	// Skew is how far the clocks of the Java consumers may differ from the server's.
 	// Our claims stay that much longer in the table, and theirs are taken over that
 	// much later. It is for NewJavaCompatible only. Default 10 s.
 	Skew time.Duration
+
+	retries int // how often a call is repeated after a temporary failure; only tests set it, to -1 for never
 }
 
 const (
-	defaultRetries = settings.MySQLRetries
+	defaultRetries = 3
 	defaultSkew    = settings.MySQLSkew
 	maxSkew        = time.Hour
 )
@@ -37,12 +35,7 @@ var tablePattern = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{
 
 func (o Options) withDefaults(table string) Options {
 	o.Table = cmp.Or(o.Table, table)
-	switch o.Retries {
-	case 0:
-		o.Retries = defaultRetries
-	case -1:
-		o.Retries = 0
-	}
+	o.retries = max(cmp.Or(o.retries, defaultRetries), 0)
 	return o
 }
 
@@ -51,10 +44,6 @@ func (o Options) validate() error {
 	if len(o.Table) > 64 || !tablePattern.MatchString(o.Table) {
 		errs = append(errs, fmt.Errorf(
 			"Options.Table is %q, want 1 to 64 of letters, digits and _, not digits only", o.Table))
-	}
-	if o.Retries < 0 || o.Retries > 100 {
-		errs = append(errs, fmt.Errorf("Options.Retries is %d, want -1 (never) to 100, or 0 for %d",
-			o.Retries, defaultRetries))
 	}
 	if o.Skew < 0 || o.Skew > maxSkew {
 		errs = append(errs, fmt.Errorf("Options.Skew is %v, want up to %v, or 0 for %v", o.Skew, maxSkew, defaultSkew))

@@ -288,8 +288,8 @@ func TestCheckFindsSettingsThatWouldLoseRecords(t *testing.T) {
 
 func TestNewReportsEverythingThatIsWrongAtOnce(t *testing.T) {
 	t.Parallel()
-	_, err := mysqlstore.New(nil, mysqlstore.Options{Table: "a b", Retries: -2, Skew: -1})
-	for _, want := range []string{"db is nil", "Options.Table", "Options.Retries", "Options.Skew"} {
+	_, err := mysqlstore.New(nil, mysqlstore.Options{Table: "a b", Skew: -1})
+	for _, want := range []string{"db is nil", "Options.Table", "Options.Skew"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want something about %s", err, want)
 		}

@@ -139,7 +139,7 @@ func TestAConnectionThatWouldNotCommitIsRefused(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		seen := migrated(t, pool(t, address, ""), mysqlstore.Options{})
 		s, err := mysqlstore.New(pool(t, address, "autocommit=0"),
-			mysqlstore.Options{Table: strings.Trim(seen.Table(), "`"), Retries: -1})
+			mysqlstore.Options{Table: strings.Trim(seen.Table(), "`")}.WithRetries(-1))
 		if err != nil {
 			t.Fatal(err)
 		}

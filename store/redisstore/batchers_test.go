@@ -74,28 +74,18 @@ func wantAll(t *testing.T, all []claimed, want store.State) {
 }
 
 func TestCallsThatMeetShareABatch(t *testing.T) {
-	for name, c := range map[string]struct {
-		options redisstore.Options
-		trips   int64
-	}{
-		"by default":         {redisstore.Options{}, 3}, // the first by itself, then enough, then all the others
-		"without pipelining": {redisstore.Options{NoPipelining: true}, 50},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p := newFakeServer()
-				s, client := ready(t, p, c.options)
-				n := trips(client)
-				p.freeze(2)
-				ended := claimsAtOnce(s, 50, ample)
-				p.thaw()
-				wantAll(t, ended(), store.Claimed)
-				if got := n.Load(); got != c.trips {
-					t.Errorf("50 claims took %d round trips, want %d", got, c.trips)
-				}
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := newFakeServer()
+		s, client := ready(t, p, redisstore.Options{})
+		n := trips(client)
+		p.freeze(2)
+		ended := claimsAtOnce(s, 50, ample)
+		p.thaw()
+		wantAll(t, ended(), store.Claimed)
+		if got := n.Load(); got != 3 { // the first by itself, then enough, then all the others
+			t.Errorf("50 claims took %d round trips, want 3", got)
+		}
+	})
 }
 
 func TestALoneCallGoesByItselfUnderItsOwnContext(t *testing.T) {

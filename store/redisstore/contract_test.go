@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
@@ -88,16 +87,6 @@ func TestContractByScriptsAlone(t *testing.T) {
 	client := shared(t)
 	beforeSeven(client)
 	s := open(t, client).Store
-	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(client)})
-}
-
-func TestContractWithoutPipelining(t *testing.T) {
-	t.Parallel()
-	client := shared(t)
-	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, NoPipelining: true})
-	if err != nil {
-		t.Fatal(err)
-	}
 	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(client)})
 }
 

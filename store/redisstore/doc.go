@@ -46,7 +46,7 @@
 // A call for several keys is one pipeline. A call for one key is sent at once. Calls that
 // arrive while it is in flight wait until it returns or until there are 16 of them, and then
 // share one pipeline. A call that takes longer than 20 ms no longer delays others, and each
-// master of a cluster has its own queue. [Options].NoPipelining turns batching off.
+// master of a cluster has its own queue.
 //
 // No call is sent after the deadline of its context. Every call returns by that deadline,
 // or up to a quarter of ReadTimeout later if it shares a pipeline. A cancelled call that is

@@ -34,37 +34,35 @@ func (p *pipelines) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 
 func TestLookUpsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 	t.Parallel()
-	for _, o := range []redisstore.Options{{Prefix: prefix}, {Prefix: prefix, NoPipelining: true}} {
-		client := shared(t)
-		s, err := redisstore.New(client, o)
-		if err != nil {
-			t.Fatal(err)
+	client := shared(t)
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := newKey()
+	completes(t, singleOf(s), done, store.NewOwner(), store.Recreated)
+	seen := new(pipelines)
+	client.AddHook(seen)
+	for _, c := range []struct {
+		keys     []store.Key
+		commands string
+	}{
+		{[]store.Key{done}, "pttl getex"},
+		{[]store.Key{done, newKey(), done}, "pttl getex pttl getex pttl getex"},
+	} {
+		questions := make([]store.DoneQuery, len(c.keys))
+		for i, k := range c.keys {
+			questions[i].Key = k
 		}
-		done := newKey()
-		completes(t, singleOf(s), done, store.NewOwner(), store.Recreated)
-		seen := new(pipelines)
-		client.AddHook(seen)
-		for _, c := range []struct {
-			keys     []store.Key
-			commands string
-		}{
-			{[]store.Key{done}, "pttl getex"},
-			{[]store.Key{done, newKey(), done}, "pttl getex pttl getex pttl getex"},
-		} {
-			questions := make([]store.DoneQuery, len(c.keys))
-			for i, k := range c.keys {
-				questions[i].Key = k
+		seen.sent = nil
+		s.LookUp(within(t, ample), questions)
+		for i, q := range questions {
+			if known := q.ExpiresIn > 59*time.Minute && q.ExpiresIn <= time.Hour; q.Err != nil || known != (c.keys[i] == done) {
+				t.Errorf("question %d of %d: got %v, %v", i+1, len(questions), q.ExpiresIn, q.Err)
 			}
-			seen.sent = nil
-			s.LookUp(within(t, ample), questions)
-			for i, q := range questions {
-				if known := q.ExpiresIn > 59*time.Minute && q.ExpiresIn <= time.Hour; q.Err != nil || known != (c.keys[i] == done) {
-					t.Errorf("question %d of %d: got %v, %v", i+1, len(questions), q.ExpiresIn, q.Err)
-				}
-			}
-			if !slices.Equal(seen.sent, []string{c.commands}) {
-				t.Errorf("know of %d keys: got the round trips %q, want %q alone", len(questions), seen.sent, c.commands)
-			}
+		}
+		if !slices.Equal(seen.sent, []string{c.commands}) {
+			t.Errorf("know of %d keys: got the round trips %q, want %q alone", len(questions), seen.sent, c.commands)
 		}
 	}
 }

@@ -33,12 +33,6 @@ type Options struct {
 	// evicts records; see "Servers without INFO" in the package comment.
 	NoInfo bool
 
-	// NoPipelining sends every call alone, with its caller's context. Set it if a
-	// hook of your client must see single commands, or values of the context. By
-	// default concurrent calls are sent together, which costs less. Renewals and
-	// batches are always sent together.
-	NoPipelining bool
-
 	// Compact turns on compact records, which keep a done key in about 27 bytes instead of 200. Scan then omits keys
 	// that have been done for more than 30 seconds. Set it to the number of done keys that you expect under Prefix:
 	// messages a second times the retention in seconds. Half or four times the true number works, too. You can set,

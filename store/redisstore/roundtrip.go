@@ -13,7 +13,7 @@ import (
 // roundTrip sends the calls once and stores their replies. A single call goes through the batcher, to share a
 // pipeline with other callers; several calls get a pipeline of their own.
 func (s *Store) roundTrip(ctx context.Context, calls []*call, verb string) {
-	if len(calls) == 1 && !s.options.NoPipelining {
+	if len(calls) == 1 {
 		s.sendBatched(ctx, calls[0], verb)
 		return
 	}

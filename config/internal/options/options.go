@@ -20,11 +20,10 @@ func Shared(
 	c config.Config, defaultKey key.Func, verifiers map[string]dedup.Verifier, guard dedup.Options,
 ) (consumer.Options, error) {
 	guard.Linger = cmp.Or(guard.Linger, c.Linger, -1) // A file turns lingering off with 0, and Go code with -1.
-	guard.MaxPendingWrites = cmp.Or(guard.MaxPendingWrites, c.MaxPendingWrites)
 	o := consumer.Options{
 		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,
 		DrainTimeout: c.DrainTimeout, NoWatch: !c.Store.Watch, NoSweep: !c.Store.Sweep.Enabled,
-		Sweep: sweep.Options{Every: c.Store.Sweep.Every, Batch: c.Store.Sweep.Batch},
+		Sweep: sweep.Options{Batch: c.Store.Sweep.Batch},
 	}
 	// Each topic gets a complete policy, in which 0 turns these two off. The default policy must not fill them in.
 	o.Policy.MaxAttempts = 0

@@ -56,7 +56,6 @@ const (
 const (
 	Table             = "dedup_record"     // in MySQL and SQLite
 	JavaTable         = "t_rocketmq_dedup" // the table of the Java library
-	MySQLRetries      = 3
 	MySQLSkew         = 10 * time.Second
 	RedisPrefix       = "dedup:"
 	RedisMaxCompact   = 2_000_000_000 // done keys
