@@ -99,22 +99,3 @@ func (l *abandonedClaims) wait(ctx context.Context, c *call) error {
 	}
 	return ctx.Err()
 }
-
-// abandonClaim handles a claim whose caller stopped waiting for the reply. Until pending is closed, that owner's
-// claims and releases of the key are held back. A release that timed out meanwhile is then sent in the background.
-func (s *Store) abandonClaim(o claimID, pending <-chan struct{}) {
-	s.abandoned.add(o)
-	s.background.Go(func() {
-		<-pending
-		if c := s.abandoned.finish(o); c != nil {
-			s.doDetached(c) // If the release fails, the key is free when the lease expires.
-		}
-	})
-}
-
-// doDetached executes calls for which no caller waits.
-func (s *Store) doDetached(calls ...*call) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.options.MinLease/3)
-	defer cancel()
-	s.do(ctx, calls)
-}

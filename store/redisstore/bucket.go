@@ -37,50 +37,17 @@ func layoutFor(records int) layout {
 
 // bucketCall returns a call that runs the script on the digest of c's key, and the number of that digest's bucket. The
 // bucket is in the record's slot, so both are reached in one round trip and are replicated in order.
-func (s *Store) bucketCall(c *call, script *script, l layout) (_ *call, bucket uint32) {
+func bucketCall(prefix string, c *call, script *script, l layout) (_ *call, bucket uint32) {
 	var text [bufferSize]byte
-	sum := sha256.Sum256(append(text[:0], c.name[len(s.options.Prefix):]...))
+	sum := sha256.Sum256(append(text[:0], c.name[len(prefix):]...))
 	slot := slotOfName(c.name)
 	index := binary.BigEndian.Uint32(sum[digestSize:]) % (1 << l)
-	name := append(append(text[:0], s.options.Prefix...), "done:{"...)
+	name := append(append(text[:0], prefix...), "done:{"...)
 	name = append(append(name, slotNumbers()[slot]...), '}')
 	name = strconv.AppendUint(name, uint64(1<<l+index), 10) // The highest bit identifies the layout.
 	all := string(append(name, sum[:digestSize]...))
 	b := &call{op: c.op, script: script, name: all[:len(name)], owner: all[len(name):], marker: c.marker}
 	return b, index*slotCount + uint32(slot)
-}
-
-// attachReads attaches to c one call for each layout that may hold its digest, except the layout skip.
-func (s *Store) attachReads(ctx context.Context, c *call, skip layout) {
-	c.attached = nil
-	for l := range s.layoutsOf(c.marker) {
-		if l == skip {
-			continue
-		}
-		read, bucket := s.bucketCall(c, getDigestScript, l)
-		cmd := newBucketCmd(ctx, read.name, read.owner)
-		if l == s.layout && c.script == claimScript {
-			cmd.headers = s.headers
-			cmd.bucket = bucket
-			s.headers.put(bucket, "") // If this read fails, an older header may be that of a bucket that was lost.
-		}
-		read.lookUp = true
-		read.fast = cmd
-		read.interpret = interpretDigest
-		c.attached = append(c.attached, read)
-	}
-}
-
-// layoutsOf yields the layouts that m lists. It always includes the Store's own, because Redis may have lost the
-// marker.
-func (s *Store) layoutsOf(m *marker) func(yield func(layout) bool) {
-	return func(yield func(layout) bool) {
-		for l := layout(0); l <= s.layout || m.layouts>>l != 0; l++ {
-			if (l == s.layout || m.layouts>>l&1 != 0) && !yield(l) {
-				return
-			}
-		}
-	}
 }
 
 // bucketCmd reads a digest and the header of its bucket, with HMGET.
@@ -132,35 +99,6 @@ func interpretDigest(c *call, value string, found bool) []int64 {
 }
 
 var replyNoDigest = []int64{0}
-
-// putDigestCall returns the call that writes the digest for the complete c. The call is a plain HSETNX if the cached
-// header shows that the bucket outlives the digest, and that its expired digests were removed recently. Otherwise it
-// runs lua/put_digest.lua.
-func (s *Store) putDigestCall(ctx context.Context, c *call, now time.Time) *call {
-	put, bucket := s.bucketCall(c, putDigestScript, s.layout)
-	put.args = [3]int64{c.retention, int64(c.fingerprint >> 32), int64(uint32(c.fingerprint))}
-	at := c.marker.serverTime(now)
-	expiry := (at + c.retention + 999) / 1000
-	if h := s.headers.get(bucket); expiry > int64(h.ends) || at-1000*int64(h.swept) >= c.retention/4 {
-		return put
-	}
-	value := binary.BigEndian.AppendUint32(make([]byte, 0, 12), uint32(expiry))
-	if c.fingerprint != 0 {
-		value = binary.BigEndian.AppendUint64(value, uint64(c.fingerprint))
-	}
-	put.fast = newTextCmd(ctx, "hsetnx", put.name, put.owner, value)
-	put.interpret = interpretPutDigest
-	return put
-}
-
-// interpretPutDigest returns the reply that lua/put_digest.lua would give if HSETNX has added the digest. Otherwise it
-// returns nil, so that the script runs.
-func interpretPutDigest(_ *call, added string, _ bool) []int64 {
-	if added == "1" {
-		return replyNoDigest
-	}
-	return nil
-}
 
 // headerCache keeps the bucket headers that claims have read, for their completes. If a header is missing, the complete
 // runs a script instead of HSETNX.

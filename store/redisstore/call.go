@@ -1,16 +1,14 @@
 package redisstore
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // call is one operation on one record, such as a claim or a renewal, together with its result.
@@ -65,92 +63,6 @@ func (c *call) setTarget(name, text []byte) (value string) {
 	return value
 }
 
-// doEach executes one call for each element of list. The prepare function builds the call, or returns an error
-// to skip it; the take function copies the result into the element. Nothing writes to list after doEach has
-// returned.
-func doEach[T any](
-	ctx context.Context, s *Store, list []T, prepare func(context.Context, *call, *T) error, take func(*T, *call),
-) {
-	buf := s.callPool.Get().(*[]call)
-	*buf = slices.Grow(*buf, len(list))
-	all := (*buf)[:len(list)]
-	calls := make([]*call, 0, len(list))
-	for i := range all {
-		c := &all[i]
-		c.err = prepare(ctx, c, &list[i])
-		if c.err != nil {
-			c.invalid = true
-			continue
-		}
-		calls = append(calls, c)
-	}
-	s.doWithDigests(ctx, calls)
-	s.restoreRetention(ctx, calls)
-	for i := range all {
-		take(&list[i], &all[i])
-	}
-	clear(all)
-	s.callPool.Put(buf)
-}
-
-// run executes one call and returns its result.
-func (s *Store) run(ctx context.Context, c *call) ([]int64, error) {
-	s.do(ctx, []*call{c})
-	return c.result()
-}
-
-// do executes the calls, normally in one round trip. A claim or release is sent later if an earlier claim of the
-// same key and owner is still unanswered, so that it cannot overtake that claim.
-func (s *Store) do(ctx context.Context, calls []*call) {
-	if len(calls) == 0 {
-		return
-	}
-	var waiting []*call
-	if s.abandoned.count.Load() > 0 {
-		calls, waiting = s.abandoned.partition(calls)
-	}
-	s.sendWithRetries(ctx, calls)
-	for _, c := range waiting {
-		c.err = s.abandoned.wait(ctx, c)
-		if c.err == nil {
-			s.sendWithRetries(ctx, []*call{c})
-		}
-	}
-}
-
-// sendWithRetries sends the calls and retries temporary failures as often as the client's options allow. The
-// retries of go-redis are turned off, because the Store must see every failed try: if the first try may have
-// been applied, a refused second try does not prove that nothing changed.
-func (s *Store) sendWithRetries(ctx context.Context, calls []*call) {
-	if s.fastPath.Load() != fastPathSupported && ctx.Err() == nil {
-		s.selectPath(ctx, calls)
-	}
-	if err := ctx.Err(); err != nil {
-		for _, c := range calls {
-			c.err = neterr.NotSent(err)
-		}
-		return
-	}
-	for try := 0; len(calls) > 0; try++ {
-		s.roundTrip(ctx, calls, "evalsha")
-		if !slices.ContainsFunc(calls, (*call).unanswered) {
-			s.resets.Succeeded()
-			return
-		}
-		s.fallBackToScripts(ctx, calls)
-		s.repairConnections(ctx, calls)
-		calls = batcher.Filter(calls, (*call).shouldRetry)
-		if len(calls) > 0 && (try == s.settings.retries || !s.backoff(ctx, try)) {
-			return
-		}
-	}
-}
-
-// backoff sleeps before a retry, as the client's options say. It returns false if ctx ends first.
-func (s *Store) backoff(ctx context.Context, try int) bool {
-	return batcher.Backoff(ctx, try, s.settings.minBackoff, s.settings.maxBackoff)
-}
-
 func (c *call) unanswered() bool { return c.err != nil || c.needsScript }
 
 // shouldRetry reports whether the last try failed with a temporary error. Call it after every failed try, because it
@@ -159,7 +71,7 @@ func (c *call) shouldRetry() bool {
 	if c.err == nil {
 		return false
 	}
-	class, retry := classify(c.err)
+	class, retry := conn.Classify(c.err)
 	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
 	if retry {
 		c.earlierErr = c.err
@@ -178,11 +90,11 @@ func (c *call) result() ([]int64, error) {
 	if c.err == nil {
 		return c.reply, nil
 	}
-	class, _ := classify(c.err)
+	class, _ := conn.Classify(c.err)
 	if c.maybeApplied && class == store.NotApplied {
 		class = store.MaybeApplied
 	}
-	cause := redacted(c.cause())
+	cause := conn.Redacted(c.cause())
 	if c.sent != nil {
 		cause = withCommandName(cause, c.sent.source)
 	}
@@ -198,26 +110,10 @@ func (c *call) cause() error {
 	if c.earlierErr == nil || !neterr.IsContext(c.err) {
 		return c.err
 	}
-	return fmt.Errorf("%w, after: %v", c.err, redacted(c.earlierErr))
+	return fmt.Errorf("%w, after: %v", c.err, conn.Redacted(c.earlierErr))
 }
 
-// fallBackToScripts resends the calls that have no result yet: as a Lua script if a plain command was not enough,
-// with EVAL after NOSCRIPT, and without the "#!lua" line if the server is too old for it.
-func (s *Store) fallBackToScripts(ctx context.Context, calls []*call) {
-	if open := batcher.Filter(calls, func(c *call) bool { return c.needsScript }); len(open) > 0 {
-		s.roundTrip(ctx, open, "evalsha")
-	}
-	if missing := batcher.Filter(calls, (*call).lacksScript); len(missing) > 0 {
-		s.roundTrip(ctx, missing, "eval")
-	}
-	if flagged := batcher.Filter(calls, (*call).flagsRejected); len(flagged) > 0 {
-		s.noFlags.Store(true)
-		s.roundTrip(ctx, flagged, "evalsha")
-		s.fallBackToScripts(ctx, flagged)
-	}
-}
-
-func (c *call) lacksScript() bool { return errorCode(c.err) == "NOSCRIPT" }
+func (c *call) lacksScript() bool { return conn.ErrorCode(c.err) == "NOSCRIPT" }
 
 // flagsRejected reports whether the server has rejected the script's "#!lua" line. Redis before 7.0 cannot compile
 // it, and Kvrocks does not support the flag.
@@ -228,10 +124,32 @@ func (c *call) flagsRejected() bool {
 	return strings.Contains(c.err.Error(), "compiling script") || strings.Contains(c.err.Error(), "allow-oom")
 }
 
-// redacted removes the arguments that Redis echoes in an "unknown command" error. They may include a password.
-func redacted(err error) error {
-	if text, _, found := strings.Cut(err.Error(), "with args beginning with"); found {
-		return errors.New(text + "with args […]")
+// giveUp marks the current try as failed because its reply did not arrive in time. A retry uses the Lua script, because
+// only the script handles a value that this try may have written.
+func (c *call) giveUp(err error) {
+	c.err = err
+	c.fast = nil
+	c.needsScript = false
+}
+
+// replied reports whether the call has succeeded with the same result code as reply.
+func (c *call) replied(reply []int64) bool {
+	return c.err == nil && len(c.reply) >= len(reply) && c.reply[0] == reply[0]
+}
+
+// elementOrZero returns list[i], or the zero value if i, a result code from a Lua script, is out of range. A zero
+// result makes the consumer have the message redelivered.
+func elementOrZero[T any](list []T, i int64) (value T) {
+	if 0 <= i && i < int64(len(list)) {
+		value = list[i]
+	}
+	return value
+}
+
+// ownerError returns err, or ErrNotOwner if a script that checks the owner ID has returned 0.
+func ownerError(answer []int64, err error) error {
+	if err == nil && answer[0] == 0 {
+		return store.ErrNotOwner
 	}
 	return err
 }

@@ -5,20 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
+
+// checker tests whether the Store can work with its server.
+type checker struct {
+	exec    *executor
+	format  format
+	prefix  string // of the test records
+	servers serverChecker
+}
 
 // Check runs every script and command on test records, and reads the settings of
 // every master. It returns nil, or all problems joined: each [*store.Problem] that is not
 // Advice, and errors that stopped the check. It does not touch the application's
 // records.
-func (s *Store) Check(ctx context.Context) error {
+func (s *checker) Check(ctx context.Context) error {
 	problems, err := s.Inspect(ctx)
 	errs := []error{err}
 	for _, f := range problems {
@@ -31,18 +35,18 @@ func (s *Store) Check(ctx context.Context) error {
 
 // Inspect is like [Store.Check], but also returns the problems that are only advice. The error holds the
 // failures that stopped the check.
-func (s *Store) Inspect(ctx context.Context) (all []*store.Problem, err error) {
+func (s *checker) Inspect(ctx context.Context) (all []*store.Problem, err error) {
 	defer func() {
 		for _, p := range all {
 			p.Driver = "redisstore"
 		}
 	}()
-	problems, errServers := s.inspectServers(ctx)
+	problems, errServers := s.servers.inspectServers(ctx)
 	scripts, errScripts := s.checkScripts(ctx)
-	if p := s.inspectHandshake(ctx, errScripts); p != nil {
+	if p := s.servers.inspectHandshake(ctx, errScripts); p != nil {
 		return []*store.Problem{p}, nil
 	}
-	fast, errFast := s.inspectFastPath(ctx)
+	fast, errFast := s.format.inspect(ctx)
 	if errScripts == nil {
 		errScripts = s.checkBuckets(ctx)
 	}
@@ -50,95 +54,24 @@ func (s *Store) Inspect(ctx context.Context) (all []*store.Problem, err error) {
 }
 
 // checkBuckets writes and removes a digest in a test bucket, if there are compact records.
-func (s *Store) checkBuckets(ctx context.Context) error {
-	has, err := s.HasCompactRecords(ctx)
+func (s *checker) checkBuckets(ctx context.Context) error {
+	has, err := s.format.hasDigests(ctx)
 	if !has {
 		return err
 	}
-	name := s.testKeyName()
+	name := testKeyName(s.prefix)
 	for _, script := range []*script{putDigestScript, forgetDigestScript} {
 		c := &call{op: "check: compact records", script: script, name: name, owner: "test", args: [3]int64{1000}}
-		if _, err := s.run(ctx, c); err != nil {
+		if _, err := s.exec.run(ctx, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// inspectServers returns the problems in the settings of every master.
-func (s *Store) inspectServers(ctx context.Context) ([]*store.Problem, error) {
-	if s.options.NoInfo {
-		return []*store.Problem{{
-			Field:  "INFO",
-			Text:   "it is not used, so eviction and persistence are not checked, and evicted records go unnoticed",
-			Remedy: "make sure that the server has maxmemory-policy noeviction and appendonly yes",
-			Advice: true,
-		}}, nil
-	}
-	var problems []*store.Problem
-	var errInfo error
-	if err := s.await(ctx, func() { problems, errInfo = s.inspectInfo(ctx) }); err != nil {
-		return nil, storeError("info", err)
-	}
-	return problems, errInfo
-}
-
-// inspectInfo reads INFO from every master and returns the problems that it shows.
-func (s *Store) inspectInfo(ctx context.Context) ([]*store.Problem, error) {
-	var mu sync.Mutex // guards all
-	var all []*store.Problem
-	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {
-		text, err := client.Info(ctx).Result()
-		var found []*store.Problem
-		switch {
-		case err == nil:
-			found = s.checkInfo(server, parseInfo(text))
-		case refusesInfo(err):
-			found = []*store.Problem{{
-				Server: server,
-				Field:  "INFO",
-				Text:   fmt.Sprintf("the server refuses this command (%v)", redacted(err)),
-				Remedy: "allow INFO, or set Options.NoInfo and make sure that maxmemory-policy is noeviction",
-			}}
-		default:
-			return storeError("info of "+server, err)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, found...)
-		return nil
-	}
-	cluster, ok := s.client.(interface {
-		ForEachMaster(context.Context, func(context.Context, *redis.Client) error) error
-	})
-	if !ok {
-		err := inspect(ctx, s.settings.server, s.client)
-		return all, err
-	}
-	err := cluster.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
-		return inspect(ctx, node.Options().Addr, node)
-	})
-	slices.SortStableFunc(all, func(a, b *store.Problem) int { return strings.Compare(a.Server, b.Server) })
-	return all, err
-}
-
-// refusesInfo reports whether err means that the server rejects the INFO command itself, as opposed to an
-// authentication error or a temporary state of the server. The error text differs from proxy to proxy.
-func refusesInfo(err error) bool {
-	text, ok := serverError(err)
-	class, _ := classify(err)
-	return ok && (class == store.MaybeApplied || strings.Contains(strings.ToLower(text), "info"))
-}
-
-// testKeyName returns a new Redis key name for a test record. It cannot collide with a real record, whose name
-// has three colons between the braces.
-func (s *Store) testKeyName() string {
-	return s.options.Prefix + "{check:" + store.NewOwner().String() + "}"
-}
-
 // checkScripts runs the scripts on a test record, from claim to done, and reports the first wrong reply.
-func (s *Store) checkScripts(ctx context.Context) ([]*store.Problem, error) {
-	name := s.testKeyName()
+func (s *checker) checkScripts(ctx context.Context) ([]*store.Problem, error) {
+	name := testKeyName(s.prefix)
 	a := store.NewOwner().String()
 	b := store.NewOwner().String()
 	const (
@@ -174,7 +107,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*store.Problem, error) {
 		}
 		c := &call{op: "check: " + step.op, script: step.script, name: name, owner: step.owner, steps: store.NewSteps(1, "")}
 		copy(c.args[:], step.args)
-		answer, err := s.run(ctx, c)
+		answer, err := s.exec.run(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -189,7 +122,7 @@ func (s *Store) checkScripts(ctx context.Context) ([]*store.Problem, error) {
 			}}, nil
 		}
 	}
-	if !s.noFlags.Load() {
+	if !s.exec.noFlags.Load() {
 		return nil, nil
 	}
 	return []*store.Problem{{

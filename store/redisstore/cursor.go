@@ -20,8 +20,8 @@ type cursor struct {
 	names    []string // key names that were read but whose records have not been fetched yet
 }
 
-func (s *Store) newCursor(limit int) *cursor {
-	if s.settings.cluster {
+func (s *scanner) newCursor(limit int) *cursor {
+	if s.exec.client.IsCluster() {
 		return &cursor{step: 1}
 	}
 	return &cursor{step: min(limit, maxStep)}
@@ -59,7 +59,7 @@ func (p *cursor) String() string {
 	return strings.Join(fields, ".")
 }
 
-func (s *Store) parseCursor(text string) (*cursor, error) {
+func (s *scanner) parseCursor(text string) (*cursor, error) {
 	invalid := fmt.Errorf("%w: Query.After is not a Page.Next of this store", store.ErrInvalid)
 	fields := strings.Split(text, ".")
 	if len(fields) < 4 {
@@ -75,7 +75,7 @@ func (s *Store) parseCursor(text string) (*cursor, error) {
 	switch {
 	case errAt != nil, errRestarts != nil, errStep != nil:
 		return nil, invalid
-	case p.step < 1, p.step > maxStep, s.settings.cluster && (p.runID != "" || p.position >= slotCount):
+	case p.step < 1, p.step > maxStep, s.exec.client.IsCluster() && (p.runID != "" || p.position >= slotCount):
 		return nil, invalid
 	}
 	for _, field := range fields[4:] {
@@ -83,7 +83,7 @@ func (s *Store) parseCursor(text string) (*cursor, error) {
 		if err != nil {
 			return nil, invalid
 		}
-		if _, _, ok := s.keyOf(string(name)); !ok {
+		if _, _, ok := s.names.keyOf(string(name)); !ok {
 			return nil, invalid
 		}
 		p.names = append(p.names, string(name))

@@ -54,31 +54,28 @@ var (
 // ForgetSHA is the hash by which a forget calls its script.
 var ForgetSHA = forgetScript.sha
 
-// Classify is what tests see of the table of errors.
-var Classify = classify
-
-// ClassifiedReplies are the beginnings of answers that the table knows.
-func ClassifiedReplies() []string {
-	var prefixes []string
-	for _, r := range errorReplies {
-		prefixes = append(prefixes, r.prefix)
+// plain returns the plainFormat that the Store uses, alone or as a part of its compactFormat.
+func (s *Store) plain() *plainFormat {
+	if f, ok := s.format.(*compactFormat); ok {
+		return f.plainFormat
 	}
-	return prefixes
+	return s.format.(*plainFormat)
 }
 
 // BucketOf returns the name of the bucket that holds the digest of k in the Store's own layout.
 func (s *Store) BucketOf(k store.Key) string {
-	c, _ := s.bucketCall(&call{name: s.name(k)}, nil, s.layout)
+	f := s.format.(*compactFormat)
+	c, _ := bucketCall(f.prefix, &call{name: nameOf(f, k)}, nil, f.layout)
 	return c.name
 }
 
 // SetRecentLife sets how long a done key keeps its full record.
-func (s *Store) SetRecentLife(d time.Duration) { s.recent = d }
+func (s *Store) SetRecentLife(d time.Duration) { s.format.(*compactFormat).recent = d }
 
 // AgeMarkers makes the markers that the Store has read as old as a full record can get. No call may use them meanwhile.
 func (s *Store) AgeMarkers() {
-	for i := range s.markers {
-		if m := s.markers[i].Load(); m != nil {
+	for i := range s.plain().markers.entries {
+		if m := s.plain().markers.entries[i].Load(); m != nil {
 			m.asked = m.asked.Add(-recentLife)
 		}
 	}
@@ -88,11 +85,11 @@ func (s *Store) AgeMarkers() {
 var Companion = companion
 
 // KeyOf reads a key back from the name of its record.
-func (s *Store) KeyOf(name string) (k store.Key, hashed, ok bool) { return s.keyOf(name) }
+func (s *Store) KeyOf(name string) (k store.Key, hashed, ok bool) { return s.plain().keyOf(name) }
 
 // PlaceAgain reads a place and writes it again.
 func (s *Store) PlaceAgain(text string) (string, error) {
-	p, err := s.parseCursor(text)
+	p, err := s.plain().parseCursor(text)
 	if err != nil {
 		return "", err
 	}

@@ -5,10 +5,12 @@ import (
 	"encoding/hex"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // The fast path replaces the script of a claim or a complete by one SET command that returns the previous
@@ -95,24 +97,14 @@ var (
 	replyRepaired         = []int64{5}
 )
 
-// restoreRetention puts back the longer retention of done records that a plain SET has overwritten. Errors are
-// ignored, because the record is then still kept for as long as this caller asked.
-func (s *Store) restoreRetention(ctx context.Context, calls []*call) {
-	var restores []*call
-	for _, c := range calls {
-		if c.overwrittenRetention > 0 {
-			restores = append(restores, &call{
-				op: c.op, script: restoreRetentionScript, name: c.name, owner: c.owner,
-				args: [3]int64{c.overwrittenRetention}, fingerprint: c.fingerprint,
-			})
-		}
-	}
-	if len(restores) > 0 {
-		s.do(ctx, restores)
-	}
+// fastPath finds out and remembers whether the server supports the fast path.
+type fastPath struct {
+	client *conn.Client
+	prefix string // of the key on which the server is tested
+	state  atomic.Int32
 }
 
-// The values of Store.fastPath say whether the server supports the fast path.
+// These are the values of fastPath.state.
 const (
 	fastPathUnknown int32 = iota
 	fastPathProbing
@@ -120,32 +112,34 @@ const (
 	fastPathUnsupported
 )
 
+func (p *fastPath) supported() bool { return p.state.Load() == fastPathSupported }
+
 // selectPath makes the calls use Lua scripts instead of plain SET commands, unless the server is known to support
 // SET with NX and GET. The first caller tests the server; concurrent callers use scripts meanwhile.
-func (s *Store) selectPath(ctx context.Context, calls []*call) {
+func (p *fastPath) selectPath(ctx context.Context, calls []*call) {
 	if !slices.ContainsFunc(calls, func(c *call) bool { return c.fast != nil && !c.lookUp }) {
 		return
 	}
-	if s.fastPath.CompareAndSwap(fastPathUnknown, fastPathProbing) {
-		_ = s.probeFastPath(ctx) // After an error the next call probes again.
+	if p.state.CompareAndSwap(fastPathUnknown, fastPathProbing) {
+		_ = p.probe(ctx) // After an error the next call probes again.
 	}
-	if s.fastPath.Load() != fastPathSupported {
+	if !p.supported() {
 		for _, c := range calls {
 			c.fast = nil
 		}
 	}
 }
 
-// probeFastPath tests on a temporary key whether the server supports SET with NX and GET, and remembers the answer.
+// probe tests on a temporary key whether the server supports SET with NX and GET, and remembers the answer.
 // It returns an error if the test is inconclusive, for example while the server is loading its data.
-func (s *Store) probeFastPath(ctx context.Context) error {
+func (p *fastPath) probe(ctx context.Context) error {
 	const (
 		// milliseconds
 		lease            = 60_000
 		attemptRetention = 60_000
 		retention        = 1_000
 	)
-	name := s.testKeyName()
+	name := testKeyName(p.prefix)
 	t := store.NewOwner()
 	first := string(appendClaim(nil, t, lease, attemptRetention))
 	second := string(appendClaim(nil, store.NewOwner(), lease, attemptRetention))
@@ -156,40 +150,25 @@ func (s *Store) probeFastPath(ctx context.Context) error {
 		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...),
 		redis.NewStringCmd(ctx, fastComplete(ctx, name, done, retention).Args()...), // GET might read a replica.
 	}
-	err := s.send(ctx, s.client, noRetry{cmds[0]}, noRetry{cmds[1]}, noRetry{cmds[2]}, noRetry{cmds[3]})
+	err := p.client.Send(ctx,
+		conn.Once{Cmder: cmds[0]}, conn.Once{Cmder: cmds[1]}, conn.Once{Cmder: cmds[2]}, conn.Once{Cmder: cmds[3]})
 	if err != nil {
-		s.fastPath.Store(fastPathUnknown)
-		return storeError("check: fast path", err)
+		p.state.Store(fastPathUnknown)
+		return conn.StoreError("check: fast path", err)
 	}
 	for i, want := range []string{"", first, first, done} {
 		previous, err := cmds[i].Result()
-		class, _ := classify(err)
+		class, _ := conn.Classify(err)
 		switch {
 		case err == redis.Nil && want == "", err == nil && previous == want:
-		case err == redis.Nil, err == nil, isServerError(err) && class == store.MaybeApplied:
-			s.fastPath.Store(fastPathUnsupported)
+		case err == redis.Nil, err == nil, conn.IsServerError(err) && class == store.MaybeApplied:
+			p.state.Store(fastPathUnsupported)
 			return nil
 		default: // For example, the server is still loading its data.
-			s.fastPath.Store(fastPathUnknown)
-			return storeError("check: fast path", err)
+			p.state.Store(fastPathUnknown)
+			return conn.StoreError("check: fast path", err)
 		}
 	}
-	s.fastPath.Store(fastPathSupported)
+	p.state.Store(fastPathSupported)
 	return nil
-}
-
-// inspectFastPath returns advice to upgrade Redis if the server does not support SET with both NX and GET.
-func (s *Store) inspectFastPath(ctx context.Context) ([]*store.Problem, error) {
-	if s.compat {
-		return nil, nil
-	}
-	if err := s.probeFastPath(ctx); err != nil || s.fastPath.Load() == fastPathSupported {
-		return nil, err
-	}
-	return []*store.Problem{{
-		Field:  "SET with NX and GET",
-		Text:   "the server does not take them together, so every claim and complete costs it a script",
-		Remedy: "use Redis 7.0 or later",
-		Advice: true,
-	}}, nil
 }

@@ -14,20 +14,28 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	contract "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
+
+// heartbeater writes heartbeats, whose replies show whether Redis has lost data.
+type heartbeater struct {
+	client *conn.Client
+	prefix string
+	noInfo bool
+}
 
 // Heartbeat returns a reply for the server, or for every master of a cluster that has 64 slots in a row. It
 // asks all masters at the same time and does not retry. If a proxy sends INFO to changing servers, set
 // Options.NoInfo: every heartbeat would look like a failover. Without a run ID, a reply's Run is the server's address.
-func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+func (s *heartbeater) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("redisstore: heartbeat: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, storeError("heartbeat", neterr.NotSent(err))
+		return nil, conn.StoreError("heartbeat", neterr.NotSent(err))
 	}
 	shards, err := s.shards(ctx)
 	replies := make([][]store.HeartbeatReply, len(shards))
@@ -39,7 +47,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 	wg.Wait()
 	err = errors.Join(append(errs, err)...)
 	if err != nil {
-		s.reloadSlots(ctx)
+		s.client.ReloadSlots(ctx)
 	}
 	return slices.Concat(replies...), err
 }
@@ -49,7 +57,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 type shard struct {
 	tag    string
 	server string
-	client processor
+	master *redis.Client // nil unless the server is part of a cluster
 }
 
 // slotStride is the distance between the hash slots that are looked up to find the masters of a cluster.
@@ -57,18 +65,17 @@ const slotStride = 64
 
 // shards returns the servers that can lose records independently: the only server, or each master of a
 // cluster.
-func (s *Store) shards(ctx context.Context) ([]shard, error) {
-	cluster, ok := s.client.(clusterClient)
-	if !ok {
-		return []shard{{tag: "pulse", server: s.settings.server, client: s.client}}, nil
+func (s *heartbeater) shards(ctx context.Context) ([]shard, error) {
+	if !s.client.FindsMasters() {
+		return []shard{{tag: "pulse", server: s.client.Addr()}}, nil
 	}
 	var shards []shard
 	seen := map[string]bool{}
 	for at := 0; at < slotCount; at += slotStride {
 		tag := slotNumbers()[at]
-		node, err := s.masterFor(ctx, cluster, tag)
+		node, err := s.client.MasterFor(ctx, tag)
 		if err != nil {
-			return shards, storeError("heartbeat", err)
+			return shards, conn.StoreError("heartbeat", err)
 		}
 		if server := node.Options().Addr; !seen[server] {
 			seen[server] = true
@@ -79,29 +86,29 @@ func (s *Store) shards(ctx context.Context) ([]shard, error) {
 }
 
 // heartbeat sends the heartbeat to one shard.
-func (s *Store) heartbeat(ctx context.Context, at shard, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+func (s *heartbeater) heartbeat(ctx context.Context, at shard, p store.Heartbeat) ([]store.HeartbeatReply, error) {
 	b, err := s.sendHeartbeat(ctx, at, s.newHeartbeatCmds(ctx, at.tag, p))
 	if err != nil {
-		s.closeIdleConns(at.tag, err)
-		return nil, storeError("heartbeat of "+at.server, err)
+		s.client.CloseIdleConns(at.tag, err)
+		return nil, conn.StoreError("heartbeat of "+at.server, err)
 	}
 	return []store.HeartbeatReply{*b}, nil
 }
 
 // sendHeartbeat sends the commands of a heartbeat, normally in one round trip.
-func (s *Store) sendHeartbeat(ctx context.Context, at shard, q heartbeatCmds) (*store.HeartbeatReply, error) {
+func (s *heartbeater) sendHeartbeat(ctx context.Context, at shard, q heartbeatCmds) (*store.HeartbeatReply, error) {
 	cmds := q.all()
 	for i, cmd := range cmds {
-		cmds[i] = noRetry{cmd}
+		cmds[i] = conn.Once{Cmder: cmd}
 	}
-	if err := s.send(ctx, at.client, cmds...); err != nil {
+	if err := s.client.SendTo(ctx, at.master, cmds...); err != nil {
 		return nil, err
 	}
 	for _, cmd := range cmds {
-		if errorCode(cmd.Err()) != "ASK" {
+		if conn.ErrorCode(cmd.Err()) != "ASK" {
 			continue
 		}
-		if err := s.send(ctx, s.client, cmd); err != nil { // The key has moved; the cluster client follows ASK.
+		if err := s.client.Send(ctx, cmd); err != nil { // The key has moved; the cluster client follows ASK.
 			return nil, err
 		}
 	}
@@ -118,20 +125,20 @@ type heartbeatCmds struct {
 	info     []*redis.StringCmd // empty with Options.NoInfo
 }
 
-func (s *Store) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
+func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
 	name := s.heartbeatPrefix(tag, p.Application)
 	lossKey := name + "doubt"
 	q := heartbeatCmds{
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
-			"px", contract.HeartbeatRetention.Milliseconds(), "get"),
+			"px", limits.HeartbeatRetention.Milliseconds(), "get"),
 		lossTTL: redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
 		clock:   redis.NewTimeCmd(ctx, "time"),
 	}
-	if !s.options.NoInfo {
+	if !s.noInfo {
 		q.info = []*redis.StringCmd{redis.NewStringCmd(ctx, "info", "server"), redis.NewStringCmd(ctx, "info", "stats")}
 	}
 	if p.LossSuspected {
-		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", contract.SuspectedLossRetention.Milliseconds())
+		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", limits.SuspectedLossRetention.Milliseconds())
 	}
 	return q
 }
@@ -171,23 +178,14 @@ func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 		Evicted: evicted, Time: q.clock.Val(), SinceLossSuspected: -1,
 	}
 	if left := q.lossTTL.Val(); left >= 0 {
-		b.SinceLossSuspected = max(0, contract.SuspectedLossRetention-left)
+		b.SinceLossSuspected = max(0, limits.SuspectedLossRetention-left)
 	}
 	return b, nil
 }
 
-// monitorPrefix returns the prefix of the Redis keys for heartbeats and metadata. A Store that shares records
-// with Java consumers uses a separate prefix, so that these keys cannot collide with theirs.
-func (s *Store) monitorPrefix() string {
-	if s.compat {
-		return "dedup-pulse:"
-	}
-	return s.options.Prefix
-}
-
 // heartbeatPrefix returns the prefix of an application's heartbeat keys in Redis. It cannot collide with the key of
 // a record.
-func (s *Store) heartbeatPrefix(tag, application string) string {
+func (s *heartbeater) heartbeatPrefix(tag, application string) string {
 	escaped := strings.TrimRight(store.Key{Application: application}.String(), ":")
-	return s.monitorPrefix() + "{" + tag + "}" + escaped + ":"
+	return s.prefix + "{" + tag + "}" + escaped + ":"
 }

@@ -15,6 +15,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// answer is an error that a server sent.
+type answer string
+
+func (a answer) Error() string { return string(a) }
+
+// RedisError marks it as such for go-redis.
+func (answer) RedisError() {}
+
 // replyHook is a hook that may answer a command in the server's place.
 type replyHook struct {
 	afterHook

@@ -1,12 +1,17 @@
 package redisstore
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // info holds the fields of a Redis INFO reply by name.
@@ -22,8 +27,84 @@ func parseInfo(text string) info {
 	return values
 }
 
+// serverChecker finds problems in the settings of the servers.
+type serverChecker struct {
+	client        *conn.Client
+	noInfo        bool
+	allowEviction bool
+}
+
+// inspectServers returns the problems in the settings of every master.
+func (s *serverChecker) inspectServers(ctx context.Context) ([]*store.Problem, error) {
+	if s.noInfo {
+		return []*store.Problem{{
+			Field:  "INFO",
+			Text:   "it is not used, so eviction and persistence are not checked, and evicted records go unnoticed",
+			Remedy: "make sure that the server has maxmemory-policy noeviction and appendonly yes",
+			Advice: true,
+		}}, nil
+	}
+	var problems []*store.Problem
+	var errInfo error
+	if err := s.client.Await(ctx, func() { problems, errInfo = s.inspectInfo(ctx) }); err != nil {
+		return nil, conn.StoreError("info", err)
+	}
+	return problems, errInfo
+}
+
+// inspectInfo reads INFO from every master and returns the problems that it shows.
+func (s *serverChecker) inspectInfo(ctx context.Context) ([]*store.Problem, error) {
+	var mu sync.Mutex // guards all
+	var all []*store.Problem
+	inspect := func(ctx context.Context, server string, client redis.Cmdable) error {
+		text, err := client.Info(ctx).Result()
+		var found []*store.Problem
+		switch {
+		case err == nil:
+			found = s.checkInfo(server, parseInfo(text))
+		case refusesInfo(err):
+			found = []*store.Problem{{
+				Server: server,
+				Field:  "INFO",
+				Text:   fmt.Sprintf("the server refuses this command (%v)", conn.Redacted(err)),
+				Remedy: "allow INFO, or set Options.NoInfo and make sure that maxmemory-policy is noeviction",
+			}}
+		default:
+			return conn.StoreError("info of "+server, err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, found...)
+		return nil
+	}
+	err := s.client.ForEachMaster(ctx, inspect)
+	slices.SortStableFunc(all, func(a, b *store.Problem) int { return strings.Compare(a.Server, b.Server) })
+	return all, err
+}
+
+// refusesInfo reports whether err means that the server rejects the INFO command itself, as opposed to an
+// authentication error or a temporary state of the server. The error text differs from proxy to proxy.
+func refusesInfo(err error) bool {
+	text, ok := conn.ServerError(err)
+	class, _ := conn.Classify(err)
+	return ok && (class == store.MaybeApplied || strings.Contains(strings.ToLower(text), "info"))
+}
+
+// inspectHandshake returns a problem if err comes from a proxy that closes the connection at HELLO.
+func (s *serverChecker) inspectHandshake(ctx context.Context, err error) *store.Problem {
+	if !s.client.HangsUpAtHello(ctx, err) {
+		return nil
+	}
+	return &store.Problem{
+		Server: s.client.Addr(),
+		Field:  "HELLO",
+		Text:   "the server closes the connection at this command, as twemproxy does, and go-redis v9 always sends it",
+		Remedy: "connect to Redis directly, or through a proxy that answers HELLO",
+	}
+}
+
 // checkInfo returns the problems that the INFO reply of a server shows.
-func (s *Store) checkInfo(server string, i info) []*store.Problem {
+func (s *serverChecker) checkInfo(server string, i info) []*store.Problem {
 	all := []*store.Problem{s.checkClusterMode(i), checkRunID(i)}
 	if i["kvrocks_version"] == "" { // Kvrocks keeps all keys on disk, and calls itself Redis 4.0.
 		all = append(all, s.checkEviction(i), checkVersion(i), checkPersistence(i))
@@ -35,7 +116,7 @@ func (s *Store) checkInfo(server string, i info) []*store.Problem {
 	return all
 }
 
-func (s *Store) checkEviction(i info) *store.Problem {
+func (s *serverChecker) checkEviction(i info) *store.Problem {
 	policy := i["maxmemory_policy"]
 	f := &store.Problem{
 		Field:  "maxmemory-policy",
@@ -43,7 +124,7 @@ func (s *Store) checkEviction(i info) *store.Problem {
 		Remedy: "set maxmemory-policy noeviction, or Options.AllowEviction to accept this",
 	}
 	switch {
-	case policy == "noeviction" || s.options.AllowEviction:
+	case policy == "noeviction" || s.allowEviction:
 		return nil
 	case policy == "":
 		f.Text = "the server does not show whether it removes records when memory is full"
@@ -54,8 +135,8 @@ func (s *Store) checkEviction(i info) *store.Problem {
 	return f
 }
 
-func (s *Store) checkClusterMode(i info) *store.Problem {
-	if i["cluster_enabled"] != "1" || s.settings.cluster {
+func (s *serverChecker) checkClusterMode(i info) *store.Problem {
+	if i["cluster_enabled"] != "1" || s.client.IsCluster() {
 		return nil
 	}
 	return &store.Problem{

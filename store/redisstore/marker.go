@@ -40,31 +40,55 @@ func (m *marker) serverTime(now time.Time) int64 {
 	return m.clock + now.Sub(m.asked).Milliseconds() + 2 // Both terms were rounded down.
 }
 
-// markerFor returns where the Store keeps the marker for the named record. A cluster has a marker for every 64
-// slots, so that a record and its marker are nearly always on the same master.
-func (s *Store) markerFor(name string) (cached *atomic.Pointer[marker], firstSlot int) {
-	if !s.settings.cluster {
-		return &s.markers[0], 0
-	}
-	i := slotOfName(name) / slotStride
-	return &s.markers[i], i * slotStride
+// markerCache reads and writes the markers, and keeps their latest content.
+type markerCache struct {
+	exec    *executor
+	prefix  string
+	cluster bool
+	layout  layout // in which the Store writes digests, or noLayout
+
+	entries [slotCount / slotStride]atomic.Pointer[marker] // see entryFor
+
+	copiedUntil atomic.Int64 // when the layout expires from the markers that copyMarker has written
 }
 
-// loadMarkers gives each call its cached marker. If usable returns false for a call, it reads that marker from Redis,
+// ruleOutDigests reports whether the cached markers of all calls are fresh and list no layout. It does no I/O.
+func (mc *markerCache) ruleOutDigests(calls []*call) bool {
+	now := time.Now()
+	for _, c := range calls {
+		cached, _ := mc.entryFor(c.name)
+		if m := cached.Load(); !m.fresh(now) || m.layouts != 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// entryFor returns where the Store keeps the marker for the named record. A cluster has a marker for every 64
+// slots, so that a record and its marker are nearly always on the same master.
+func (mc *markerCache) entryFor(name string) (cached *atomic.Pointer[marker], firstSlot int) {
+	if !mc.cluster {
+		return &mc.entries[0], 0
+	}
+	i := slotOfName(name) / slotStride
+	return &mc.entries[i], i * slotStride
+}
+
+// load gives each call its cached marker. If usable returns false for a call, it reads that marker from Redis,
 // all in one round trip. If such a call is about to write a digest, the read also adds the Store's layout to the
 // marker. It returns the failed reads, by the call that needed them.
-func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*call) bool) (failed map[*call]*call) {
+func (mc *markerCache) load(ctx context.Context, calls []*call, usable func(*call) bool) (failed map[*call]*call) {
 	var reads []*call
 	bySlot := map[int]*call{}
 	byCall := map[*call]*call{}
 	for _, c := range calls {
-		cached, firstSlot := s.markerFor(c.name)
+		cached, firstSlot := mc.entryFor(c.name)
 		c.marker = cached.Load()
 		if usable(c) {
 			continue
 		}
 		if bySlot[firstSlot] == nil {
-			bySlot[firstSlot] = s.markerCall(ctx, firstSlot)
+			bySlot[firstSlot] = mc.readCall(ctx, firstSlot)
 			reads = append(reads, bySlot[firstSlot])
 		}
 		read := bySlot[firstSlot]
@@ -78,16 +102,16 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 		return nil
 	}
 	asked := time.Now()
-	s.do(ctx, reads)
+	mc.exec.do(ctx, reads)
 	for c, read := range byCall {
 		c.marker = nil
 		if answer, err := read.result(); err == nil {
-			cached, _ := s.markerFor(c.name)
+			cached, _ := mc.entryFor(c.name)
 			c.marker = &marker{clock: answer[0], layouts: uint32(answer[1]), until: answer[2], asked: asked}
 			cached.Store(c.marker)
 			delete(byCall, c)
 			if c.retention > 0 {
-				s.copyMarker(c.marker)
+				mc.copyMarker(c.marker)
 			}
 		}
 	}
@@ -97,55 +121,44 @@ func (s *Store) loadMarkers(ctx context.Context, calls []*call, usable func(*cal
 // copyMarker adds the Store's layout to a cluster's markers if the client is a plain one, and vice versa. The digests
 // are then still found after the data has been copied into or out of a cluster. It works in the background, because a
 // complete must not wait for another master. After a failure, the next write of a marker tries again.
-func (s *Store) copyMarker(m *marker) {
-	copied := s.copiedUntil.Load()
+func (mc *markerCache) copyMarker(m *marker) {
+	copied := mc.copiedUntil.Load()
 	until := m.until + markerSlack.Milliseconds()
-	if copied >= m.until || !s.copiedUntil.CompareAndSwap(copied, until) {
+	if copied >= m.until || !mc.copiedUntil.CompareAndSwap(copied, until) {
 		return
 	}
-	writes := make([]*call, len(s.markers))
-	if s.settings.cluster {
+	writes := make([]*call, len(mc.entries))
+	if mc.cluster {
 		writes = writes[:1]
 	}
 	for i := range writes {
 		writes[i] = &call{
-			op: "copy marker", script: markerScript, name: s.markerName(!s.settings.cluster, i*slotStride),
-			args: [3]int64{int64(s.layout), until - m.clock},
+			op: "copy marker", script: markerScript, name: mc.markerName(!mc.cluster, i*slotStride),
+			args: [3]int64{int64(mc.layout), until - m.clock},
 		}
 	}
-	s.background.Go(func() {
-		s.doDetached(writes...)
+	mc.exec.client.Go(func() {
+		mc.exec.doDetached(writes...)
 		if slices.ContainsFunc(writes, (*call).unanswered) {
-			s.copiedUntil.Store(0)
+			mc.copiedUntil.Store(0)
 		}
 	})
 }
 
 // markerName returns the name of the marker that a cluster client or a plain client reads for a group of slots.
-func (s *Store) markerName(cluster bool, firstSlot int) string {
+func (mc *markerCache) markerName(cluster bool, firstSlot int) string {
 	if cluster {
-		return s.options.Prefix + "compact:{" + slotNumbers()[firstSlot] + "}"
+		return mc.prefix + "compact:{" + slotNumbers()[firstSlot] + "}"
 	}
-	return s.options.Prefix + "compact"
+	return mc.prefix + "compact"
 }
 
-// HasCompactRecords reports whether Scan may omit done keys, because this Store or another one writes compact records
-// or has written some that have not expired. In a cluster it asks one marker only, so it can miss the records of
-// another Store that has completed no more than a few hundred keys.
-func (s *Store) HasCompactRecords(ctx context.Context) (bool, error) {
-	if s.compat || s.layout != noLayout {
-		return !s.compat, nil
-	}
-	answer, err := s.run(ctx, s.markerCall(ctx, 0))
-	return err == nil && answer[1] != 0, err
-}
-
-// markerCall returns the call that reads a marker. Without compact records, that is one GET. The script
+// readCall returns the call that reads a marker. Without compact records, that is one GET. The script
 // has no flags, because a server that refuses writes refuses every script with flags.
-func (s *Store) markerCall(ctx context.Context, firstSlot int) *call {
-	c := &call{op: "read marker", script: markerScript.plain, name: s.markerName(s.settings.cluster, firstSlot)}
-	c.args[0] = int64(s.layout)
-	if s.layout == noLayout {
+func (mc *markerCache) readCall(ctx context.Context, firstSlot int) *call {
+	c := &call{op: "read marker", script: markerScript.noFlags, name: mc.markerName(mc.cluster, firstSlot)}
+	c.args[0] = int64(mc.layout)
+	if mc.layout == noLayout {
 		c.lookUp = true
 		c.fast = newTextCmd(ctx, "get", c.name)
 		c.interpret = interpretMarker

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // moving are the slots that move in these tests: the first ones.
@@ -237,7 +237,7 @@ func (m *mover) tryAgain(addr string) {
 	pipe.Do(m.ctx, "asking")
 	pipe.Do(m.ctx, "eval", "return 1", 2, name+"1", name+"2")
 	_, refusal := pipe.Exec(m.ctx)
-	if class, again := redisstore.Classify(refusal); !redis.HasErrorPrefix(refusal, "TRYAGAIN ") ||
+	if class, again := conn.Classify(refusal); !redis.HasErrorPrefix(refusal, "TRYAGAIN ") ||
 		class != store.NotApplied || !again {
 		t.Fatalf("got %v, which is %v, again: %v, want TRYAGAIN, not applied and repeated", refusal, class, again)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // recommendedRights are those of the package comment.
@@ -111,7 +112,7 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 		"FLUSHALL":                client.FlushAll(t.Context()).Err(),
 		"CONFIG":                  client.ConfigGet(t.Context(), "*").Err(),
 	} {
-		if class, _ := redisstore.Classify(err); err == nil || class != store.NotRetryable {
+		if class, _ := conn.Classify(err); err == nil || class != store.NotRetryable {
 			t.Errorf("%s: got %v, want it refused", name, err)
 		}
 	}

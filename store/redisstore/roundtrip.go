@@ -1,123 +1,141 @@
 package redisstore
 
 import (
+	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // roundTrip sends the calls once and stores their replies. A single call goes through the batcher, to share a
 // pipeline with other callers; several calls get a pipeline of their own.
-func (s *Store) roundTrip(ctx context.Context, calls []*call, verb string) {
-	if len(calls) == 1 {
-		s.sendBatched(ctx, calls[0], verb)
+func (e *executor) roundTrip(ctx context.Context, calls []*call, verb string) {
+	if len(calls) > 1 && e.client.NeedsPipelinePerMaster() {
+		e.sendByMaster(ctx, calls, verb)
 		return
 	}
-	if cluster, ok := s.client.(clusterClient); ok && s.settings.background && len(calls) > 1 {
-		s.sendByMaster(ctx, cluster, calls, verb)
+	if len(calls) > 1 {
+		e.sendPipeline(ctx, calls, verb)
 		return
 	}
-	s.sendPipeline(ctx, calls, verb)
+	c := calls[0]
+	cmd := e.command(ctx, c, verb)
+	pending, err := e.client.SendBatched(ctx, c.name, cmd, c.linger)
+	if err == nil {
+		e.readReply(c, cmd)
+		return
+	}
+	c.giveUp(err)
+	if pending != nil && c.script == claimScript {
+		e.abandonClaim(claimID{c.name, c.owner}, pending)
+	}
+}
+
+// sendByMaster gives the calls for each master of a cluster a pipeline of their own.
+func (e *executor) sendByMaster(ctx context.Context, calls []*call, verb string) {
+	byMaster := map[*redis.Client][]*call{}
+	for _, c := range calls {
+		master, err := e.client.MasterFor(ctx, c.name)
+		if err != nil {
+			e.sendPipeline(ctx, calls, verb) // Sending the calls will report the same error.
+			return
+		}
+		byMaster[master] = append(byMaster[master], c)
+	}
+	var wg backport.WaitGroup
+	for _, part := range byMaster {
+		wg.Go(func() { e.sendPipeline(ctx, part, verb) })
+	}
+	wg.Wait()
 }
 
 // sendPipeline sends the calls in one pipeline and stores their replies.
-func (s *Store) sendPipeline(ctx context.Context, calls []*call, verb string) {
+func (e *executor) sendPipeline(ctx context.Context, calls []*call, verb string) {
 	cmds := make([]redis.Cmder, len(calls))
 	for i, c := range calls {
-		cmds[i] = s.command(ctx, c, verb)
+		cmds[i] = e.command(ctx, c, verb)
 	}
-	err := s.execute(ctx, cmds)
+	err := e.client.Send(ctx, cmds...)
 	for i, c := range calls {
 		if err != nil {
 			c.giveUp(err)
 			continue
 		}
-		s.readReply(c, cmds[i])
+		e.readReply(c, cmds[i])
 	}
 }
 
-// execute sends cmds with [Store.send], after expanding those that stand for several commands.
-func (s *Store) execute(ctx context.Context, cmds []redis.Cmder) error {
-	if !slices.ContainsFunc(cmds, isCompound) {
-		return s.send(ctx, s.client, cmds...)
-	}
-	all := make([]redis.Cmder, 0, 2*len(cmds))
-	for _, cmd := range cmds {
-		all = appendCommands(all, cmd)
-	}
-	return s.send(ctx, s.client, all...)
-}
-
-// process hands the commands to go-redis. Each command holds its own reply or error afterwards.
-func process(ctx context.Context, client processor, cmds []redis.Cmder) {
-	if len(cmds) == 1 {
-		_ = client.Process(ctx, cmds[0]) // The command holds the error, too.
-		return
-	}
-	pipe := client.Pipeline()
-	for _, cmd := range cmds {
-		_ = pipe.Process(ctx, cmd) // Queuing cannot fail.
-	}
-	_, err := pipe.Exec(ctx)
-	if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
-		for _, cmd := range cmds { // A hook failed the pipeline without sending it.
-			cmd.SetErr(err)
+// command returns the Redis command for the next try of a call: a plain command such as SET if the call has one,
+// otherwise its Lua script. The verb is "evalsha" or "eval".
+func (e *executor) command(ctx context.Context, c *call, verb string) redis.Cmder {
+	if c.attached != nil && !c.attachedSent {
+		c.attachedSent = true
+		all := &chain{Cmder: e.command(ctx, c, verb)}
+		all.before = all.buffer[:0]
+		for _, a := range c.attached {
+			all.before = append(all.before, e.command(ctx, a, verb))
 		}
+		return all
 	}
+	if c.fast != nil {
+		return c.fast
+	}
+	return e.scriptCommand(ctx, c, verb)
 }
 
-// sendBatched sends one call through the batcher. If the caller stops waiting for a claim that was already sent, its
-// next claim or release of that key is held back until the first request has ended.
-func (s *Store) sendBatched(ctx context.Context, c *call, verb string) {
-	cmd := s.command(ctx, c, verb)
-	queued := cmd
-	if s.settings.background {
-		queued = &backgroundCmd{Cmder: cmd}
+// scriptCommand returns the command that runs the script of c, in the variant for the Store's format and server.
+func (e *executor) scriptCommand(ctx context.Context, c *call, verb string) redis.Cmder {
+	script := cmp.Or(e.variants[c.script], c.script)
+	c.sent = script
+	if e.noFlags.Load() && script.noFlags != nil {
+		c.sent = script.noFlags
 	}
-	pending, err := s.batcherFor(ctx, c.name).Do(ctx, queued, c.linger)
-	switch b, _ := queued.(*backgroundCmd); {
-	case err == nil && b != nil && b.gaveUp != nil:
-		c.giveUp(b.gaveUp)
-	case err == nil:
-		s.readReply(c, cmd)
-	case pending == nil:
-		c.err = neterr.NotSent(err)
-	default:
-		c.err = err
-		if c.script == claimScript {
-			s.abandonClaim(claimID{c.name, c.owner}, pending)
-		}
+	args := append(make([]any, 0, 6+len(c.args)), verb, c.sent.text(verb), 1, c.name)
+	if script.secondKey != nil {
+		args[2] = 2
+		args = append(args, script.secondKey(c.name))
 	}
-}
-
-// giveUp marks the current try as failed because its reply did not arrive in time. A retry uses the Lua script, because
-// only the script handles a value that this try may have written.
-func (c *call) giveUp(err error) {
-	c.err = err
-	c.fast = nil
-	c.needsScript = false
+	args = append(args, c.owner)
+	for _, n := range c.args[:script.numArgs] {
+		args = append(args, n)
+	}
+	if c.fingerprint != 0 {
+		args = append(args, appendFingerprint(nil, c.fingerprint))
+	}
+	if c.script == saveStepsScript {
+		args = append(args, string(c.steps))
+	}
+	var cmd redis.Cmder
+	if c.wantsSteps {
+		cmd = redis.NewSliceCmd(ctx, append(args, "steps")...)
+	} else {
+		cmd = redis.NewIntSliceCmd(ctx, args...)
+	}
+	cmd.SetFirstKeyPos(3)
+	return conn.Once{Cmder: cmd}
 }
 
 // readReply stores the reply of an executed command in its call. After a plain command such as SET, any retry uses
 // the Lua script, because only the script handles a value that the first try may have written.
-func (s *Store) readReply(c *call, cmd redis.Cmder) {
+func (e *executor) readReply(c *call, cmd redis.Cmder) {
 	if all, ok := cmd.(*chain); ok {
 		for i, a := range c.attached {
-			s.readReply(a, all.before[i])
+			e.readReply(a, all.before[i])
 		}
 		cmd = all.Cmder
 	}
 	c.needsScript = false
 	if c.wantsSteps {
-		c.reply, c.steps, c.err = numbersAndSteps(cmd.(noRetry).Cmder.(*redis.SliceCmd))
+		c.reply, c.steps, c.err = numbersAndSteps(cmd.(conn.Once).Cmder.(*redis.SliceCmd))
 		return
 	}
 	if c.fast == nil {
-		c.reply, c.err = cmd.(noRetry).Cmder.(*redis.IntSliceCmd).Result()
+		c.reply, c.err = cmd.(conn.Once).Cmder.(*redis.IntSliceCmd).Result()
 		return
 	}
 	if d, ok := cmd.(*getWithTTL); ok {
@@ -130,16 +148,29 @@ func (s *Store) readReply(c *call, cmd redis.Cmder) {
 		c.reply = c.interpret(c, previous, err == nil)
 		c.err = nil
 		c.needsScript = c.reply == nil
-	case isServerError(err) && errorCode(err) != "WRONGTYPE":
+	case conn.IsServerError(err) && conn.ErrorCode(err) != "WRONGTYPE":
 		// A server that is out of memory or cannot save refuses every SET, but the script
 		// can still report that a key is done.
 		c.reply = nil
 		c.err = nil
 		c.needsScript = true
 		if strings.HasPrefix(err.Error(), "ERR syntax error") {
-			s.fastPath.Store(fastPathUnsupported)
+			e.fastPath.state.Store(fastPathUnsupported)
 		}
 	default:
 		c.err = err
 	}
+}
+
+// numbersAndSteps splits a reply of lua/get.lua into its numbers and the steps that may follow them.
+func numbersAndSteps(cmd *redis.SliceCmd) (numbers []int64, steps store.Steps, err error) {
+	for _, value := range cmd.Val() {
+		switch value := value.(type) {
+		case int64:
+			numbers = append(numbers, value)
+		case string:
+			steps = store.Steps(value)
+		}
+	}
+	return numbers, steps, cmd.Err()
 }

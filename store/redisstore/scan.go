@@ -2,7 +2,6 @@ package redisstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,23 +10,37 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
-// Scan lists records in no particular order. Read "Scans" in the package comment first: a scan can be slow,
-// may show a record twice, and omits compact records. A Store made by [NewJavaCompatible] cannot list its
-// records: the error is NotRetryable and wraps [errors.ErrUnsupported].
-func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
-	err := q.Validate()
+// scanner lists plain and compact records.
+type scanner struct {
+	exec    *executor
+	digests *digestReader
+	names   recordNames
+	lister  lister
+}
+
+// lister reads Redis key names: serverLister from a single server, slotLister from a cluster.
+type lister interface {
+	// next returns the next names that begin with prefix, and advances the cursor.
+	next(ctx context.Context, p *cursor, prefix string) ([]string, error)
+}
+
+func newLister(client *conn.Client, o Options) lister {
+	if client.IsCluster() {
+		return &slotLister{client: client, prefix: o.Prefix}
+	}
+	return &serverLister{client: client, noInfo: o.NoInfo}
+}
+
+func (s *scanner) scan(ctx context.Context, q store.Query) (_ store.Page, err error) {
 	p := s.newCursor(q.Limit)
-	if err == nil && q.After != "" {
+	if q.After != "" {
 		p, err = s.parseCursor(q.After)
-	}
-	if err != nil {
-		return store.Page{}, fmt.Errorf("redisstore: scan: %w", err)
-	}
-	if s.compat {
-		return store.Page{}, scanUnsupported(fmt.Errorf("%w: records that are shared with the Java original cannot be"+
-			" listed; call Get with a key", errors.ErrUnsupported))
+		if err != nil {
+			return store.Page{}, fmt.Errorf("redisstore: scan: %w", err)
+		}
 	}
 	page, err := s.readPage(ctx, q, p)
 	if err != nil {
@@ -47,8 +60,8 @@ const (
 )
 
 // readPage returns the page of records at the cursor, and advances the cursor.
-func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.Page, error) {
-	if err := s.collectNames(ctx, p, s.namePrefix(q.Application), q.Limit); err != nil {
+func (s *scanner) readPage(ctx context.Context, q store.Query, p *cursor) (store.Page, error) {
+	if err := s.collectNames(ctx, p, s.names.namePrefix(q.Application), q.Limit); err != nil {
 		return store.Page{}, err
 	}
 	var page store.Page
@@ -59,7 +72,7 @@ func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.P
 				return store.Page{}, err
 			}
 			if r.Status != 0 && rule.Matches(&r, q) {
-				r.Key, r.Hashed, _ = s.keyOf(c.name)
+				r.Key, r.Hashed, _ = s.names.keyOf(c.name)
 				page.Records = append(page.Records, r)
 			}
 		}
@@ -69,13 +82,9 @@ func (s *Store) readPage(ctx context.Context, q store.Query, p *cursor) (store.P
 
 // collectNames reads Redis key names into the cursor until there are enough for a page, the scan has reached its
 // end, or it has asked Redis maxRounds times.
-func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limit int) error {
+func (s *scanner) collectNames(ctx context.Context, p *cursor, prefix string, limit int) error {
 	if err := ctx.Err(); err != nil {
-		return storeError("scan", neterr.NotSent(err))
-	}
-	more := s.scanServer
-	if s.settings.cluster {
-		more = s.scanSlots
+		return conn.StoreError("scan", neterr.NotSent(err))
 	}
 	seen := make(map[string]bool, len(p.names))
 	for _, name := range p.names {
@@ -85,12 +94,12 @@ func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limi
 	found := 0
 	for round := 0; round < maxRounds && len(p.names) < limit && !p.end; round++ {
 		read += p.step
-		names, err := more(ctx, p, prefix)
+		names, err := s.lister.next(ctx, p, prefix)
 		if err != nil {
 			return err
 		}
 		for _, name := range names {
-			if _, _, ok := s.keyOf(name); ok && !seen[name] {
+			if _, _, ok := s.names.keyOf(name); ok && !seen[name] {
 				seen[name] = true
 				p.names = append(p.names, name)
 				found++
@@ -104,7 +113,7 @@ func (s *Store) collectNames(ctx context.Context, p *cursor, prefix string, limi
 
 // getRecords reads the records with the given key names. With a status filter it first reads the values with
 // GET, and runs the script only for those that may match.
-func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) []*call {
+func (s *scanner) getRecords(ctx context.Context, q store.Query, names []string) []*call {
 	calls := make([]*call, len(names))
 	for i, name := range names {
 		calls[i] = &call{op: "scan", script: getScript, name: name}
@@ -113,8 +122,8 @@ func (s *Store) getRecords(ctx context.Context, q store.Query, names []string) [
 			calls[i].interpret = filterByStatus(q.Status)
 		}
 	}
-	s.do(ctx, calls)
-	s.finishReads(ctx, batcher.Filter(calls, func(c *call) bool { return !c.replied(replyNoRecord) }))
+	s.exec.do(ctx, calls)
+	s.digests.finishReads(ctx, batcher.Filter(calls, func(c *call) bool { return !c.replied(replyNoRecord) }))
 	return calls
 }
 
@@ -139,9 +148,6 @@ func filterByStatus(status store.Status) func(*call, string, bool) []int64 {
 		return replyNoRecord
 	}
 }
-
-// replyNoRecord is the reply of lua/get.lua for a key without a record.
-var replyNoRecord = make([]int64, getReplyLen)
 
 func scanUnsupported(err error) error {
 	return &store.Error{Driver: "redisstore", Op: "scan", Class: store.NotRetryable, Err: err}

@@ -17,8 +17,9 @@ type script struct {
 	numArgs  int // how many numeric arguments follow the owner ID
 	replyLen int // how many numbers the script returns
 
-	plain  *script // the variant without script flags, for Redis before 7.0; nil if the script has no flags
-	compat *script // the variant for records that are shared with Java consumers
+	noFlags *script // the variant without script flags, for Redis before 7.0; nil if the script has no flags
+
+	secondKey func(name string) string // returns KEYS[2] for a record; nil if the script takes one key
 }
 
 // allowOOM lets a script write even when the server is out of memory.
@@ -27,48 +28,48 @@ const allowOOM = "#!lua flags=allow-oom\n"
 // When the server is out of memory, new claims must fail but running claims must be able to save their
 // steps and to end. The renew and forget scripts need no allowOOM flag, because they write no value.
 var (
-	claimScript            = newScript("", "", lua("compat_claim"), lua("claim"), 3, 3)
-	completeScript         = newScript(allowOOM, "", lua("compat_complete"), lua("complete"), 1, 1)
-	restoreRetentionScript = newScript(allowOOM, "", "", lua("restore_retention"), 1, 1)
-	releaseScript          = newScript(allowOOM, "", "", lua("release"), 1, 1)
-	deadLetterScript       = newScript(allowOOM, "", "", lua("dead_letter"), 1, 1)
-	saveStepsScript        = newScript(allowOOM, "", "", lua("save_steps"), 0, 1)
-	renewScript            = newScript("", "", "", lua("renew"), 0, 1)
-	fencingTokenScript     = newScript("", "", "", lua("fencing_token"), 0, 1)
-	getScript              = newScript("", "", "", lua("get"), 0, getReplyLen)
-	forgetScript           = newScript("", lua("forget_prelude"), lua("forget_prelude"), lua("forget"), 0, 1)
+	claimScript            = newScript("", "", lua("claim"), 3, 3)
+	completeScript         = newScript(allowOOM, "", lua("complete"), 1, 1)
+	restoreRetentionScript = newScript(allowOOM, "", lua("restore_retention"), 1, 1)
+	releaseScript          = newScript(allowOOM, "", lua("release"), 1, 1)
+	deadLetterScript       = newScript(allowOOM, "", lua("dead_letter"), 1, 1)
+	saveStepsScript        = newScript(allowOOM, "", lua("save_steps"), 0, 1)
+	renewScript            = newScript("", "", lua("renew"), 0, 1)
+	fencingTokenScript     = newScript("", "", lua("fencing_token"), 0, 1)
+	getScript              = newScript("", "", lua("get"), 0, getReplyLen)
+	forgetScript           = newScript("", lua("forget_prelude"), lua("forget"), 0, 1)
 	slotScript             = compile(lua("slot"), 0, 0)
 )
 
 // These scripts are for compact records.
 var (
-	markerScript       = compileAllowingOOM(lua("marker"), 2, 3)
-	putDigestScript    = compileAllowingOOM(lua("bucket")+lua("put_digest"), 3, 1)
+	markerScript       = compile(allowOOM+lua("marker"), 2, 3)
+	putDigestScript    = compile(allowOOM+lua("bucket")+lua("put_digest"), 3, 1)
 	getDigestScript    = compile(lua("bucket")+"return found", 0, 1)
 	forgetDigestScript = compile(lua("bucket")+"redis.call('HDEL', KEYS[1], ARGV[1])\nreturn found", 0, 1)
 	dropClaimScript    = compile(lua("drop_claim"), 0, 1)
 )
 
-// newScript builds a script and its variants. The Lua code in prelude runs before the record is
-// read; the variant for Java consumers runs compatPrelude at that point instead.
-func newScript(flags, prelude, compatPrelude, body string, numArgs, replyLen int) *script {
-	s := compile(flags+lua("master")+prelude+lua("record")+body, numArgs, replyLen)
-	s.compat = compile(flags+lua("master")+compatPrelude+lua("record")+lua("compat")+body, numArgs, replyLen)
-	if flags != "" {
-		s.plain = newScript("", prelude, compatPrelude, body, numArgs, replyLen)
-	}
-	return s
-}
-
-func compileAllowingOOM(source string, numArgs, replyLen int) *script {
-	s := compile(allowOOM+source, numArgs, replyLen)
-	s.plain = compile(source, numArgs, replyLen)
-	return s
+// newScript builds a script on a record. The Lua code in prelude runs before the record is read.
+func newScript(flags, prelude, body string, numArgs, replyLen int) *script {
+	return compile(flags+lua("master")+prelude+lua("record")+body, numArgs, replyLen)
 }
 
 func compile(source string, numArgs, replyLen int) *script {
 	sum := sha1.Sum([]byte(source))
-	return &script{source: source, sha: hex.EncodeToString(sum[:]), numArgs: numArgs, replyLen: replyLen}
+	s := &script{source: source, sha: hex.EncodeToString(sum[:]), numArgs: numArgs, replyLen: replyLen}
+	if rest, ok := strings.CutPrefix(source, allowOOM); ok {
+		s.noFlags = compile(rest, numArgs, replyLen)
+	}
+	return s
+}
+
+// text returns the argument that names the script in the command verb, which is "evalsha" or "eval".
+func (s *script) text(verb string) string {
+	if verb == "eval" {
+		return s.source
+	}
+	return s.sha
 }
 
 var (

@@ -5,27 +5,31 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// stepKeeper saves and loads the steps of claimed keys.
+type stepKeeper struct {
+	exec   *executor
+	format format
+}
+
 // SaveSteps replaces the steps in the record of k, in one round trip that concurrent calls share. On Redis 7.0 and
 // later it works even when the server's memory is full.
-func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+func (s *stepKeeper) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
 	if err := cmp.Or(k.ValidateOwned(t), steps.Validate()); err != nil {
 		return fmt.Errorf("redisstore: save steps: %w", err)
 	}
-	c := &call{op: "save steps", script: saveStepsScript, name: s.name(k), owner: t.String(), steps: steps}
-	return ownerError(s.run(ctx, c))
+	c := &call{op: "save steps", script: saveStepsScript, name: nameOf(s.format, k), owner: t.String(), steps: steps}
+	return ownerError(s.exec.run(ctx, c))
 }
 
 // LoadSteps reads the steps of k from the master, in one round trip that concurrent calls share.
-func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
+func (s *stepKeeper) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
 	if err := k.ValidateOwned(t); err != nil {
 		return "", fmt.Errorf("redisstore: load steps: %w", err)
 	}
-	r, err := s.get(ctx, "load steps", k)
+	r, err := getRecord(ctx, s.format, "load steps", k)
 	if err != nil {
 		return "", err
 	}
@@ -33,17 +37,4 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (stor
 		return "", store.ErrNotOwner
 	}
 	return r.Steps, nil
-}
-
-// numbersAndSteps splits a reply of lua/get.lua into its numbers and the steps that may follow them.
-func numbersAndSteps(cmd *redis.SliceCmd) (numbers []int64, steps store.Steps, err error) {
-	for _, value := range cmd.Val() {
-		switch value := value.(type) {
-		case int64:
-			numbers = append(numbers, value)
-		case string:
-			steps = store.Steps(value)
-		}
-	}
-	return numbers, steps, cmd.Err()
 }

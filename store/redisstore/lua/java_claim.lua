@@ -1,5 +1,5 @@
 -- A shortcut for the two common claims on records that are shared with Java consumers: the key is done, or it
--- has no record. All other cases fall through to compat.lua and claim.lua, which describe KEYS, ARGV and the result.
+-- has no record. All other cases fall through to java.lua and claim.lua, which describe KEYS, ARGV and the result.
 do
   local main_value = redis.call('GET', KEYS[1])
   if main_value == 'CONSUMED' and redis.call('PTTL', KEYS[1]) > 0 then return {3, 0, 0} end

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 func TestNewJavaCompatibleReportsEverythingThatIsWrong(t *testing.T) {
@@ -170,7 +171,7 @@ func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {
 		"KEYS":        client.Keys(context.Background(), "*").Err(),
 		"FLUSHALL":    client.FlushAll(context.Background()).Err(),
 	} {
-		if class, _ := redisstore.Classify(err); err == nil || class != store.NotRetryable {
+		if class, _ := conn.Classify(err); err == nil || class != store.NotRetryable {
 			t.Errorf("%s: got %v, want it refused", name, err)
 		}
 	}

@@ -1,6 +1,6 @@
 -- A shortcut for the common complete on a record that is shared with Java consumers: the caller still holds the
 -- claim, there are no steps, and the retention is a whole number of seconds, at least 1000. All other cases fall
--- through to compat.lua and complete.lua, which describe KEYS, ARGV and the result. The shortcut passes only strings
+-- through to java.lua and complete.lua, which describe KEYS, ARGV and the result. The shortcut passes only strings
 -- to Redis, because formatting a number costs as much as a command.
 do
   local owner, retention = ARGV[1], ARGV[2]

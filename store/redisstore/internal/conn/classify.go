@@ -1,4 +1,4 @@
-package redisstore
+package conn
 
 import (
 	"errors"
@@ -57,10 +57,10 @@ var errorReplies = []struct {
 	{"The user executing the script", store.NotRetryable, false}, // Redis 6.2
 }
 
-// classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
+// Classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
 // An unknown error counts as MaybeApplied.
-func classify(err error) (class store.ErrorClass, retry bool) {
-	if text, ok := serverError(err); ok {
+func Classify(err error) (class store.ErrorClass, retry bool) {
+	if text, ok := ServerError(err); ok {
 		if i := replyIndex(text); i >= 0 {
 			return errorReplies[i].class, errorReplies[i].retry
 		}
@@ -90,22 +90,22 @@ func replyIndex(text string) int {
 	return -1
 }
 
-// storeError wraps the error of an operation that was tried only once, or that only reads.
-func storeError(op string, err error) error {
-	class, _ := classify(err)
-	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: redacted(err)}
+// StoreError wraps the error of an operation that was tried only once, or that only reads.
+func StoreError(op string, err error) error {
+	class, _ := Classify(err)
+	return &store.Error{Driver: "redisstore", Op: op, Class: class, Err: Redacted(err)}
 }
 
-// errorCode returns the first word of a Redis error reply, such as WRONGTYPE, or "" for any other error.
-func errorCode(err error) string {
-	text, _ := serverError(err)
+// ErrorCode returns the first word of a Redis error reply, such as WRONGTYPE, or "" for any other error.
+func ErrorCode(err error) string {
+	text, _ := ServerError(err)
 	code, _, _ := strings.Cut(text, " ")
 	return code
 }
 
-// serverError returns the text of err if err is an error reply from Redis. It strips the script name and line
+// ServerError returns the text of err if err is an error reply from Redis. It strips the script name and line
 // number that Redis 6.2 and Kvrocks put before an error raised inside a script, and the prefix of a proxy.
-func serverError(err error) (text string, ok bool) {
+func ServerError(err error) (text string, ok bool) {
 	e, ok := backport.AsType[redis.Error](err)
 	if !ok {
 		return "", false
@@ -120,6 +120,10 @@ func serverError(err error) (text string, ok bool) {
 	return withoutProxyPrefix(text), true
 }
 
+// JavaPrefix begins the names of records that are shared with Java consumers. All other records have a brace in their
+// names.
+const JavaPrefix = "MSGDEDUP:"
+
 // withoutProxyPrefix removes the words before a known error reply, as in "ERR READONLY". It stops at a quotation mark
 // and at the name of a record, because a business key can contain any word.
 func withoutProxyPrefix(text string) string {
@@ -128,7 +132,7 @@ func withoutProxyPrefix(text string) string {
 			return rest
 		}
 		word, after, _ := strings.Cut(rest, " ")
-		if strings.ContainsAny(word, "'\"`{") || strings.Contains(word, compatPrefix) {
+		if strings.ContainsAny(word, "'\"`{") || strings.Contains(word, JavaPrefix) {
 			break
 		}
 		rest = strings.TrimPrefix(after, "-")
@@ -136,14 +140,36 @@ func withoutProxyPrefix(text string) string {
 	return text
 }
 
+// IsServerError reports whether err is an error reply from Redis, as opposed to a network or client error.
+func IsServerError(err error) bool {
+	_, ok := ServerError(err)
+	return ok
+}
+
+// IsBadConnection reports whether err is a reason to close the idle connections. That includes an unknown error reply,
+// because a proxy may report a demoted master in its own words.
+func IsBadConnection(err error) bool { return isConnectionError(err) || isUnknownReply(err) }
+
 // isUnknownReply reports whether err is an error reply that errorReplies does not list.
 func isUnknownReply(err error) bool {
-	text, ok := serverError(err)
+	text, ok := ServerError(err)
 	return ok && replyIndex(text) < 0
 }
 
-// isServerError reports whether err is an error reply from Redis, as opposed to a network or client error.
-func isServerError(err error) bool {
-	_, ok := serverError(err)
-	return ok
+// isConnectionError reports whether a new connection might avoid the error.
+func isConnectionError(err error) bool {
+	switch ErrorCode(err) {
+	case "READONLY", "MASTERDOWN", "LOADING", "NOAUTH":
+		return true
+	}
+	timeout, ok := backport.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
+	return ok && timeout.Timeout() && !neterr.IsNotSent(err) && !neterr.IsOp(err, "dial")
+}
+
+// Redacted removes the arguments that Redis echoes in an "unknown command" error. They may include a password.
+func Redacted(err error) error {
+	if text, _, found := strings.Cut(err.Error(), "with args beginning with"); found {
+		return errors.New(text + "with args […]")
+	}
+	return err
 }

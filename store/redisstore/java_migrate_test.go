@@ -11,7 +11,7 @@ import (
 )
 
 // maxShift is how far a migration may move the two expiries of a claim apart, in
-// milliseconds, before it is taken for one of the original's. It is SKEW of compat.lua.
+// milliseconds, before it is taken for one of the original's. It is SKEW of java.lua.
 const maxShift = 10
 
 // The two keys of a record move one after the other. Until both have, calls are

@@ -1,4 +1,4 @@
-package redisstore_test
+package conn
 
 import (
 	"context"
@@ -17,7 +17,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // answer is an error that a server sent.
@@ -99,7 +98,10 @@ var replyRows = []struct {
 
 func TestAnswersOfServersAreClassified(t *testing.T) {
 	t.Parallel()
-	untested := redisstore.ClassifiedReplies()
+	var untested []string
+	for _, r := range errorReplies {
+		untested = append(untested, r.prefix)
+	}
 	for _, r := range replyRows {
 		check(t, answer(r.text), r.class, r.again)
 		check(t, fmt.Errorf("hook: %w", answer(r.text)), r.class, r.again)
@@ -153,7 +155,7 @@ func TestOtherFailuresAreClassified(t *testing.T) {
 
 func check(t *testing.T, err error, class store.ErrorClass, again bool) {
 	t.Helper()
-	if gotClass, gotAgain := redisstore.Classify(err); gotClass != class || gotAgain != again {
+	if gotClass, gotAgain := Classify(err); gotClass != class || gotAgain != again {
 		t.Errorf("%q: got %v, again %v, want %v, %v", err, gotClass, gotAgain, class, again)
 	}
 }

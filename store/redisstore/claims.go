@@ -1,0 +1,166 @@
+package redisstore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
+)
+
+// claimer takes, renews and ends claims.
+type claimer struct {
+	exec   *executor
+	format format
+}
+
+// claimStates maps the first number in the reply of lua/claim.lua to a state. The number 0 means "not owner".
+var claimStates = [...]store.State{
+	1: store.Claimed, 2: store.Busy, 3: store.Done, 4: store.DeadLettered, 5: store.Corrupt,
+}
+
+// Claim asks for the keys, all in one round trip (one per server of a cluster). Claims
+// of the same key are handled in their order. If the name of a record holds a value of
+// another Redis type, the answer is Corrupt.
+func (s *claimer) Claim(ctx context.Context, claims []store.Claim) {
+	doEach(ctx, s.exec, s.format, claims, s.prepareClaim, func(r *store.Claim, c *call) {
+		r.Result, r.Err = parseClaimResult(c.result())
+	})
+}
+
+func (s *claimer) prepareClaim(ctx context.Context, c *call, r *store.Claim, text []byte) error {
+	if err := r.Validate(); err != nil {
+		return fmt.Errorf("redisstore: claim: %w", err)
+	}
+	lease := r.Lease.Milliseconds()
+	attemptRetention := r.AttemptRetention.Milliseconds()
+	name := s.format.appendName(text, r.Key)
+	value := c.setTarget(name, appendClaim(name, r.Owner, lease, attemptRetention))
+	c.op = "claim"
+	c.script = claimScript
+	c.linger = r.Linger
+	c.args = [3]int64{lease, attemptRetention}
+	if r.NoTakeOver {
+		c.args[2] = 1
+	}
+	if r.SameMessageOnly {
+		c.args[2] += 2
+	}
+	c.fast = fastClaim(ctx, c.name, value, lease, attemptRetention)
+	c.interpret = interpretClaim
+	return nil
+}
+
+func parseClaimResult(answer []int64, err error) (store.ClaimResult, error) {
+	switch {
+	case err != nil && conn.ErrorCode(err) == "WRONGTYPE":
+		return store.ClaimResult{State: store.Corrupt}, nil
+	case err != nil:
+		return store.ClaimResult{}, err
+	case answer[0] == 0:
+		return store.ClaimResult{}, store.ErrNotOwner
+	case answer[0] == 6:
+		return store.ClaimResult{State: store.Busy, OtherMessage: true}, nil
+	}
+	v := store.ClaimResult{State: elementOrZero(claimStates[:], answer[0]), ExpiryRestored: answer[2] == 1}
+	switch v.State {
+	case store.Claimed:
+		v.Attempt = int(answer[1])
+		v.Runs = int(answer[2])
+		v.ExpiryRestored = false
+	case store.Busy:
+		v.LeaseLeft = time.Duration(answer[1]) * time.Millisecond
+	case store.Done:
+		v.Fingerprint = fingerprintOf(answer[claimScript.replyLen:])
+	}
+	return v, nil
+}
+
+// completeResults maps the reply of lua/complete.lua to a CompleteResult.
+var completeResults = [...]store.CompleteResult{
+	1: store.Completed, 2: store.CompletedByOther, 3: store.Late, 4: store.Recreated, 5: store.Repaired,
+}
+
+// Settle ends the claims, all in one round trip (one per server of a cluster). On Redis 7.0 and later it works
+// even when the server's memory is full. A Complete replaces a string that is not a record. A value of another
+// Redis type stays, and Err is NotRetryable.
+func (s *claimer) Settle(ctx context.Context, settlements []store.Settlement) {
+	doEach(ctx, s.exec, s.format, settlements, s.prepareSettle, func(t *store.Settlement, c *call) {
+		answer, err := c.result()
+		t.Result = 0
+		t.Err = err
+		if t.End != store.Complete {
+			t.Err = ownerError(answer, err)
+		} else if err == nil {
+			t.Result = elementOrZero(completeResults[:], answer[0])
+		}
+	})
+}
+
+func (s *claimer) prepareSettle(ctx context.Context, c *call, t *store.Settlement, text []byte) error {
+	c.op = t.End.String()
+	if err := t.Validate(); err != nil {
+		return fmt.Errorf("redisstore: %s: %w", c.op, err)
+	}
+	switch t.End {
+	case store.Complete:
+		c.fingerprint = t.Fingerprint
+		life := s.format.recordLife(t.Retention)
+		if life < t.Retention {
+			c.retention = t.Retention.Milliseconds()
+		}
+		ms := life.Milliseconds()
+		name := s.format.appendName(text, t.Key)
+		value := c.setTarget(name, appendDone(name, t.Owner, ms, c.fingerprint))
+		c.script = completeScript
+		c.args[0] = ms
+		c.fast = fastComplete(ctx, c.name, value, ms)
+		c.interpret = interpretComplete
+		return nil
+	case store.DeadLetter:
+		c.script = deadLetterScript
+		c.args[0] = t.Retention.Milliseconds()
+	case store.Release:
+		c.script = releaseScript
+		if t.Ran {
+			c.args[0] = 1
+		}
+	}
+	c.name = string(s.format.appendName(text, t.Key))
+	c.owner = t.Owner.String()
+	return nil
+}
+
+// Renew restarts the stored leases, all in one round trip (one per server of a
+// cluster). It works even when the server's memory is full.
+func (s *claimer) Renew(ctx context.Context, renewals []store.Renewal) {
+	doEach(ctx, s.exec, s.format, renewals, s.prepareRenew, func(r *store.Renewal, c *call) {
+		r.Err = ownerError(c.result())
+	})
+}
+
+func (s *claimer) prepareRenew(_ context.Context, c *call, r *store.Renewal, text []byte) error {
+	if err := r.Validate(); err != nil {
+		return fmt.Errorf("redisstore: renew: %w", err)
+	}
+	c.op = "renew"
+	c.script = renewScript
+	c.name = string(s.format.appendName(text, r.Key))
+	c.owner = r.Owner.String()
+	return nil
+}
+
+// FencingToken returns a number that is higher than every earlier one for k. It uses the clock of the server
+// that stores the record.
+func (s *claimer) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+	if err := k.ValidateOwned(t); err != nil {
+		return 0, fmt.Errorf("redisstore: fencing token: %w", err)
+	}
+	c := &call{op: "fencing token", script: fencingTokenScript, name: nameOf(s.format, k), owner: t.String()}
+	answer, err := s.exec.run(ctx, c)
+	if err := ownerError(answer, err); err != nil {
+		return 0, err
+	}
+	return answer[0], nil
+}
