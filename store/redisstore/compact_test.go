@@ -251,6 +251,23 @@ func TestADigestLivesForItsRetentionAndThenLeavesItsBucket(t *testing.T) {
 	answers(t, s, keys[0], store.Done)
 }
 
+func TestABucketOutlivesADigestWithALongerRetention(t *testing.T) {
+	t.Parallel()
+	f := newCompactFleet(t, shared(t))
+	ctx := within(t, ample)
+	s := f.open(fewKeys)
+	keys := keysInOneBucket(f, 2)
+	f.runOnce(s, keys[0]) // Its retention is an hour.
+	owner := store.NewOwner()
+	claims(t, s, request(keys[1], owner), 1)
+	if _, err := s.Complete(ctx, keys[1], owner, 24*time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	if left := f.client.PTTL(ctx, s.BucketOf(keys[1])).Val(); left < 24*time.Hour {
+		t.Errorf("the bucket lives for %v, want a day", left)
+	}
+}
+
 func keysInOneBucket(f *compactFleet, n int) (keys []store.Key) {
 	s := f.open(fewKeys)
 	k := newKey()
