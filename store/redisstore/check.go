@@ -89,17 +89,17 @@ func (s *checker) checkScripts(ctx context.Context) ([]*store.Problem, error) {
 		args   []int64
 		want   int64
 	}{
-		{"claim", claimScript, a, []int64{lease, attemptRetention, 0, 0}, 1},
-		{"claim of another", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 2},
+		{"claim", claimScript, a, []int64{lease, attemptRetention}, 1},
+		{"claim of another", claimScript, b, []int64{lease, attemptRetention}, 2},
 		{"renew", renewScript, a, nil, 1},
 		{"save steps", saveStepsScript, a, nil, 1},
 		{"fencing token", fencingTokenScript, a, nil, positive},
 		{"release", releaseScript, a, []int64{1}, 1},
-		{"claim of a released key", claimScript, b, []int64{lease, attemptRetention, 0, 0}, 1},
+		{"claim of a released key", claimScript, b, []int64{lease, attemptRetention}, 1},
 		{"dead letter", deadLetterScript, b, []int64{retention}, 1},
 		{"complete", completeScript, b, []int64{retention}, 3},
 		{"restore retention", restoreRetentionScript, b, []int64{retention}, 1},
-		{"claim of a done key", claimScript, a, []int64{lease, attemptRetention, 0, 0}, 3},
+		{"claim of a done key", claimScript, a, []int64{lease, attemptRetention}, 3},
 		{"get", getScript, "", nil, int64(store.StatusDone)},
 	} {
 		if step.op == "dead letter" {

@@ -17,7 +17,7 @@ type javaFormat struct{ exec *executor }
 // javaScripts maps each script on a record to its variant for javaFormat.
 var javaScripts = map[*script]*script{
 	claimScript:            javaVariant(claimScript, lua("java_claim")),
-	completeScript:         javaVariant(completeScript, lua("java_complete")),
+	completeScript:         javaVariant(completeScript, ""),
 	restoreRetentionScript: javaVariant(restoreRetentionScript, ""),
 	releaseScript:          javaVariant(releaseScript, ""),
 	deadLetterScript:       javaVariant(deadLetterScript, ""),
