@@ -66,3 +66,24 @@ func TestLookUpsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 		}
 	}
 }
+
+func TestADoneJavaRecordIsLookedUpAndHasNoFingerprint(t *testing.T) {
+	t.Parallel()
+	s := openCompat(t, shared(t))
+	ctx := within(t, ample)
+	k := newKey()
+	s.Settle(ctx, []store.Settlement{
+		{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: time.Minute, Fingerprint: 7},
+	})
+	queries := []store.DoneQuery{{Key: k}}
+	s.Store.LookUp(ctx, queries)
+	if q := queries[0]; q.ExpiresIn <= 0 || q.Err != nil {
+		t.Errorf("look up: got %+v, want done", q)
+	}
+	if r, err := s.Get(ctx, k); r.Status != store.StatusDone || r.Fingerprint != 0 {
+		t.Errorf("get: got %+v, %v, want done without a fingerprint", r, err)
+	}
+	if err := s.Forget(ctx, k); err != nil {
+		t.Errorf("forget: %v", err)
+	}
+}
