@@ -42,6 +42,8 @@ func TestEachFindingResolvesItsKey(t *testing.T) {
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"a panic": {func(context.Context, store.Key) (store.Verdict, error) { panic("no such table") },
 			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
+		"an error that holds a nil pointer": {finds(store.Happened, (*store.Error)(nil)),
+			reconcile.Stats{Unknown: 1}, store.StatusRetrying, 0},
 		"no answer in time": {func(ctx context.Context, _ store.Key) (store.Verdict, error) {
 			<-ctx.Done()
 			return store.Happened, ctx.Err()
@@ -268,10 +270,17 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 	}
 }
 
+// routeError panics when it is unwrapped, as an error does that reads a field through a nil pointer.
+type routeError struct{}
+
+func (*routeError) Error() string { return "no route" }
+func (*routeError) Unwrap() error { panic("no route") }
+
 func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 	for name, retry := range map[string]func(context.Context, store.Key) error{
-		"an error": func(context.Context, store.Key) error { return errors.New("no route") },
-		"a panic":  func(context.Context, store.Key) error { panic("no route") },
+		"an error":                          func(context.Context, store.Key) error { return errors.New("no route") },
+		"a panic":                           func(context.Context, store.Key) error { panic("no route") },
+		"an error that holds a nil pointer": func(context.Context, store.Key) error { return (*routeError)(nil) },
 		"no answer": func(ctx context.Context, _ store.Key) error {
 			<-ctx.Done()
 			return errors.New("no route")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,5 +44,5 @@ func catchPanic(call func() error) (err error) {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
-	return call()
+	return usercode.Call(call)
 }
