@@ -122,7 +122,7 @@ func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err e
 		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table"), nil
 	}
 	obstacles := s.obstacleErrors(info)
-	if obstacles != nil && !s.mayAlter(info) {
+	if obstacles != nil && !s.mayAlter() {
 		return obstacles, nil
 	}
 	var errs []error

@@ -189,20 +189,9 @@ func (l *tableInfo) dropPrimary() string {
 
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// hasOldLayout reports whether the table is ordered by a hash of the key, as our table once was.
-func (l *tableInfo) hasOldLayout() bool {
-	_, found := l.columns["key_hash"]
-	return found
-}
-
 // obstacles returns the schema problems that Migrate leaves to the user: additional unique keys, and additional
 // columns that have no default and would make every INSERT fail.
 func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
-	if l.hasOldLayout() {
-		return []obstacle{{"it has the layout of an earlier version (column key_hash), which cannot be migrated",
-			"give Options.Table another name, or drop the table; then call Migrate. Keys that are done only in the" +
-				" old table run again if they are delivered again"}}
-	}
 	alter := "run: ALTER TABLE " + table + " "
 	var found []obstacle
 	for name, i := range l.indexes {

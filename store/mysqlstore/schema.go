@@ -148,7 +148,7 @@ func (l *layout) columns() []column {
 
 // mayAlter reports whether Migrate may alter a table that has a problem that only the user can fix. A table that is
 // shared with Java consumers may belong to another program.
-func (s *Store) mayAlter(info *tableInfo) bool { return !s.compat() && !info.hasOldLayout() }
+func (s *Store) mayAlter() bool { return !s.compat() }
 
 // plan returns the statements that bring the table to the expected schema, or why it must not be altered.
 func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
@@ -156,7 +156,7 @@ func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.mayAlter(info) {
+	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.mayAlter() {
 		return nil, obstacles
 	}
 	return s.migrationStatements(info), nil

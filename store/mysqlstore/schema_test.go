@@ -104,24 +104,6 @@ func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem strin
 	}
 }
 
-func TestATableOfTheOldLayoutIsRefusedAndLeftAlone(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
-		name := table(t, db)
-		executes(t, db, "CREATE TABLE %s (key_hash BINARY(32) PRIMARY KEY, id VARBINARY(256) NOT NULL)", name)
-		s := over(t, db, name)
-		ctx := within(t, ample)
-		_, errPlan := s.Plan(ctx)
-		for _, err := range []error{errPlan, s.Migrate(ctx), s.Check(ctx)} {
-			wantMentions(t, err, "earlier version", "drop the table")
-			if found := problems(err); len(found) != 1 {
-				t.Errorf("got %v, want one problem", found)
-			}
-		}
-	})
-}
-
 func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {

@@ -26,7 +26,7 @@ func (s *Store) Check(ctx context.Context) error {
 
 func (w *writer) check(o Options, now int64) error {
 	ctx := context.Background()
-	if err := errors.Join(checkColumns(ctx, w.conn, o.Table), checkVersion(ctx, w.conn, o.Table)); err != nil {
+	if err := checkColumns(ctx, w.conn, o.Table); err != nil {
 		return storeError("check", store.NotRetryable, err)
 	}
 	var errs []error

@@ -129,26 +129,6 @@ func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 	}
 }
 
-func TestTheEarlierLayoutIsRefusedUntilItsTableIsRenamed(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "dedup.db")
-	db := connect(t, path)
-	execute(t, db, `CREATE TABLE dedup_record (key_hash BLOB NOT NULL PRIMARY KEY, status TEXT, expire_time INTEGER);
-		CREATE INDEX dedup_record_expiry ON dedup_record (status, expire_time);
-		CREATE TABLE dedup_record_schema (version INTEGER NOT NULL); INSERT INTO dedup_record_schema VALUES (1)`)
-	refused(t, path, "the layout of an earlier version", `rename "dedup_record"`)
-	execute(t, db, `ALTER TABLE dedup_record RENAME TO earlier`)
-	claim(t, open(t, path, sqlitestore.Options{}), "1", store.Claimed)
-}
-
-func TestATableOfALaterVersionIsRefused(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "dedup.db")
-	open(t, path, sqlitestore.Options{})
-	execute(t, connect(t, path), `UPDATE dedup_record_schema SET version = 2`)
-	refused(t, path, "has version 2", "update the program")
-}
-
 func TestWhatOthersAddToTheTableDoesNotMatter(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")

@@ -14,9 +14,6 @@ import (
 //go:embed schema.sql
 var schema string
 
-// schemaVersion is the table layout that this code knows. The database keeps its own version in <table>_schema.
-const schemaVersion = 1
-
 // columns lists the names and types of the columns that the record table must have.
 var columns = []struct{ name, kind string }{
 	{"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
@@ -37,7 +34,6 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 			return fmt.Errorf("%q is already the name of a %s, want %s; %s", name, kind, want, remedy(table))
 		}
 	}
-	delete(kinds, strings.ToLower(table)+"_schema") // It stays behind when somebody drops the table of records.
 	if len(kinds) > 0 {
 		if err := checkColumns(ctx, c, table); err != nil {
 			return err
@@ -46,30 +42,21 @@ func ensureSchema(ctx context.Context, c *sql.Conn, table string) error {
 	if _, err := c.ExecContext(ctx, strings.ReplaceAll(schema, `"dedup_record`, `"`+table)); err != nil {
 		return err
 	}
-	return checkVersion(ctx, c, table)
+	// This deletes nothing, but fails if the database is read-only.
+	_, err = c.ExecContext(ctx, `DELETE FROM "`+table+`" WHERE 0`)
+	return err
 }
 
-// schemaObjects lists the tables and the index that the store needs, by the suffix added to the table name.
-var schemaObjects = map[string]string{"": "table", "_schema": "table", "_unfinished": "index"}
+// schemaObjects lists the table of records and its index, by the suffix added to the table name.
+var schemaObjects = map[string]string{"": "table", "_unfinished": "index"}
 
-// objectTypes returns which of the store's tables and indexes exist, as a map from lower-case name to SQLite type.
+// objectTypes returns which of the schemaObjects exist, as a map from lower-case name to SQLite type.
 func objectTypes(ctx context.Context, c *sql.Conn, table string) (map[string]string, error) {
 	const query = `SELECT lower(name), type FROM sqlite_schema
-		WHERE lower(name) IN (lower(?1), lower(?1 || '_schema'), lower(?1 || '_unfinished'))`
+		WHERE lower(name) IN (lower(?1), lower(?1 || '_unfinished'))`
 	kinds := map[string]string{}
 	var name, kind string
 	return kinds, sqlrows.ForEach(ctx, c, query, []any{&name, &kind}, func() { kinds[name] = kind }, table)
-}
-
-// checkVersion refuses a table whose layout was written by a newer version of this library.
-func checkVersion(ctx context.Context, c *sql.Conn, table string) error {
-	var version int
-	err := c.QueryRowContext(ctx, `SELECT max(version) FROM "`+table+`_schema"`).Scan(&version)
-	if err == nil && version > schemaVersion {
-		err = fmt.Errorf("table %q has version %d, and this program knows only up to %d; update the program",
-			table, version, schemaVersion)
-	}
-	return err
 }
 
 // checkColumns verifies the column types and the primary key of an existing table. Extra columns are allowed.
@@ -77,10 +64,6 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 	found, err := columnsOf(ctx, c, table)
 	if err != nil {
 		return err
-	}
-	if found[primaryKey] == "key_hash" {
-		return fmt.Errorf("table %q has the layout of an earlier version, whose records this version cannot read;"+
-			" if their keys may run again, %s", table, remedy(table))
 	}
 	var wrong []string
 	for _, want := range columns {

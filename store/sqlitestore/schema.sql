@@ -31,5 +31,3 @@ CREATE TABLE IF NOT EXISTS "dedup_record_notes" (
   PRIMARY KEY (board, name)
 );
 CREATE INDEX IF NOT EXISTS "dedup_record_notes_expiry" ON "dedup_record_notes" (expire_time);
-CREATE TABLE IF NOT EXISTS "dedup_record_schema" (version INTEGER NOT NULL);
-INSERT INTO "dedup_record_schema" SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM "dedup_record_schema");

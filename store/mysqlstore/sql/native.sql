@@ -1,4 +1,4 @@
--- The table of records, version 1. Keys are compared byte for byte: BINARY and VARBINARY neither fold case nor
+-- The table of records. Keys are compared byte for byte: BINARY and VARBINARY neither fold case nor
 -- ignore trailing spaces. Times are Unix milliseconds by the server's clock; durations are milliseconds.
 CREATE TABLE IF NOT EXISTS {table} (
   scope         BINARY(8)        NOT NULL COMMENT 'hash of application and topic; zeros for heartbeats and metadata',
@@ -15,4 +15,4 @@ CREATE TABLE IF NOT EXISTS {table} (
   fingerprint   BIGINT           NULL COMMENT 'fingerprint of the message that completed the key',
   data          VARBINARY(16000) NULL COMMENT 'saved steps of an unfinished key, or metadata text',
   PRIMARY KEY (scope, tag, id)
-) ENGINE=InnoDB DEFAULT CHARSET=utf8 COMMENT='rocketmq-dedup records, version 1'
+) ENGINE=InnoDB DEFAULT CHARSET=utf8 COMMENT='rocketmq-dedup records'
