@@ -53,7 +53,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 		return s.transactFailed(err, store.NotApplied)
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	x.record.steps, err = do(ctx, x.tx)
+	x.record.steps, err = do(ctx, x.tx.SQL)
 	if err != nil {
 		return x.abort(ctx, err)
 	}
@@ -66,7 +66,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	x.rollback(ctx)
 	// ErrTxDone can mean that the step has called Commit itself. There are two exceptions: a Connector refuses such a
 	// Commit, and when ctx ends, database/sql rolls the transaction back.
-	maybeCommitted := errors.Is(err, sql.ErrTxDone) && !x.state.watched.Load() && ctx.Err() == nil
+	maybeCommitted := errors.Is(err, sql.ErrTxDone) && !x.tx.Watched() && ctx.Err() == nil
 	if maybeCommitted || errorNumber(err) == erNoSavepoint {
 		return errStepEnded
 	}
@@ -80,20 +80,20 @@ var errStepEnded = fmt.Errorf("mysqlstore: transact: %w: the transaction ended i
 // setSavepoint checks the session's settings and sets a savepoint, which exists for as long as the transaction does.
 // Unlike a write to the record, a savepoint does not block renewals.
 func (x *transaction) setSavepoint(ctx context.Context) error {
-	if _, err := x.tx.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
+	if _, err := x.tx.SQL.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
 		return err
 	}
-	_, err := x.tx.ExecContext(ctx, "SAVEPOINT dedup_step")
+	_, err := x.tx.SQL.ExecContext(ctx, "SAVEPOINT dedup_step")
 	return err
 }
 
 // saveSteps verifies that the transaction is still open, and then saves the steps. It checks first, because after a
 // rollback the write would be committed on its own.
 func (x *transaction) saveSteps(ctx context.Context) error {
-	if x.state.aborted.Load() {
+	if x.tx.Aborted() {
 		return errRolledBack
 	}
-	if _, err := x.tx.ExecContext(ctx, "RELEASE SAVEPOINT dedup_step"); err != nil {
+	if _, err := x.tx.SQL.ExecContext(ctx, "RELEASE SAVEPOINT dedup_step"); err != nil {
 		return err
 	}
 	if x.record.steps == "" {
@@ -106,7 +106,7 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 	if err := x.write(ctx, x.store.saveStepsStatement(calls)); err != errContention {
 		return err
 	}
-	if err := x.store.readBackSteps(ctx, x.tx, calls); err != nil {
+	if err := x.store.readBackSteps(ctx, x.tx.SQL, calls); err != nil {
 		return err
 	}
 	return x.record.err

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // Transact runs do in a transaction that also writes the record. Your tables must be
@@ -53,7 +54,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return v, nil
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	if err := do(ctx, x.tx, v.Attempt); err != nil {
+	if err := do(ctx, x.tx.SQL, v.Attempt); err != nil {
 		return v, x.abort(ctx, err)
 	}
 	ending, cancel := context.WithTimeout(ctx, endTimeout)
@@ -69,18 +70,13 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 type transaction struct {
 	store  *Store
 	record call // the call that inserts the done record, or saves the steps
-	tx     *sql.Tx
-	state  *txState
+	tx     *txwatch.Tx
 }
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
 // nil.
 var errRolledBack = errors.New("an error such as a deadlock or a lock wait timeout has ended the transaction, and the" +
 	" handler did not return it: return the errors of your statements")
-
-// errEnded means that the handler committed or rolled back the transaction itself.
-var errEnded = errors.New("the handler has ended the transaction itself: remove its Commit or Rollback," +
-	" and return nil or an error")
 
 // errCommitted means that the handler failed after it had committed the transaction, including the done
 // record.
@@ -148,14 +144,13 @@ func (x *transaction) beginWithRecord(ctx context.Context) (store.ClaimResult, e
 // begin starts the transaction and calls first in it. If first fails, the transaction is rolled back.
 func (x *transaction) begin(ctx context.Context, first func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
-		x.state = new(txState)
-		x.tx, err = x.store.db.BeginTx(context.WithValue(ctx, txStateKey{}, x.state), nil)
+		x.tx, err = txwatch.Begin(ctx, x.store.db)
 		if err != nil {
 			return x.store.noConn(err)
 		}
 		err = first(ctx)
 		if err != nil {
-			disableChainingIfNeeded(ctx, x.tx, err)
+			disableChainingIfNeeded(ctx, x.tx.SQL, err)
 			x.rollback(ctx)
 		}
 		return err
@@ -181,10 +176,10 @@ func (x *transaction) write(ctx context.Context, q *statement) (err error) {
 	var changed int64
 	stmt := x.store.prepared.get(ctx, nil, q)
 	if stmt != nil {
-		changed, err = rowsAffected(x.tx.StmtContext(ctx, stmt).ExecContext(ctx, q.args...))
+		changed, err = rowsAffected(x.tx.SQL.StmtContext(ctx, stmt).ExecContext(ctx, q.args...))
 	}
 	if stmt == nil || x.store.prepared.refused(err) {
-		changed, err = rowsAffected(x.tx.ExecContext(ctx, q.String()))
+		changed, err = rowsAffected(x.tx.SQL.ExecContext(ctx, q.String()))
 	}
 	if err == nil && changed == 0 {
 		return errContention
@@ -194,13 +189,13 @@ func (x *transaction) write(ctx context.Context, q *statement) (err error) {
 
 // checkOpen verifies that the server has not rolled back the transaction, and with it the done record.
 func (x *transaction) checkOpen(ctx context.Context) error {
-	if x.state.aborted.Load() {
+	if x.tx.Aborted() {
 		return errRolledBack
 	}
-	if !x.state.maybeRolledBack() {
+	if !x.tx.MaybeRolledBack() {
 		return nil
 	}
-	found, err := x.hasWritten(ctx, x.tx, " FOR UPDATE")
+	found, err := x.hasWritten(ctx, x.tx.SQL, " FOR UPDATE")
 	if err == nil && !found {
 		return errRolledBack
 	}
@@ -213,7 +208,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return x.store.transactFailed(err, store.NotApplied)
 	}
-	err := x.sendCommit(ctx)
+	err := x.tx.Commit(ctx)
 	if err == nil {
 		return nil
 	}
@@ -243,28 +238,11 @@ func (x *transaction) commit(ctx context.Context) error {
 	}
 }
 
-// sendCommit sends COMMIT so that it can time out, although sql.Tx.Commit takes no context. A connection from
-// [Connector] gets the context through txState; on other connections COMMIT is sent with ExecContext.
-func (x *transaction) sendCommit(ctx context.Context) error {
-	if x.state.watched.Load() {
-		x.state.endCtx.Store(&ctx)
-		return x.tx.Commit()
-	}
-	_, err := x.tx.ExecContext(ctx, "COMMIT")
-	_ = x.tx.Rollback() // This only returns the connection to the pool.
-	return err
-}
-
-// rollback sends ROLLBACK with a timeout. If the timeout passes, the driver closes the connection, and the
-// server rolls back by itself.
+// rollback rolls back with a timeout of its own, because ctx may have ended.
 func (x *transaction) rollback(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()
-	x.state.endCtx.Store(&ctx)
-	if !x.state.watched.Load() {
-		_, _ = x.tx.ExecContext(ctx, "ROLLBACK")
-	}
-	_ = x.tx.Rollback()
+	x.tx.Rollback(ctx)
 }
 
 // endTimeout limits a commit or rollback, and readBackTimeout limits the check after a lost commit reply. The
@@ -303,7 +281,7 @@ func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lock
 func (s *Store) transactFailed(err error, class store.ErrorClass) error {
 	s.closeIdleConns(err)
 	if errors.Is(err, sql.ErrTxDone) {
-		err = errEnded
+		err = txwatch.ErrEnded
 	}
 	if known, _ := classify(err); known == store.NotRetryable && class == store.NotApplied {
 		class = known

@@ -1,4 +1,4 @@
-package mysqlstore
+package txwatch
 
 import (
 	"context"
@@ -13,7 +13,7 @@ type fullStmt interface {
 	driver.NamedValueChecker
 }
 
-// watchedStmt wraps a prepared statement and records its errors, so that Transact notices a rollback.
+// watchedStmt wraps a prepared statement and records its errors, so that a Tx notices a rollback.
 type watchedStmt struct {
 	fullStmt
 	conn          *watchedConn
@@ -48,14 +48,14 @@ type fullRows interface {
 	driver.RowsColumnTypeScanType
 }
 
-// watchedRows wraps a result set and records its errors, so that Transact notices a rollback. A query that waits for
+// watchedRows wraps a result set and records its errors, so that a Tx notices a rollback. A query that waits for
 // locks can fail at any row.
 type watchedRows struct {
 	fullRows
 	conn *watchedConn
 }
 
-// watchRows records the error of a query, so that Transact notices a rollback. Inside Transact it also wraps the
+// watchRows records the error of a query, so that a Tx notices a rollback. Inside a Tx it also wraps the
 // rows, to record errors that occur while they are read.
 func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error) {
 	if err != nil || c.state == nil {

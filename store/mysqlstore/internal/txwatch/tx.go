@@ -1,0 +1,74 @@
+// Package txwatch wraps the MySQL driver to watch transactions in which a user's handler runs. It notices errors that
+// the handler ignores, refuses the handler's own Commit, and lets COMMIT and ROLLBACK time out.
+//
+// Open the pool with [Connector], and start a transaction with [Begin]. Begin also works on other pools, but then sees
+// no errors. The tests are in package mysqlstore, because they need real deadlocks on a server.
+package txwatch
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"sync/atomic"
+)
+
+// ErrEnded means that the handler committed or rolled back the transaction itself.
+var ErrEnded = errors.New("the handler has ended the transaction itself: remove its Commit or Rollback," +
+	" and return nil or an error")
+
+// Tx is a transaction, with what its connection has seen of its statements.
+type Tx struct {
+	// SQL executes the statements. End the transaction with the methods of Tx, not with those of SQL.
+	SQL *sql.Tx
+
+	watched atomic.Bool // the connection comes from Connector and reports errors here
+	failed  atomic.Bool // a statement failed or could not be watched, so a rollback is possible
+	aborted atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
+
+	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
+}
+
+// txKey is the context key under which Begin passes the Tx through database/sql to the connection.
+type txKey struct{}
+
+// Begin starts a transaction. As with [sql.DB.BeginTx], the end of ctx rolls it back.
+func Begin(ctx context.Context, db *sql.DB) (_ *Tx, err error) {
+	t := new(Tx)
+	t.SQL, err = db.BeginTx(context.WithValue(ctx, txKey{}, t), nil)
+	if err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// Watched reports whether the transaction's connection comes from [Connector].
+func (t *Tx) Watched() bool { return t.watched.Load() }
+
+// Aborted reports whether the connection has seen an error, such as a deadlock, that rolls back all or part of a
+// transaction.
+func (t *Tx) Aborted() bool { return t.aborted.Load() }
+
+// MaybeRolledBack reports whether the server may have rolled the transaction back. It is false only if the connection
+// has seen every statement succeed.
+func (t *Tx) MaybeRolledBack() bool { return !t.Watched() || t.failed.Load() }
+
+// Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context.
+func (t *Tx) Commit(ctx context.Context) error {
+	if t.Watched() {
+		t.endCtx.Store(&ctx)
+		return t.SQL.Commit()
+	}
+	_, err := t.SQL.ExecContext(ctx, "COMMIT")
+	_ = t.SQL.Rollback() // This only returns the connection to the pool.
+	return err
+}
+
+// Rollback sends ROLLBACK, unless the transaction has ended. It returns no error: if ctx ends before the reply, the
+// driver closes the connection, and the server rolls back by itself.
+func (t *Tx) Rollback(ctx context.Context) {
+	t.endCtx.Store(&ctx)
+	if !t.Watched() {
+		_, _ = t.SQL.ExecContext(ctx, "ROLLBACK")
+	}
+	_ = t.SQL.Rollback()
+}
