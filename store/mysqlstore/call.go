@@ -1,14 +1,10 @@
 package mysqlstore
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -57,90 +53,40 @@ type rowKey [4]string
 
 func (c *call) key() rowKey { return c.columns }
 
-func (s *Store) initCall(c *call, op string, k store.Key, t store.Owner) {
-	c.op = op
-	c.owner = t
-	c.parts = s.boundedKey(k)
-	c.columns = s.columnsOf(c.parts)
-}
+func (c *call) mayInsert() bool { return c.op == opClaim || c.op == opComplete || c.op == opTransact }
 
-// initValidCall initializes a call if its arguments are valid. Otherwise it stores the validation error in the
-// call, which is then not sent.
-func (s *Store) initValidCall(c *call, op string, k store.Key, t store.Owner, invalid error) {
-	if invalid != nil {
-		c.err = fmt.Errorf("mysqlstore: %s: %w", op, invalid)
-		return
+// decide applies the rule of the call's operation to its row, and sets the call's result and new record. If it returns
+// true, the result holds only after the new record has been written. Without a row the time is 0, so the new record's
+// expiry is relative to the time of its INSERT.
+func (c *call) decide(f format) (changed bool) {
+	old, now := c.row.record(f)
+	if c.row.exists() {
+		old.Steps = "not read" // The rules only keep or clear the steps, and sql/swap.sql does the same.
 	}
-	s.initCall(c, op, k, t)
-}
-
-// run executes the valid calls and returns all calls with their results. A single call goes through the batcher, to
-// share a statement with other callers. Several calls are sent directly. So is a renewal, which must not
-// wait for other calls.
-func (s *Store) run(ctx context.Context, calls []call) []call {
-	if len(calls) == 1 && calls[0].err == nil && calls[0].op != opRenew {
-		return s.doBatched(ctx, calls)
+	if c.row.hasSteps {
+		old.Steps = store.NewSteps(1, "not read") // A version tells the rules that steps exist.
 	}
-	valid := make([]*call, 0, len(calls))
-	for i := range calls {
-		if calls[i].err == nil {
-			valid = append(valid, &calls[i])
+	c.record = old
+	switch c.op {
+	case opClaim, opTransact:
+		c.record.Claim(&c.claim, now)
+		c.err = c.claim.Err
+		if c.op == opTransact && c.claim.Result.State == store.Claimed {
+			c.record.Settle(&c.settlement, now)
+		}
+	case opRenew:
+		_, c.err = c.record.Renew(c.owner, now)
+	case opFencingToken:
+		_, c.err = c.record.NextFencingToken(c.owner, now)
+	default:
+		earlier := c.settlement.Result
+		c.record.Settle(&c.settlement, now)
+		c.err = c.settlement.Err
+		if earlier != 0 && c.settlement.Result == store.Completed { // The call has found its own earlier write.
+			c.settlement.Result = earlier
 		}
 	}
-	s.doDirect(ctx, valid)
-	return calls
-}
-
-// doBatched executes one call through the batcher and retries temporary failures.
-func (s *Store) doBatched(ctx context.Context, one []call) []call {
-	for try := 0; ; try++ {
-		one = s.tryBatched(ctx, one)
-		if !one[0].shouldRetry() || try == s.options.retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
-			return one
-		}
-	}
-}
-
-// tryBatched sends one call through the batcher once. If the caller gives up, it returns the error in a new
-// call, because the batcher may still write to the original one.
-func (s *Store) tryBatched(ctx context.Context, one []call) []call {
-	c := &one[0]
-	if err := ctx.Err(); err != nil {
-		c.err = neterr.NotSent(err)
-		return one
-	}
-	c.err = nil
-	pending, err := s.batcher.Do(ctx, c, c.claim.Linger)
-	if err == nil {
-		return one
-	}
-	if pending == nil {
-		err = neterr.NotSent(err)
-	}
-	return []call{{op: c.op, err: err, maybeApplied: c.maybeApplied, earlierErr: c.earlierErr}}
-}
-
-// doDirect executes the calls of one caller without the batcher and retries temporary failures. Either all of them are
-// claims, or none is.
-func (s *Store) doDirect(ctx context.Context, calls []*call) {
-	for try := 0; len(calls) > 0; try++ {
-		setErrors(calls, nil)
-		slots := s.otherSlots
-		if calls[0].op == opClaim {
-			slots = s.claimSlots
-		}
-		release, err := slots.acquire(ctx)
-		if err != nil {
-			setErrors(calls, neterr.NotSent(err))
-			return
-		}
-		s.execBatch(ctx, calls)
-		release()
-		calls = batcher.Filter(calls, (*call).shouldRetry)
-		if len(calls) > 0 && (try == s.options.retries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff)) {
-			return
-		}
-	}
+	return c.record != old
 }
 
 // shouldRetry reports whether the last try failed with a temporary error. Call it after every try, because it also

@@ -22,29 +22,40 @@ const maxLockWait = 5
 // minSelectLimit is the lowest sql_select_limit that Check accepts. It is far more than any query of the Store returns.
 const minSelectLimit = 100_000
 
-// Check reads the settings of a connection, compares the table with the expected schema, and runs every
-// statement on test records. It returns nil, or all problems joined: each [*store.Problem], and errors that stopped
-// the check. It does not touch the application's records.
-func (s *Store) Check(ctx context.Context) error {
-	settings, table, err := s.checkSettingsAndTable(ctx)
+// checker finds problems of the session settings, the table and the server.
+type checker struct {
+	pool    *pool
+	schema  *schema
+	records checkedStore
+}
+
+// checkedStore has the public methods whose results a checker tests.
+type checkedStore interface {
+	store.Store
+	store.Inspector
+}
+
+// check returns all problems joined. It tests the statements only if the table has the expected schema.
+func (ch *checker) check(ctx context.Context) error {
+	settings, table, err := ch.checkSettingsAndTable(ctx)
 	if err != nil {
-		return errors.Join(settings, asProblem(s.storeError("check", err)))
+		return errors.Join(settings, asProblem(ch.pool.storeError("check", err)))
 	}
 	if table != nil {
 		return errors.Join(settings, table)
 	}
-	return errors.Join(settings, s.checkStatements(ctx))
+	return errors.Join(settings, ch.checkStatements(ctx))
 }
 
 // checkSettingsAndTable returns the problems of the session settings and of the table. It returns its
 // connection to the pool before Check goes on, because the pool may have only one.
-func (s *Store) checkSettingsAndTable(ctx context.Context) (settings, table, err error) {
-	table, err = readFromPrimary(ctx, s, func(conn *sql.Conn) (problems, err error) {
-		settings, err = s.checkSettings(ctx, conn)
+func (ch *checker) checkSettingsAndTable(ctx context.Context) (settings, table, err error) {
+	table, err = readFromPrimary(ctx, ch.pool, func(conn *sql.Conn) (problems, err error) {
+		settings, err = checkSettings(ctx, conn)
 		if err != nil {
 			return nil, err
 		}
-		return s.checkTable(ctx, conn)
+		return ch.schema.check(ctx, conn)
 	})
 	return settings, table, err
 }
@@ -61,7 +72,7 @@ func asProblem(err error) error {
 	return err
 }
 
-func (s *Store) checkSettings(ctx context.Context, conn *sql.Conn) (problems, err error) {
+func checkSettings(ctx context.Context, conn *sql.Conn) (problems, err error) {
 	var database sql.NullString
 	var autocommit, chain bool
 	var wait int
@@ -111,36 +122,15 @@ func checkIsolation(ctx context.Context, conn *sql.Conn) (problem, err error) {
 		"set it to READ-COMMITTED, or remove what sets it"), nil
 }
 
-// checkTable compares the existing table with the expected schema.
-func (s *Store) checkTable(ctx context.Context, conn *sql.Conn) (problems, err error) {
-	info, err := s.inspect(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	field := "table " + s.options.Table
-	if info != nil && info.view {
-		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table"), nil
-	}
-	obstacles := s.obstacleErrors(info)
-	if obstacles != nil && !s.mayAlter() {
-		return obstacles, nil
-	}
-	var errs []error
-	for _, statement := range s.migrationStatements(info) {
-		errs = append(errs, newProblem(field, info.problem(s.layout), "call Migrate, or run: "+statement))
-	}
-	return errors.Join(errors.Join(errs...), obstacles), nil
-}
-
 // checkStatements runs the statements on test records, singly and in batches, and reports the first wrong
 // result. Compatible servers may differ in how they count changed rows or run an UPDATE with a join.
-func (s *Store) checkStatements(ctx context.Context) error {
+func (ch *checker) checkStatements(ctx context.Context) error {
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	other := k
 	other.ID += "+"
 	a := store.NewOwner()
 	b := store.NewOwner()
-	one := single.Of(s)
+	one := single.Of(ch.records)
 	claim := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
 			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute})
@@ -153,7 +143,7 @@ func (s *Store) checkStatements(ctx context.Context) error {
 				{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute},
 				{Key: other, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute},
 			}
-			s.Claim(ctx, claims)
+			ch.records.Claim(ctx, claims)
 			_, _ = one.Complete(ctx, other, t, time.Millisecond) // This only makes the test record expire sooner.
 			return fmt.Sprintf("%v %d", claims[0].Result.State, claims[0].Result.Attempt), claims[0].Err
 		}
@@ -169,11 +159,13 @@ func (s *Store) checkStatements(ctx context.Context) error {
 		{"claim of another", claim(b), "busy 0"},
 		{"claim of another, with more", together(b), "busy 0"},
 		{"renew", func() (string, error) { return done(one.Renew(ctx, k, a)) }, ""},
-		{"save steps", func() (string, error) { return done(s.SaveSteps(ctx, k, a, store.NewSteps(1, "\xff"))) }, ""},
+		{"save steps", func() (string, error) {
+			return done(ch.records.SaveSteps(ctx, k, a, store.NewSteps(1, "\xff")))
+		}, ""},
 		{"release", func() (string, error) { return done(one.Release(ctx, k, a, true)) }, ""},
 		{"claim of a released key", together(b), "claimed 2"},
 		{"load steps", func() (string, error) {
-			steps, err := s.LoadSteps(ctx, k, b)
+			steps, err := ch.records.LoadSteps(ctx, k, b)
 			return string(steps), err
 		}, "00000001\xff"},
 		{"complete", func() (string, error) {
@@ -181,7 +173,7 @@ func (s *Store) checkStatements(ctx context.Context) error {
 			return c.String(), err
 		}, "completed"},
 		{"claim of a done key", claim(a), "done 0"},
-		{"forget", func() (string, error) { return done(s.Forget(ctx, k)) }, ""},
+		{"forget", func() (string, error) { return done(ch.records.Forget(ctx, k)) }, ""},
 	} {
 		got, err := step.do()
 		if err != nil {

@@ -21,14 +21,6 @@ type noConnection struct{ error }
 
 func (e noConnection) Unwrap() error { return e.error }
 
-func (s *Store) noConn(err error) error {
-	if pool := s.db.Stats(); pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections {
-		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise SetMaxOpenConns,"+
-			" and let handlers use only their transaction", err, pool.InUse)
-	}
-	return noConnection{err}
-}
-
 // These are the MySQL error numbers that this package refers to by name.
 const (
 	erAccessDeniedDB   = 1044

@@ -2,11 +2,8 @@ package mysqlstore
 
 import (
 	"context"
-	"database/sql"
 	"slices"
-	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
@@ -16,66 +13,34 @@ const (
 	maxDeadlockRetries = 8   // how often a statement is retried after a deadlock
 )
 
+// executor passes each call of a batch to the part of the Store that handles its operation.
+type executor struct {
+	pool   *pool
+	scopes scopeRegistry
+	claims *claimWriter
+	steps  *stepStore
+}
+
 // execBatch tries once to execute the calls, grouped by operation. Claims go last, so that a claim is not refused a
 // key that another call of the same batch releases.
-func (s *Store) execBatch(ctx context.Context, calls []*call) {
-	defer s.repairConnections(ctx, calls)
-	calls = s.registerScopes(ctx, calls)
-	slices.SortStableFunc(calls, s.compareKeys)
+func (e *executor) execBatch(ctx context.Context, calls []*call) {
+	defer e.pool.repairConnections(ctx, calls)
+	calls = e.scopes.register(ctx, calls)
+	slices.SortStableFunc(calls, compareKeys)
 	of := func(ops ...string) []*call {
 		return batcher.Filter(calls, func(c *call) bool { return slices.Contains(ops, c.op) })
 	}
-	execChunks(ctx, of(opSaveSteps), maxSaves, s.saveSteps)
-	s.readAndWrite(ctx, slices.Concat(
-		execChunks(ctx, of(opRenew), maxRows, s.renew),
-		execChunks(ctx, of(opComplete), maxRows, s.complete),
+	execChunks(ctx, of(opSaveSteps), maxSaves, e.steps.save)
+	e.claims.readAndWrite(ctx, slices.Concat(
+		execChunks(ctx, of(opRenew), maxRows, e.claims.renew),
+		execChunks(ctx, of(opComplete), maxRows, e.claims.complete),
 		of(opRelease, opDeadLetter, opFencingToken)))
-	s.claim(ctx, of(opClaim))
-}
-
-// renew renews the calls' claims with one statement. It returns all calls if any row was not changed.
-func (s *Store) renew(ctx context.Context, calls []*call) (pending []*call, err error) {
-	return s.update(ctx, s.ownedStatement(s.statements.renew, calls...), calls)
-}
-
-// complete marks the calls' own claims as done with one statement. It returns all calls if any row was not changed.
-func (s *Store) complete(ctx context.Context, calls []*call) (pending []*call, err error) {
-	pending, err = s.update(ctx, s.completeStatement(calls), calls)
-	if err == nil && pending == nil {
-		for _, c := range calls {
-			c.settlement.Result = store.Completed
-		}
-	}
-	return pending, err
-}
-
-// update executes a statement that should change one row for each call. If it changes fewer, update returns all
-// calls, because the server does not say which rows it has changed.
-func (s *Store) update(ctx context.Context, q *statement, calls []*call) (pending []*call, err error) {
-	var changed int64
-	err = s.send(ctx, q, func(on sender) (err error) {
-		changed, err = rowsAffected(on.exec(ctx))
-		return err
-	})
-	if err != nil || changed == int64(len(calls)) {
-		return nil, err
-	}
-	for _, c := range calls {
-		c.maybeWritten = c.maybeWritten || changed > 0
-	}
-	return calls, nil
-}
-
-func rowsAffected(result sql.Result, err error) (int64, error) {
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	e.claims.claim(ctx, of(opClaim))
 }
 
 // compareKeys orders calls by the table's unique key. Statements that lock rows in the same order cannot
 // deadlock with each other.
-func (s *Store) compareKeys(a, b *call) int { return slices.Compare(a.columns[:], b.columns[:]) }
+func compareKeys(a, b *call) int { return slices.Compare(a.columns[:], b.columns[:]) }
 
 // execFunc executes one statement for the calls. It returns the calls that need another statement.
 type execFunc func(ctx context.Context, calls []*call) (pending []*call, err error)
@@ -106,44 +71,8 @@ func execChunks(ctx context.Context, calls []*call, size int, exec execFunc) (pe
 	return pending
 }
 
-// execute executes a statement and retries it after a deadlock.
-func execute(ctx context.Context, conn *sql.Conn, text string) (result sql.Result, err error) {
-	err = retryDeadlocks(ctx, func() (err error) {
-		result, err = conn.ExecContext(ctx, text)
-		return err
-	})
-	return result, err
-}
-
-func retryDeadlocks(ctx context.Context, execute func() error) error {
-	for try := 0; ; try++ {
-		err := execute()
-		if !isDeadlock(err) || try == maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
-			return err
-		}
-	}
-}
-
-const (
-	minBackoff = 2 * time.Millisecond
-	maxBackoff = 250 * time.Millisecond
-)
-
 func setErrors(calls []*call, err error) {
 	for _, c := range calls {
 		c.err = err
-	}
-}
-
-// repairConnections fixes the session settings or closes idle connections if a call has failed
-// because of its connection.
-func (s *Store) repairConnections(ctx context.Context, calls []*call) {
-	if slices.ContainsFunc(calls, func(c *call) bool { return isBadSession(c.err) }) {
-		s.resetSessions(ctx)
-	}
-	if i := slices.IndexFunc(calls, func(c *call) bool { return c.err != nil && isConnectionError(c.err) }); i >= 0 {
-		s.closeIdleConns(calls[i].err)
-	} else if len(calls) > 0 && calls[0].err == nil {
-		s.resets.Succeeded()
 	}
 }

@@ -8,23 +8,27 @@ import (
 )
 
 // Table is the quoted name of the table.
-func (s *Store) Table() string { return s.table() }
+func (s *Store) Table() string { return s.table.quotedName() }
 
 // Where is a condition that only the record of k meets.
 func (s *Store) Where(k store.Key) string {
 	var c call
-	s.initCall(&c, "", k, store.Owner{})
+	s.table.initCall(&c, "", k, store.Owner{})
 	q := new(statement)
-	s.addKey(q, s.keyValues(&c))
+	s.table.addKey(q, s.table.keyValues(&c))
 	return q.String()
 }
 
 // What the tests of classify need.
 var (
-	Classify       = classify
-	ErrContention  = errContention
-	TransactFailed = (*Store).transactFailed
+	Classify      = classify
+	ErrContention = errContention
 )
+
+// TransactFailed returns the error that a transaction reports for err.
+func TransactFailed(s *Store, err error, class store.ErrorClass) error {
+	return s.pool.transactFailed(err, class)
+}
 
 // NoConnection marks the error of getting a connection.
 func NoConnection(err error) error { return noConnection{err} }
@@ -53,10 +57,10 @@ func NewGate() func(context.Context) (release func(), err error) {
 }
 
 // TakeClaimSlots takes all the slots for batches of claims, for ever.
-func (s *Store) TakeClaimSlots() { s.claimSlots.takeAll() }
+func (s *Store) TakeClaimSlots() { s.dispatcher.claimSlots.takeAll() }
 
 // TakeWriteSlots takes all the slots for large writes of claims, for ever.
-func (s *Store) TakeWriteSlots() { s.writeSlots.takeAll() }
+func (s *Store) TakeWriteSlots() { s.dispatcher.executor.claims.writeSlots.takeAll() }
 
 func (g semaphore) takeAll() {
 	for range cap(g) {
@@ -68,26 +72,29 @@ func (g semaphore) takeAll() {
 func (s *Store) SaveTogether(ctx context.Context, claims []store.Claim, steps []store.Steps) (errs []error) {
 	calls := make([]call, len(claims))
 	for i, c := range claims {
-		s.initCall(&calls[i], opSaveSteps, c.Key, c.Owner)
+		s.table.initCall(&calls[i], opSaveSteps, c.Key, c.Owner)
 		calls[i].steps = steps[i]
 	}
-	for _, c := range s.run(ctx, calls) {
+	for _, c := range s.dispatcher.run(ctx, calls) {
 		errs = append(errs, c.storeError())
 	}
 	return errs
 }
 
 // ExpireScopes has the same effect as a minute without calls.
-func (s *Store) ExpireScopes() { s.scopes.Store(&scopeCache{names: s.scopes.Load().names}) }
+func (s *Store) ExpireScopes() {
+	cache := &s.inspector.scopes.(*hashedScopes).cache
+	cache.Store(&scopeCache{names: cache.Load().names})
+}
 
 // SaveScope saves other names under the hash of the scope of k.
 func (s *Store) SaveScope(ctx context.Context, k store.Key, application, topic string) error {
 	c := &call{op: opClaim, columns: rowKey{scopeOf(k)}, parts: store.Key{Application: application, Topic: topic}}
-	return s.saveScopes(ctx, []*call{c})
+	return s.inspector.scopes.(*hashedScopes).save(ctx, []*call{c})
 }
 
 // SetScanRows sets how many rows a page of a scan examines.
-func (s *Store) SetScanRows(n int) { s.rangeRows = n }
+func (s *Store) SetScanRows(n int) { s.inspector.rangeRows = n }
 
 // WithRetries returns options with which a failed call is repeated n times, or never if n is -1.
 func (o Options) WithRetries(n int) Options {

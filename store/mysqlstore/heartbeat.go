@@ -4,9 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,29 +11,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Heartbeat returns one reply for the server, or for the whole Galera cluster. Heartbeats are committed like
-// records, so a failover that loses records also loses heartbeats. A restart alone is not reported, because it
-// loses no committed records. Heartbeat does not retry.
-//
-// It uses one transaction, so that proxies send all of it to the primary.
-func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	if err := p.Validate(); err != nil {
-		return nil, fmt.Errorf("mysqlstore: heartbeat: %w", err)
-	}
-	b, err := s.heartbeat(ctx, p)
-	if err != nil {
-		if isBadSession(err) {
-			s.resetSessions(ctx)
-		}
-		return nil, s.storeError("heartbeat", err)
-	}
-	return []store.HeartbeatReply{b}, nil
+// heartbeats writes and reads heartbeats, which are rows in the table of records.
+type heartbeats struct {
+	pool  *pool
+	table *table
 }
 
-func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
-	tx, err := s.db.BeginTx(ctx, nil)
+// send reads the reply and writes the heartbeat, in one transaction.
+func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
+	tx, err := h.pool.db.BeginTx(ctx, nil)
 	if err != nil {
-		return b, s.noConn(err)
+		return b, h.pool.noConn(err)
 	}
 	defer tx.Rollback() // This does nothing after the commit.
 	if _, err := tx.ExecContext(ctx, disableChaining); err != nil {
@@ -45,17 +30,17 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 	if err := checkWritable(ctx, tx); err != nil {
 		return b, err
 	}
-	own := s.heartbeatRow(p.Application, p.Node.String())
-	loss := s.heartbeatRow(p.Application, "doubt")
+	own := h.rowOf(p.Application, p.Node.String())
+	loss := h.rowOf(p.Application, "doubt")
 	if p.LossSuspected {
-		if err := s.writeHeartbeat(ctx, tx, loss, p.Number, limits.SuspectedLossRetention); err != nil {
+		if err := h.write(ctx, tx, loss, p.Number, limits.SuspectedLossRetention); err != nil {
 			return b, err
 		}
 	}
-	if err := s.readHeartbeatReply(ctx, tx, own, loss, &b); err != nil {
+	if err := h.readReply(ctx, tx, own, loss, &b); err != nil {
 		return b, err
 	}
-	if err := s.writeHeartbeat(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
+	if err := h.write(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
 		return b, err
 	}
 	// COMMIT is sent as a statement, because sql.Tx.Commit takes no context.
@@ -63,32 +48,32 @@ func (s *Store) heartbeat(ctx context.Context, p store.Heartbeat) (b store.Heart
 	return b, err
 }
 
-// heartbeatRow returns the key of a heartbeat row, as a call. The key has no topic, so it cannot collide with a
+// rowOf returns the key of a heartbeat row, as a call. The key has no topic, so it cannot collide with a
 // message's record.
-func (s *Store) heartbeatRow(application, id string) *call {
+func (h *heartbeats) rowOf(application, id string) *call {
 	c := &call{}
-	s.initCall(c, "", store.Key{Application: application, ID: "pulse " + id}, store.Owner{})
+	h.table.initCall(c, "", store.Key{Application: application, ID: "pulse " + id}, store.Owner{})
 	return c
 }
 
-// writeHeartbeat inserts or updates a heartbeat row with the heartbeat's sequence number.
-func (s *Store) writeHeartbeat(ctx context.Context, tx *sql.Tx, c *call, number int64, retention time.Duration) error {
-	fragments := s.statements.heartbeat
+// write inserts or updates a heartbeat row with the heartbeat's sequence number.
+func (h *heartbeats) write(ctx context.Context, tx *sql.Tx, c *call, number int64, retention time.Duration) error {
+	fragments := h.table.statements.heartbeat
 	q := newStatement(fragments[0])
-	s.addKeyValues(q, c)
+	h.table.addKeyValues(q, c)
 	q.add(fragments[1], number, retention.Milliseconds(), retention.Milliseconds())
 	_, err := tx.ExecContext(ctx, q.String())
 	return err
 }
 
-// readHeartbeatReply queries the server's identity and clock, the sequence number of this consumer's previous
+// readReply queries the server's identity and clock, the sequence number of this consumer's previous
 // heartbeat, and how long ago a consumer last suspected that the store had lost records.
-func (s *Store) readHeartbeatReply(ctx context.Context, tx *sql.Tx, own, loss *call, b *store.HeartbeatReply) error {
-	fragments := s.statements.heartbeatReply
+func (h *heartbeats) readReply(ctx context.Context, tx *sql.Tx, own, loss *call, b *store.HeartbeatReply) error {
+	fragments := h.table.statements.heartbeatReply
 	q := newStatement(fragments[0])
-	s.addKey(q, s.keyValues(own))
+	h.table.addKey(q, h.table.keyValues(own))
 	q.add(fragments[1])
-	s.addKey(q, s.keyValues(loss))
+	h.table.addKey(q, h.table.keyValues(loss))
 	q.add(fragments[2])
 	var micros int64
 	var id, host, port string
@@ -112,21 +97,4 @@ func (s *Store) readHeartbeatReply(ctx context.Context, tx *sql.Tx, own, loss *c
 		return err
 	}
 	return nil
-}
-
-// Heartbeat returns a reply for each shard, with the shard's number as Part. It asks all shards at the same
-// time.
-func (s *Sharded) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	if err := p.Validate(); err != nil {
-		return nil, fmt.Errorf("mysqlstore: heartbeat: %w", err)
-	}
-	replies := make([][]store.HeartbeatReply, len(s.shards))
-	err := s.forEachShard(func(i int, shard *Store) (err error) {
-		replies[i], err = shard.Heartbeat(ctx, p)
-		for j := range replies[i] {
-			replies[i][j].Part = strconv.Itoa(i)
-		}
-		return err
-	})
-	return slices.Concat(replies...), err
 }

@@ -19,12 +19,12 @@ type keyRange struct {
 
 // nextRange returns the range of the n rows that follow the key after and meet an SQL condition on the first key
 // column. It locks nothing.
-func (s *Store) nextRange(
+func (t *table) nextRange(
 	ctx context.Context, from sqlrows.Querier, after []string, n int, condition string,
 ) (keyRange, error) {
-	query := "SELECT " + s.keyList() + " FROM " + s.table() + s.layout.useKey + " WHERE " + condition + " AND " +
-		s.rangeCondition(keyRange{after: after}) + " ORDER BY " + s.keyList() + " LIMIT 1 OFFSET " + strconv.Itoa(n-1)
-	last := make([]string, len(s.layout.keyColumns))
+	query := "SELECT " + t.keyList() + " FROM " + t.quotedName() + t.layout.useKey + " WHERE " + condition + " AND " +
+		t.rangeCondition(keyRange{after: after}) + " ORDER BY " + t.keyList() + " LIMIT 1 OFFSET " + strconv.Itoa(n-1)
+	last := make([]string, len(t.layout.keyColumns))
 	err := from.QueryRowContext(ctx, query).Scan(sqlrows.Targets(last)...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return keyRange{after: after}, nil
@@ -33,25 +33,25 @@ func (s *Store) nextRange(
 }
 
 // keyList returns the names of the key columns, separated by commas.
-func (s *Store) keyList() string {
-	return strings.Join(s.layout.keyColumns, ", ")
+func (t *table) keyList() string {
+	return strings.Join(t.layout.keyColumns, ", ")
 }
 
 // rangeCondition returns an SQL condition for the rows in a range.
-func (s *Store) rangeCondition(r keyRange) string {
-	return s.compareKey(r.after, ">", ">") + " AND " + s.compareKey(r.last, "<", "<=")
+func (t *table) rangeCondition(r keyRange) string {
+	return t.compareKey(r.after, ">", ">") + " AND " + t.compareKey(r.last, "<", "<=")
 }
 
 // compareKey returns an SQL condition that compares the key columns with the given values, or TRUE if there are
 // none. The operator last compares the last column, and strict all others. Keep this nested form: for a row comparison
 // such as (a, b) > (x, y), and on MySQL 5.6 also for other forms, the server reads from the start of the table.
-func (s *Store) compareKey(values []string, strict, last sqlText) string {
+func (t *table) compareKey(values []string, strict, last sqlText) string {
 	if len(values) == 0 {
 		return "TRUE"
 	}
 	q := new(statement)
 	for i, value := range values {
-		column := sqlText(s.layout.keyColumns[i])
+		column := sqlText(t.layout.keyColumns[i])
 		value := []byte(value)
 		if i < len(values)-1 {
 			q.add("(? ? ? OR ?=? AND ", column, strict, value, column, value)

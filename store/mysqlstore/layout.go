@@ -2,10 +2,11 @@ package mysqlstore
 
 import (
 	"embed"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // now is an SQL expression for the server's time in Unix milliseconds. It is constant within a statement and does not
@@ -18,8 +19,7 @@ type layout struct {
 	schemaFile   string   // the name of the file with the CREATE TABLE statement
 	keyColumns   []string // the columns of the unique key, in its order
 	useKey       string   // an index hint that keeps an UPDATE from scanning, and so locking, a small table
-	ownColumn    string   // the one column of sql/insert.sql that differs between the two tables
-	swapColumns  []string // the columns of sql/swap.sql that differ between the two tables
+	extraColumns []string // the columns that only this format has; sql/insert.sql writes the first, sql/swap.sql all
 	expiryMargin string   // SQL for the time from the end of a lease to expire_time
 	leaseEnd     string   // SQL for the end of a claim's lease
 	hasDurations string   // SQL that is false for a claim that is corrupt because it lacks a duration
@@ -28,27 +28,6 @@ type layout struct {
 	fingerprint  string   // SQL for the fingerprint, or 0
 
 	scanStatuses map[store.Status][]string // the values of the column status that a scan for a status reads
-}
-
-// native is the layout of our own table, which Java consumers do not share.
-var native = layout{
-	schemaFile:   "native",
-	keyColumns:   []string{"scope", "tag", "id"},
-	useKey:       " FORCE INDEX (PRIMARY)",
-	ownColumn:    "fingerprint",
-	swapColumns:  []string{"fingerprint"},
-	expiryMargin: "retention_ms",
-	leaseEnd:     "(expire_time - retention_ms)",
-	hasDurations: "IFNULL(lease_ms, 0) > 0 AND retention_ms > 0",
-	state:        "status",
-	expiry:       "expire_time",
-	fingerprint:  "IFNULL(fingerprint, 0)",
-	scanStatuses: map[store.Status][]string{
-		store.StatusRunning:  {rule.Consuming},
-		store.StatusRetrying: {rule.Consuming, rule.Released},
-		store.StatusDone:     {rule.Consumed},
-		store.StatusDead:     {rule.Parked},
-	},
 }
 
 //go:embed sql/*.sql
@@ -93,11 +72,12 @@ func (l *layout) render(file, table string, placeholders ...string) []string {
 func (l *layout) fill(text, table string) string {
 	swapped := append([]string{
 		"status", "owner", "attempts", "runs", "lease_ms", "retention_ms", "fencing_token", "expire_time",
-	}, l.swapColumns...)
+	}, l.extraColumns...)
 	replacer := strings.NewReplacer(
 		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "),
 		"{sameKey}", joinEach(l.keyColumns, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = new_?", ", "),
-		"{useKey}", l.useKey, "{ownColumn}", l.ownColumn, "{expiryMargin}", l.expiryMargin, "{leaseEnd}", l.leaseEnd,
+		"{useKey}", l.useKey, "{extraColumn}", l.extraColumns[0],
+		"{expiryMargin}", l.expiryMargin, "{leaseEnd}", l.leaseEnd,
 		"{state}", l.state, "{expiry}", l.expiry, "{absent}", "{expiry} <= {now}", "{fingerprint}", l.fingerprint,
 		"{hasDurations}", l.hasDurations,
 		"{record}", recordColumns, "{clock}", now, "{nowIfAutocommit}", nowIfAutocommit, "{now}", nowIfSafeSession,
@@ -147,4 +127,30 @@ func (l *layout) statements(table string) statements {
 		getMetadata:    l.render("get_metadata", table, "{groups}"),
 		heartbeatReply: l.render("heartbeat_reply", table, "{own}", "{loss}"),
 	}
+}
+
+// column is an expected column of the table, parsed from the CREATE TABLE statement.
+type column struct {
+	name       string
+	kind       string // in lower case, such as varbinary
+	length     int64  // in bytes, 0 for numbers
+	values     string // of an ENUM, such as ('A','B')
+	nullable   bool
+	hasDefault bool // also true for a nullable column
+	definition string
+}
+
+var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\)|(\('.*'\)))? +(NOT )?NULL(.*?),$`)
+
+func (l *layout) columns() []column {
+	var columns []column
+	for _, m := range columnPattern.FindAllStringSubmatch(sqlFile(l.schemaFile), -1) {
+		length, _ := strconv.ParseInt(m[3], 10, 64) // Numeric types have no length, which gives 0.
+		columns = append(columns, column{
+			name: m[1], kind: strings.ToLower(m[2]), length: length,
+			values: m[4], nullable: m[5] == "", hasDefault: m[5] == "" || strings.Contains(m[6], " DEFAULT "),
+			definition: strings.Join(strings.Fields(strings.TrimSuffix(m[0], ",")), " "),
+		})
+	}
+	return columns
 }

@@ -3,14 +3,9 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
-	"errors"
-	"net"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
@@ -59,8 +54,8 @@ func checkWritable(ctx context.Context, on sqlrows.Querier) error {
 
 // readFromPrimary calls read on a connection to the primary. It fails on a read-only server, whose data may be
 // stale, even if the user is privileged to write there.
-func readFromPrimary[T any](ctx context.Context, s *Store, read func(*sql.Conn) (T, error)) (result T, err error) {
-	err = s.withPrimary(ctx, func(conn *sql.Conn) (err error) {
+func readFromPrimary[T any](ctx context.Context, p *pool, read func(*sql.Conn) (T, error)) (result T, err error) {
+	err = p.withPrimary(ctx, func(conn *sql.Conn) (err error) {
 		if err := checkWritable(ctx, conn); err != nil {
 			return err
 		}
@@ -71,51 +66,11 @@ func readFromPrimary[T any](ctx context.Context, s *Store, read func(*sql.Conn) 
 }
 
 // withPrimary takes a connection from the pool and runs read in a transaction, which proxies send to the primary.
-func (s *Store) withPrimary(ctx context.Context, read func(*sql.Conn) error) error {
-	conn, err := s.db.Conn(ctx)
+func (p *pool) withPrimary(ctx context.Context, read func(*sql.Conn) error) error {
+	conn, err := p.db.Conn(ctx)
 	if err != nil {
-		return s.noConn(err)
+		return p.noConn(err)
 	}
 	defer conn.Close()
 	return onPrimary(ctx, conn, func() error { return read(conn) })
-}
-
-// closeIdleConns closes the pool's idle connections if a new connection might avoid err, as after a failover. Call
-// it after the failed connection is back in the pool. It acts on every "read-only server" error, but is rate-limited
-// for other errors.
-func (s *Store) closeIdleConns(err error) {
-	if !isConnectionError(err) || (!isReadOnly(err) && !s.resets.Allow(errorNumber(err) != 0)) {
-		return
-	}
-	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-	defer cancel()
-	for n := s.db.Stats().Idle; n > 0 && s.db.Stats().Idle > 0; n-- {
-		conn, err := s.db.Conn(ctx)
-		if err != nil {
-			return
-		}
-		discard(conn)
-	}
-}
-
-// isConnectionError reports whether a new connection might avoid the error. Most server errors count, because
-// an open session keeps its server, its settings and some of its privileges.
-func isConnectionError(err error) bool {
-	switch n := errorNumber(err); {
-	case neterr.IsNotSent(err), neterr.IsOp(err, "dial"),
-		isBadSession(err), mayRollBack(err), isRowError(err), n == erManyPrepared:
-		return false
-	case n == 1040, n == 1203, n == 1226, n == 1129, n == 1135, n == erAccessDenied:
-		return false // The server refuses new connections, so keep the open ones.
-	case n != 0:
-		return true
-	}
-	return neterr.IsContext(err) || errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) ||
-		neterr.As[net.Error](err)
-}
-
-// discard closes a connection instead of giving it back to the pool.
-func discard(conn *sql.Conn) {
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // Raw only returns the same error.
 }

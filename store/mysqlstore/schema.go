@@ -4,52 +4,30 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// Schema returns the statement that creates the table, for your own migration tool. The
-// statement does nothing if the table exists.
-func (s *Store) Schema() string {
-	return s.layout.fill(strings.TrimSpace(sqlFile(s.layout.schemaFile)), s.table()) + ";\n"
+// schema compares the table with the schema of its format, and creates or alters it.
+type schema struct {
+	pool  *pool
+	table *table
+	rules schemaRules
 }
 
-func (s *Store) table() string { return "`" + s.options.Table + "`" }
+// createStatement returns the CREATE TABLE statement with its comments.
+func (s *schema) createStatement() string {
+	return s.table.layout.fill(strings.TrimSpace(sqlFile(s.table.layout.schemaFile)), s.table.quotedName())
+}
 
-// Plan returns the statements that Migrate would run, in order, and none if the table is up to date. It
-// changes nothing.
-func (s *Store) Plan(ctx context.Context) ([]string, error) {
-	plan, err := readFromPrimary(ctx, s, func(conn *sql.Conn) ([]string, error) { return s.plan(ctx, conn) })
+func (s *schema) migrate(ctx context.Context) error {
+	conn, err := s.pool.db.Conn(ctx)
 	if err != nil {
-		return nil, s.storeError("plan", err)
-	}
-	return plan, nil
-}
-
-// Migrate creates the table, or alters it to the right columns and keys. Any number of
-// instances may call it at once: one works while the others wait, for as long as ctx
-// allows. The database user needs the right to create or alter the table. Stop the
-// consumers before you alter a large table, because the server copies it, or run the
-// statements of [Store.Plan] with a tool for online schema changes.
-func (s *Store) Migrate(ctx context.Context) error {
-	if err := s.migrate(ctx); err != nil {
-		return asProblem(s.storeError("migrate", err))
-	}
-	return nil
-}
-
-func (s *Store) migrate(ctx context.Context) error {
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return s.noConn(err)
+		return s.pool.noConn(err)
 	}
 	defer conn.Close()
-	release, err := s.lockSchema(ctx, conn)
+	release, err := s.lock(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -71,7 +49,7 @@ func (s *Store) migrate(ctx context.Context) error {
 	defer discard(conn) // The changed session settings must not return to the pool.
 	for _, statement := range plan {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
-			return s.explainTooLong(statementError{err, statement})
+			return s.rules.explain(statementError{err, statement}, s.table)
 		}
 	}
 	return nil
@@ -96,11 +74,11 @@ var errLocked = errors.New("another instance is still migrating the table; try a
 // unlockTimeout is the time allowed for releasing the named lock, even after the caller's context has ended.
 const unlockTimeout = time.Second
 
-// lockSchema takes a named server lock (GET_LOCK) for migrating this table. The server also releases the lock when the
+// lock takes a named server lock (GET_LOCK) for migrating this table. The server also releases the lock when the
 // connection ends.
-func (s *Store) lockSchema(ctx context.Context, conn *sql.Conn) (release func(), err error) {
+func (s *schema) lock(ctx context.Context, conn *sql.Conn) (release func(), err error) {
 	name := "CONCAT('dedup.schema.', LEFT(SHA2(CONCAT(COALESCE(DATABASE(), ''), '." +
-		s.options.Table + "'), 256), 32))"
+		s.table.name + "'), 256), 32))"
 	var got sql.NullInt64
 	err = onPrimary(ctx, conn, func() error {
 		return conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", "+strconv.Itoa(migrationLockWait)+")").Scan(&got)
@@ -120,43 +98,13 @@ func (s *Store) lockSchema(ctx context.Context, conn *sql.Conn) (release func(),
 	}, nil
 }
 
-// column is an expected column of the table, parsed from the CREATE TABLE statement.
-type column struct {
-	name       string
-	kind       string // in lower case, such as varbinary
-	length     int64  // in bytes, 0 for numbers
-	values     string // of an ENUM, such as ('A','B')
-	nullable   bool
-	hasDefault bool // also true for a nullable column
-	definition string
-}
-
-var columnPattern = regexp.MustCompile(`(?m)^  ([a-z_]+) +([A-Z]+)(?:\((\d+)\)|(\('.*'\)))? +(NOT )?NULL(.*?),$`)
-
-func (l *layout) columns() []column {
-	var columns []column
-	for _, m := range columnPattern.FindAllStringSubmatch(sqlFile(l.schemaFile), -1) {
-		length, _ := strconv.ParseInt(m[3], 10, 64) // Numeric types have no length, which gives 0.
-		columns = append(columns, column{
-			name: m[1], kind: strings.ToLower(m[2]), length: length,
-			values: m[4], nullable: m[5] == "", hasDefault: m[5] == "" || strings.Contains(m[6], " DEFAULT "),
-			definition: strings.Join(strings.Fields(strings.TrimSuffix(m[0], ",")), " "),
-		})
-	}
-	return columns
-}
-
-// mayAlter reports whether Migrate may alter a table that has a problem that only the user can fix. A table that is
-// shared with Java consumers may belong to another program.
-func (s *Store) mayAlter() bool { return !s.compat() }
-
 // plan returns the statements that bring the table to the expected schema, or why it must not be altered.
-func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
+func (s *schema) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 	info, err := s.inspect(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
-	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.mayAlter() {
+	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.rules.altersDespiteObstacles() {
 		return nil, obstacles
 	}
 	return s.migrationStatements(info), nil
@@ -164,43 +112,71 @@ func (s *Store) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 
 // migrationStatements returns the CREATE TABLE statement if info is nil, and otherwise the ALTER TABLE
 // statements that the table needs.
-func (s *Store) migrationStatements(info *tableInfo) []string {
+func (s *schema) migrationStatements(info *tableInfo) []string {
 	if info == nil {
-		return []string{strings.TrimSpace(compactSQL(strings.TrimSuffix(s.Schema(), ";\n")))}
+		return []string{strings.TrimSpace(compactSQL(s.createStatement()))}
 	}
 	var clauses []string
-	for _, c := range info.changes(s.layout) {
+	for _, c := range info.changes(s.table.layout, s.rules) {
 		clauses = append(clauses, c.clause)
 	}
 	if len(clauses) == 0 {
 		return nil
 	}
 	var statements []string
-	if recoded := info.charsetChanges(s.layout.keyColumns); s.compat() && len(recoded) > 0 {
-		statements = append(statements, "ALTER TABLE "+s.table()+" "+strings.Join(recoded, ", "))
+	if first := s.rules.firstChanges(info, s.table.layout); len(first) > 0 {
+		statements = append(statements, "ALTER TABLE "+s.table.quotedName()+" "+strings.Join(first, ", "))
 	}
-	return append(statements, "ALTER TABLE "+s.table()+" "+strings.Join(clauses, ", "))
+	return append(statements, "ALTER TABLE "+s.table.quotedName()+" "+strings.Join(clauses, ", "))
 }
 
 // obstacleErrors returns the schema problems that the user must fix by hand, joined into one error.
-func (s *Store) obstacleErrors(l *tableInfo) error {
+func (s *schema) obstacleErrors(l *tableInfo) error {
 	if l == nil {
 		return nil
 	}
 	var errs []error
-	for _, o := range l.obstacles(s.layout, s.table()) {
-		errs = append(errs, newProblem("table "+s.options.Table, o.problem, o.remedy))
+	for _, o := range l.obstacles(s.table.layout, s.rules, s.table.quotedName()) {
+		errs = append(errs, newProblem("table "+s.table.name, o.problem, o.remedy))
 	}
 	return errors.Join(errs...)
 }
 
-// storeError wraps an error in a classified [store.Error], and closes idle connections if a new connection might
-// avoid the error. The failed operation must already have returned its connection to the pool.
-func (s *Store) storeError(op string, err error) error {
-	if neterr.As[*store.Problem](err) {
-		return err
+// check compares the existing table with the expected schema.
+func (s *schema) check(ctx context.Context, conn *sql.Conn) (problems, err error) {
+	info, err := s.inspect(ctx, conn)
+	if err != nil {
+		return nil, err
 	}
-	s.closeIdleConns(err)
-	class, _ := classify(err)
-	return &store.Error{Driver: "mysqlstore", Op: op, Class: class, Err: cause(err, nil)}
+	field := "table " + s.table.name
+	if info != nil && info.view {
+		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table"), nil
+	}
+	obstacles := s.obstacleErrors(info)
+	if obstacles != nil && !s.rules.altersDespiteObstacles() {
+		return obstacles, nil
+	}
+	var errs []error
+	for _, statement := range s.migrationStatements(info) {
+		errs = append(errs, newProblem(field, info.problem(s.table.layout, s.rules), "call Migrate, or run: "+statement))
+	}
+	return errors.Join(errors.Join(errs...), obstacles), nil
+}
+
+// inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.
+func (s *schema) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
+	where := s.table.whereTable()
+	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
+	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW'"+
+		" FROM information_schema.TABLES"+where).Scan(&l.engine, &l.view)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := l.readColumns(ctx, conn, where); err != nil {
+		return nil, err
+	}
+	return l, l.readIndexes(ctx, conn, where)
 }

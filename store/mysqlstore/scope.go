@@ -42,13 +42,29 @@ type scopeCache struct {
 	refreshing atomic.Bool // a caller is reading a newer copy, so the others need not
 }
 
-// registerScopes makes sure that the table has the names of the scopes in which the calls may insert records. It
-// rarely needs the server for that. It returns the calls that can be executed, and sets the error of the others.
-func (s *Store) registerScopes(ctx context.Context, calls []*call) []*call {
-	if s.compat() {
-		return calls
-	}
-	cache := s.scopes.Load()
+// scopeRegistry keeps the names of the scopes of a table.
+type scopeRegistry interface {
+	// register makes sure that the table has the names of the scopes in which the calls may insert records. It returns
+	// the calls that can be executed, and sets the error of the others.
+	register(ctx context.Context, calls []*call) []*call
+	// read returns the names of all scopes in the table, by their hash.
+	read(ctx context.Context) (map[string]scopeNames, error)
+}
+
+// noScopes is the scopeRegistry of a table that has the application and the topic in every row.
+type noScopes struct{}
+
+func (noScopes) register(_ context.Context, calls []*call) []*call   { return calls }
+func (noScopes) read(context.Context) (map[string]scopeNames, error) { return nil, nil }
+
+// hashedScopes is the scopeRegistry of our own table. It caches the names, so register rarely needs the server.
+type hashedScopes struct {
+	metadata *metadataStore
+	cache    atomic.Pointer[scopeCache]
+}
+
+func (s *hashedScopes) register(ctx context.Context, calls []*call) []*call {
+	cache := s.cache.Load()
 	if !slices.ContainsFunc(calls, func(c *call) bool { return lacksScope(cache.names, c) }) {
 		if time.Since(cache.readAt) < scopeRefresh || !slices.ContainsFunc(calls, (*call).mayInsert) ||
 			!cache.refreshing.CompareAndSwap(false, true) {
@@ -56,23 +72,21 @@ func (s *Store) registerScopes(ctx context.Context, calls []*call) []*call {
 		}
 		defer cache.refreshing.Store(false)
 	}
-	if err := s.saveScopes(ctx, calls); err != nil {
+	if err := s.save(ctx, calls); err != nil {
 		setErrors(calls, err)
 	}
 	return batcher.Filter(calls, func(c *call) bool { return c.err == nil })
 }
-
-func (c *call) mayInsert() bool { return c.op == opClaim || c.op == opComplete || c.op == opTransact }
 
 // lacksScope reports whether the call may insert a record whose scope is not among the known ones.
 func lacksScope(known map[string]scopeNames, c *call) bool {
 	return c.mayInsert() && known[c.columns[0]] != scopeNames{c.parts.Application, c.parts.Topic}
 }
 
-// saveScopes adds the names that the table lacks for the calls, and renews the cache. It sets the error of each call
+// save adds the names that the table lacks for the calls, and renews the cache. It sets the error of each call
 // whose hash belongs to another scope.
-func (s *Store) saveScopes(ctx context.Context, calls []*call) error {
-	all, err := s.readScopes(ctx)
+func (s *hashedScopes) save(ctx context.Context, calls []*call) error {
+	all, err := s.read(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,17 +109,16 @@ func (s *Store) saveScopes(ctx context.Context, calls []*call) error {
 			Text: fmt.Sprintf("%q %q", names.application, names.topic),
 		})
 	}
-	if err := s.putMetadata(ctx, missing); err != nil {
+	if err := s.metadata.put(ctx, missing); err != nil {
 		return err
 	}
-	s.scopes.Store(&scopeCache{names: all, readAt: time.Now()})
+	s.cache.Store(&scopeCache{names: all, readAt: time.Now()})
 	return nil
 }
 
-// readScopes returns the names of all scopes in the table, by their hash. It leaves out items that it cannot parse,
-// so that saveScopes replaces them.
-func (s *Store) readScopes(ctx context.Context) (map[string]scopeNames, error) {
-	items, err := s.getMetadata(ctx, []string{scopeGroup})
+// read leaves out items that it cannot parse, so that save replaces them.
+func (s *hashedScopes) read(ctx context.Context) (map[string]scopeNames, error) {
+	items, err := s.metadata.get(ctx, []string{scopeGroup})
 	all := make(map[string]scopeNames, len(items))
 	for _, item := range items {
 		var hash string

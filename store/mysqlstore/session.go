@@ -43,20 +43,6 @@ func isBadSession(err error) bool {
 	return ok && serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~")
 }
 
-// resetSessions calls resetSession on every idle connection of the pool, to undo settings such as autocommit=0.
-func (s *Store) resetSessions(ctx context.Context) {
-	for range s.db.Stats().Idle {
-		conn, err := s.db.Conn(ctx)
-		if err != nil {
-			return
-		}
-		defer conn.Close() // Holding each connection until the end makes the loop get a different one.
-		if resetSession(ctx, conn) != nil {
-			return // The next try then fails with an error that names the settings.
-		}
-	}
-}
-
 // resetSession rolls back, turns autocommit on, and turns off completion_type=CHAIN.
 func resetSession(ctx context.Context, conn *sql.Conn) error {
 	for _, statement := range []string{disableChaining, "ROLLBACK", "SET SESSION autocommit = 1"} {

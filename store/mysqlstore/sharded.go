@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -34,6 +35,9 @@ var (
 
 	_ store.Transactor     = (*Sharded)(nil)
 	_ store.StepTransactor = (*Sharded)(nil)
+	_ store.Checker        = (*Sharded)(nil)
+	_ store.LockWaiter     = (*Sharded)(nil)
+	_ store.JavaSharer     = (*Sharded)(nil)
 )
 
 // NewSharded returns a Store over the shards. pick returns the index of the shard for a
@@ -58,7 +62,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 			errs = append(errs, fmt.Errorf("shard %d is nil", i))
 			continue
 		}
-		at := place{s.db, s.options.Table}
+		at := place{s.pool.db, s.table.name}
 		if first, found := taken[at]; found {
 			errs = append(errs, fmt.Errorf("shard %d has the same pool and table as shard %d; give it another pool or table",
 				i, first))
@@ -70,8 +74,8 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 		return nil, fmt.Errorf("mysqlstore: sharded: %w", err)
 	}
 	for _, s := range shards {
-		first := slices.IndexFunc(shards, func(other *Store) bool { return other.db == s.db })
-		s.txLimiter.Store(shards[first].txLimiter.Load())
+		first := slices.IndexFunc(shards, func(other *Store) bool { return other.pool.db == s.pool.db })
+		s.transactor.limiter.Store(shards[first].transactor.limiter.Load())
 	}
 	return &Sharded{pick: pick, shards: append([]*Store(nil), shards...)}, nil
 }
@@ -264,6 +268,19 @@ func (s *Sharded) Get(ctx context.Context, k store.Key) (r store.Record, err err
 func (s *Sharded) Forget(ctx context.Context, k store.Key) error {
 	return s.onShard("forget", k, func(shard *Store) error { return shard.Forget(ctx, k) })
 }
+
+// LookUp tells which keys are done. It asks all shards at the same time.
+func (s *Sharded) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	for i := range queries {
+		queries[i].ExpiresIn = 0
+		queries[i].Fingerprint = 0
+	}
+	scatter(ctx, s, queries, func(q *store.DoneQuery) (string, store.Key, *error) { return "look up", q.Key, &q.Err },
+		(*Store).LookUp)
+}
+
+// LockTimeout is [Store.LockTimeout].
+func (s *Sharded) LockTimeout() time.Duration { return lockWait }
 
 // inParallel calls work for each shard concurrently and waits for all calls to return.
 func inParallel(shards []int, work func(shard int)) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -76,6 +77,34 @@ func (s *Sharded) Check(ctx context.Context) error {
 // Wait does [Store.Wait] for all shards.
 func (s *Sharded) Wait(ctx context.Context) error {
 	return s.forEachShard(func(_ int, shard *Store) error { return shard.Wait(ctx) })
+}
+
+// Heartbeat returns a reply for each shard, with the shard's number as Part. It asks all shards at the same
+// time.
+func (s *Sharded) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if err := p.Validate(); err != nil {
+		return nil, fmt.Errorf("mysqlstore: heartbeat: %w", err)
+	}
+	replies := make([][]store.HeartbeatReply, len(s.shards))
+	err := s.forEachShard(func(i int, shard *Store) (err error) {
+		replies[i], err = shard.Heartbeat(ctx, p)
+		for j := range replies[i] {
+			replies[i][j].Part = strconv.Itoa(i)
+		}
+		return err
+	})
+	return slices.Concat(replies...), err
+}
+
+// PutMetadata saves the items in the first shard.
+func (s *Sharded) PutMetadata(ctx context.Context, items []store.Metadata) error {
+	return withShardAll(0, s.shards[0].PutMetadata(ctx, items))
+}
+
+// GetMetadata reads the metadata of the groups from the first shard.
+func (s *Sharded) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	items, err := s.shards[0].GetMetadata(ctx, groups)
+	return items, withShardAll(0, err)
 }
 
 // forEachShard calls do for all shards in parallel, and joins their errors in the order of the shards.

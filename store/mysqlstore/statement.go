@@ -101,22 +101,6 @@ func (r sender) query(ctx context.Context) (*sql.Rows, error) {
 	return r.conn.QueryContext(ctx, r.text)
 }
 
-// send calls use with a sender for the statement, and again after a deadlock.
-func (s *Store) send(ctx context.Context, q *statement, use func(sender) error) error {
-	if stmt := s.prepared.get(ctx, s.db, q); stmt != nil {
-		err := retryDeadlocks(ctx, func() error { return use(sender{stmt: stmt, args: q.args}) })
-		if !s.prepared.refused(err) {
-			return err
-		}
-	}
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return s.noConn(err)
-	}
-	defer conn.Close()
-	return retryDeadlocks(ctx, func() error { return use(sender{conn: conn, text: q.String()}) })
-}
-
 // preparedStatements holds the statements that have been prepared.
 type preparedStatements struct {
 	byText      sync.Map    // from the SQL text to its *sql.Stmt

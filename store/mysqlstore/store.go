@@ -5,35 +5,29 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // Store keeps the records in a table of MySQL or MariaDB. Make one with [New]. It is
 // safe for concurrent use and needs no closing. Before you close its pool, call
 // [Store.Wait] to let calls in the background finish.
 type Store struct {
-	db         *sql.DB
-	options    Options
-	layout     *layout
-	statements statements
-	batcher    *batcher.Batcher[rowKey, *call]
-	background batcher.Tasks
-	claimSlots semaphore
-	otherSlots semaphore
-	writeSlots semaphore
-	txLimiter  atomic.Pointer[txLimiter] // shards with the same pool share it
-	prepared   preparedStatements
-	scopes     atomic.Pointer[scopeCache]
-	rangeRows  int // scanRangeRows, except in tests
-	resets     neterr.ResetLimiter
+	pool           *pool
+	table          *table
+	sharesWithJava bool
 
-	batchesWithRecords atomic.Int64 // consecutive batches of claims in which a key already had a row
+	dispatcher *dispatcher
+	reader     *rowReader
+	steps      *stepStore
+	transactor *transactor
+	inspector  *inspector
+	sweeper    *sweeper
+	heartbeats *heartbeats
+	metadata   *metadataStore
+	schema     *schema
 }
 
 var (
@@ -44,6 +38,9 @@ var (
 	_ store.Monitor    = (*Store)(nil)
 
 	_ store.StepTransactor = (*Store)(nil)
+	_ store.Checker        = (*Store)(nil)
+	_ store.LockWaiter     = (*Store)(nil)
+	_ store.JavaSharer     = (*Store)(nil)
 )
 
 // New returns a Store that uses db. Use this pool for nothing else: a handler that
@@ -51,10 +48,27 @@ var (
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {
-	return open(db, o.withDefaults(settings.Table), &native)
+	return open(db, o.withDefaults(settings.Table), nativeFormat{}, nativeSchemaRules{})
 }
 
-func open(db *sql.DB, o Options, l *layout) (*Store, error) {
+// NewJavaCompatible is [New] for a table that consumers of the Java original use, too.
+// Read "Beside the Java original" in the package comment first; it lists the limits.
+// [Store.Migrate] upgrades their table in place.
+func NewJavaCompatible(db *sql.DB, o Options) (*Store, error) {
+	o = o.withDefaults(settings.JavaTable)
+	if o.Skew == 0 {
+		o.Skew = defaultSkew
+	}
+	s, err := open(db, o, javaFormat{skew: o.Skew.Milliseconds()}, javaSchemaRules{})
+	if err != nil {
+		return nil, err
+	}
+	s.sharesWithJava = true
+	return s, nil
+}
+
+// open validates the arguments and connects the parts of a Store.
+func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 	var missing error
 	if db == nil {
 		missing = errors.New("db is nil")
@@ -62,54 +76,28 @@ func open(db *sql.DB, o Options, l *layout) (*Store, error) {
 	if err := errors.Join(missing, o.validate()); err != nil {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
-	s := &Store{db: db, options: o, layout: l, statements: l.statements("`" + o.Table + "`")}
-	s.rangeRows = scanRangeRows
-	s.scopes.Store(new(scopeCache))
-	s.claimSlots = make(semaphore, maxClaimBatches)
-	s.otherSlots = make(semaphore, maxOtherBatches)
-	s.writeSlots = make(semaphore, maxLargeWrites)
-	s.txLimiter.Store(new(txLimiter))
-	s.batcher = batcher.New(batchLimits, &s.background, (*call).key, s.execBatch)
-	return s, nil
-}
-
-// slowAfter is how long a batch, which may be waiting for a row lock, can delay other batches.
-const slowAfter = 50 * time.Millisecond
-
-// batchLimits controls how the calls of concurrent callers share statements. Batching pays off because a
-// commit takes about as long for many rows as for one.
-var batchLimits = batcher.Limits{
-	MaxInFlight: 2, FullSize: 8,
-	SlowAfter: slowAfter, MaxSlow: 8,
-	MinTimeout: time.Second,
-}
-
-// Wait blocks until the Store has no background statements, whose callers have given up. Call it before you
-// close the pool. It takes at most a second after the last call has returned, or after the deadline of a
-// cancelled call. If ctx ends first, Wait returns its error.
-func (s *Store) Wait(ctx context.Context) error { return s.background.Wait(ctx) }
-
-// compat reports whether the table is shared with Java consumers.
-func (s *Store) compat() bool { return s.layout != &native }
-
-// boundedKey returns the key with those parts hashed that are too long for the table.
-func (s *Store) boundedKey(k store.Key) store.Key {
-	if s.compat() {
-		return javaParts(k)
-	}
-	return k.Bounded()
-}
-
-// columnsOf returns the values of the key columns for a bounded key. Keys without a topic are those of heartbeats and
-// metadata.
-func (s *Store) columnsOf(k store.Key) rowKey {
-	switch {
-	case s.compat():
-		return rowKey{k.Application, k.Topic, k.Tag, k.ID}
-	case k.Topic == "":
-		return rowKey{internalScope, k.Application, k.ID}
-	}
-	return rowKey{scopeOf(k), k.Tag, k.ID}
+	p := &pool{db: db}
+	t := newTable(o.Table, f)
+	reader := &rowReader{pool: p, table: t}
+	steps := &stepStore{pool: p, table: t}
+	metadata := &metadataStore{pool: p, table: t}
+	scopes := f.newScopes(metadata)
+	claims := &claimWriter{pool: p, table: t, reader: reader, writeSlots: make(semaphore, maxLargeWrites)}
+	transactor := &transactor{pool: p, table: t, reader: reader, steps: steps, scopes: scopes}
+	transactor.limiter.Store(new(txLimiter))
+	return &Store{
+		pool:       p,
+		table:      t,
+		dispatcher: newDispatcher(&executor{pool: p, scopes: scopes, claims: claims, steps: steps}, o.retries),
+		reader:     reader,
+		steps:      steps,
+		transactor: transactor,
+		inspector:  &inspector{pool: p, table: t, scopes: scopes, rangeRows: scanRangeRows},
+		sweeper:    &sweeper{pool: p, table: t},
+		heartbeats: &heartbeats{pool: p, table: t},
+		metadata:   metadata,
+		schema:     &schema{pool: p, table: t, rules: rules},
+	}, nil
 }
 
 // Claim asks for the right to run each key. Every 128 new keys take one INSERT. If a key has a record,
@@ -120,10 +108,10 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	for i := range claims {
 		c := &calls[i]
 		q := &claims[i]
-		s.initValidCall(c, opClaim, q.Key, q.Owner, q.Validate())
+		s.table.initValidCall(c, opClaim, q.Key, q.Owner, q.Validate())
 		c.claim = *q
 	}
-	calls = s.run(ctx, calls)
+	calls = s.dispatcher.run(ctx, calls)
 	for i := range claims {
 		claims[i].Result, claims[i].Err = resultOf(&calls[i], calls[i].claim.Result)
 	}
@@ -136,11 +124,11 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	for i := range settlements {
 		c := &calls[i]
 		t := &settlements[i]
-		s.initValidCall(c, t.End.String(), t.Key, t.Owner, t.Validate())
+		s.table.initValidCall(c, t.End.String(), t.Key, t.Owner, t.Validate())
 		c.settlement = *t
 		c.settlement.Result = 0
 	}
-	calls = s.run(ctx, calls)
+	calls = s.dispatcher.run(ctx, calls)
 	for i := range settlements {
 		settlements[i].Result, settlements[i].Err = resultOf(&calls[i], calls[i].settlement.Result)
 	}
@@ -151,9 +139,9 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	calls := make([]call, len(renewals))
 	for i := range renewals {
-		s.initValidCall(&calls[i], opRenew, renewals[i].Key, renewals[i].Owner, renewals[i].Validate())
+		s.table.initValidCall(&calls[i], opRenew, renewals[i].Key, renewals[i].Owner, renewals[i].Validate())
 	}
-	calls = s.run(ctx, calls)
+	calls = s.dispatcher.run(ctx, calls)
 	for i := range renewals {
 		renewals[i].Err = calls[i].storeError()
 	}
@@ -163,7 +151,83 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 // milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	calls := make([]call, 1)
-	s.initValidCall(&calls[0], opFencingToken, k, t, k.ValidateOwned(t))
-	calls = s.run(ctx, calls)
+	s.table.initValidCall(&calls[0], opFencingToken, k, t, k.ValidateOwned(t))
+	calls = s.dispatcher.run(ctx, calls)
 	return resultOf(&calls[0], calls[0].record.FencingToken)
 }
+
+// LookUp reports which keys are done, with one SELECT on the primary for every 128 keys. It locks nothing.
+func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	s.reader.lookUp(ctx, queries)
+}
+
+// SaveSteps replaces the steps of k with one statement, which concurrent saves share.
+func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
+	calls := []call{{steps: steps}}
+	s.table.initValidCall(&calls[0], opSaveSteps, k, t, errors.Join(k.ValidateOwned(t), steps.Validate()))
+	return s.dispatcher.run(ctx, calls)[0].storeError()
+}
+
+// LoadSteps reads the steps of k from the primary. It waits for a transaction that is saving them.
+func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (steps store.Steps, err error) {
+	c := new(call)
+	s.table.initValidCall(c, opLoadSteps, k, t, k.ValidateOwned(t))
+	if c.err == nil {
+		read := func(conn *sql.Conn) (store.Steps, error) { return s.steps.read(ctx, conn, c) }
+		steps, c.err = readFromPrimary(ctx, s.pool, read)
+		s.pool.repairConnections(ctx, []*call{c})
+	}
+	return steps, c.storeError()
+}
+
+// Transact runs do in a transaction that also writes the record. Your tables must be
+// reachable through the Store's pool, which needs one connection for each do that runs
+// at the same time, and two more for other calls. With a smaller pool, transactions wait
+// for each other. Other claims of the key wait while do runs, and get Busy after
+// innodb_lock_wait_timeout.
+//
+// do must return the errors of its statements. If it hides a deadlock, after which the
+// server has undone the transaction, Transact still notices and commits nothing. For
+// this it reads the record again before the commit; with a [Connector] it does so only
+// after an error, which saves time.
+//
+// do must not end the transaction itself. If it does, it gets an error, and with a
+// Connector nothing is committed. A statement that commits, such as CREATE TABLE, cannot
+// be undone: if do fails after one, the error says that the key is done already.
+func (s *Store) Transact(ctx context.Context, r store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
+	if err := r.Validate(); err != nil {
+		return store.ClaimResult{}, fmt.Errorf("mysqlstore: transact: %w", err)
+	}
+	return s.transactor.transact(ctx, r, do)
+}
+
+// TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
+// hidden errors and [Connector] apply.
+//
+// The error wraps [store.ErrInvalid] if do returns nil although the transaction has already ended. A statement that
+// commits implicitly, such as CREATE TABLE, ends it. Without a Connector, so do Commit, Rollback and a deadlock whose
+// error do has ignored.
+func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
+	if err := k.ValidateOwned(t); err != nil {
+		return fmt.Errorf("mysqlstore: transact: %w", err)
+	}
+	return s.transactor.transactStep(ctx, k, t, do)
+}
+
+// Wait blocks until the Store has no background statements, whose callers have given up. Call it before you
+// close the pool. It takes at most a second after the last call has returned, or after the deadline of a
+// cancelled call. If ctx ends first, Wait returns its error.
+func (s *Store) Wait(ctx context.Context) error { return s.dispatcher.background.Wait(ctx) }
+
+// lockWait is the longest that a claim waits for a locked row with the recommended innodb_lock_wait_timeout of one
+// second: once in a multi-row statement, and once more when it is retried alone.
+const lockWait = 2 * time.Second
+
+// LockTimeout returns how long a claim can wait for a locked row before it answers that the key is busy.
+// The listeners choose their default timeouts above it.
+func (s *Store) LockTimeout() time.Duration { return lockWait }
+
+// SharesWithJava reports whether the Store was made by [NewJavaCompatible].
+func (s *Store) SharesWithJava() bool { return s.sharesWithJava }

@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"slices"
 	"strings"
 
@@ -59,29 +58,6 @@ func (c columnInfo) satisfies(want column) bool {
 	return c.kind == want.kind && c.length >= want.length
 }
 
-// inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.
-func (s *Store) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
-	where := s.whereTable()
-	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
-	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW'"+
-		" FROM information_schema.TABLES"+where).Scan(&l.engine, &l.view)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := l.readColumns(ctx, conn, where); err != nil {
-		return nil, err
-	}
-	return l, l.readIndexes(ctx, conn, where)
-}
-
-// whereTable returns the WHERE clause that selects the table in the views of information_schema.
-func (s *Store) whereTable() string {
-	return " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '" + s.options.Table + "'"
-}
-
 func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
 	query := "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0)," +
 		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES'," +
@@ -115,19 +91,19 @@ func (l *tableInfo) readIndexes(ctx context.Context, conn *sql.Conn, where strin
 
 // problem describes in words how the table differs from the expected schema. A nil receiver stands for a
 // missing table.
-func (l *tableInfo) problem(want *layout) string {
+func (l *tableInfo) problem(want *layout, rules schemaRules) string {
 	if l == nil {
 		return "it is missing"
 	}
 	var problems []string
-	for _, c := range l.changes(want) {
+	for _, c := range l.changes(want, rules) {
 		problems = append(problems, c.problem)
 	}
 	return strings.Join(problems, ", ")
 }
 
 // changes returns the changes that give the table the expected columns, engine and unique key.
-func (l *tableInfo) changes(want *layout) []change {
+func (l *tableInfo) changes(want *layout, rules schemaRules) []change {
 	var changes []change
 	for _, c := range want.columns() {
 		switch have, found := l.columns[c.name]; {
@@ -140,7 +116,7 @@ func (l *tableInfo) changes(want *layout) []change {
 	if l.engine != "InnoDB" {
 		changes = append(changes, change{"the engine is " + l.engine, "ENGINE=InnoDB"})
 	}
-	return append(changes, l.keyChanges(want)...)
+	return append(changes, l.keyChanges(want, rules)...)
 }
 
 // String describes the column's type, nullability and default for error messages.
@@ -156,14 +132,14 @@ func (c columnInfo) String() string {
 }
 
 // keyChanges returns the change that adds the table's unique key, if that is missing.
-func (l *tableInfo) keyChanges(want *layout) []change {
+func (l *tableInfo) keyChanges(want *layout, rules schemaRules) []change {
 	for _, i := range l.indexes {
 		if i.isUniqueKey(want) {
 			return nil
 		}
 	}
 	list := " (" + strings.Join(want.keyColumns, ", ") + ")"
-	if want == &native {
+	if rules.replacesPrimaryKey() {
 		return []change{{"it has no primary key" + list, l.dropPrimary() + "ADD PRIMARY KEY" + list}}
 	}
 	return []change{{"it has no unique key" + list, "ADD UNIQUE KEY dedup_uniq_key" + list}}
@@ -191,12 +167,12 @@ func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``
 
 // obstacles returns the schema problems that Migrate leaves to the user: additional unique keys, and additional
 // columns that have no default and would make every INSERT fail.
-func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
+func (l *tableInfo) obstacles(want *layout, rules schemaRules, table string) []obstacle {
 	alter := "run: ALTER TABLE " + table + " "
 	var found []obstacle
 	for name, i := range l.indexes {
 		// A primary key does no harm if Migrate replaces it, or if it begins with an AUTO_INCREMENT column.
-		replaced := name == "PRIMARY" && (want == &native || l.columns[i.columns[0]].autoIncrement)
+		replaced := name == "PRIMARY" && (rules.replacesPrimaryKey() || l.columns[i.columns[0]].autoIncrement)
 		if !i.unique || replaced || i.isUniqueKey(want) {
 			continue
 		}
@@ -216,9 +192,7 @@ func (l *tableInfo) obstacles(want *layout, table string) []obstacle {
 				alter + "MODIFY COLUMN " + quoted(name) + " " + c.declared + " NULL"})
 		}
 	}
-	if want != &native {
-		found = append(found, l.missingJavaColumns(want)...)
-	}
+	found = append(found, rules.obstacles(l, want)...)
 	slices.SortFunc(found, func(a, b obstacle) int { return strings.Compare(a.problem, b.problem) })
 	return found
 }

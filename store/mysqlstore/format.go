@@ -1,0 +1,46 @@
+package mysqlstore
+
+import (
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+// format is the way in which a table stores keys and records: [nativeFormat] or [javaFormat]. The constructor of a
+// Store chooses one, together with its [schemaRules], and no other code asks which one it is.
+type format interface {
+	// layout returns the format's columns and SQL fragments.
+	layout() *layout
+	// newScopes returns the registry for the names of applications and topics that the rows do not contain.
+	newScopes(*metadataStore) scopeRegistry
+
+	// boundedKey returns the key with those parts hashed that are too long for the table.
+	boundedKey(store.Key) store.Key
+	// displayKey converts a bounded key to the form that users see, and reports whether a part is a hash.
+	displayKey(bounded store.Key) (k store.Key, hashed bool)
+	// columnsOf returns the values of the key columns. Keys without a topic are those of heartbeats and metadata.
+	columnsOf(bounded store.Key) rowKey
+	// keyOf returns the bounded key of a row. Its topic is empty if the row is a heartbeat or metadata, or if the
+	// names of its scope are missing.
+	keyOf(columns []string, scopes map[string]scopeNames) store.Key
+	// firstColumnValues returns the values of the first key column in the records of a bounded application name.
+	firstColumnValues(application string, scopes map[string]scopeNames) []string
+
+	// valuesOf converts a record to the values of its row.
+	valuesOf(*rule.Record) columnValues
+	// interpret decides what missing values mean in a record that has been read and has not expired.
+	interpret(r rule.Record, now int64) rule.Record
+}
+
+// schemaRules says how Migrate and Check treat an existing table that differs from the schema of its format.
+type schemaRules interface {
+	// replacesPrimaryKey reports whether the key columns become the primary key, or else an additional unique key.
+	replacesPrimaryKey() bool
+	// obstacles returns the problems that only this format leaves to the user.
+	obstacles(have *tableInfo, want *layout) []obstacle
+	// altersDespiteObstacles reports whether Migrate may alter a table that has a problem that only the user can fix.
+	altersDespiteObstacles() bool
+	// firstChanges returns the ALTER TABLE clauses that must run in a statement of their own, before all others.
+	firstChanges(have *tableInfo, want *layout) []string
+	// explain adds a remedy to the error of a migration's statement, if it knows one.
+	explain(err error, t *table) error
+}

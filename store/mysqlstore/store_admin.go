@@ -1,0 +1,133 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+)
+
+// Schema returns the statement that creates the table, for your own migration tool. The
+// statement does nothing if the table exists.
+func (s *Store) Schema() string { return s.schema.createStatement() + ";\n" }
+
+// Plan returns the statements that Migrate would run, in order, and none if the table is up to date. It
+// changes nothing.
+func (s *Store) Plan(ctx context.Context) ([]string, error) {
+	plan, err := readFromPrimary(ctx, s.pool, func(conn *sql.Conn) ([]string, error) {
+		return s.schema.plan(ctx, conn)
+	})
+	if err != nil {
+		return nil, s.pool.storeError("plan", err)
+	}
+	return plan, nil
+}
+
+// Migrate creates the table, or alters it to the right columns and keys. Any number of
+// instances may call it at once: one works while the others wait, for as long as ctx
+// allows. The database user needs the right to create or alter the table. Stop the
+// consumers before you alter a large table, because the server copies it, or run the
+// statements of [Store.Plan] with a tool for online schema changes.
+func (s *Store) Migrate(ctx context.Context) error {
+	if err := s.schema.migrate(ctx); err != nil {
+		return asProblem(s.pool.storeError("migrate", err))
+	}
+	return nil
+}
+
+// Check reads the settings of a connection, compares the table with the expected schema, and runs every
+// statement on test records. It returns nil, or all problems joined: each [*store.Problem], and errors that stopped
+// the check. It does not touch the application's records.
+func (s *Store) Check(ctx context.Context) error {
+	c := checker{pool: s.pool, schema: s.schema, records: s}
+	return c.check(ctx)
+}
+
+// Get reads the record of k.
+func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	if err := k.Validate(); err != nil {
+		return store.Record{}, fmt.Errorf("mysqlstore: get: %w", err)
+	}
+	return s.inspector.get(ctx, k)
+}
+
+// Scan lists records in the order of the table's key. To find running, retrying or dead records, the server reads all
+// records of the application, 50,000 for each page, unless you add the index from "Scans" in the package comment.
+func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
+	at, err := sqlrows.ParseCursor(q.After, len(s.table.layout.keyColumns))
+	if err = errors.Join(q.Validate(), err); err != nil {
+		return store.Page{}, fmt.Errorf("mysqlstore: scan: %w", err)
+	}
+	page, err := s.inspector.scan(ctx, q, at)
+	if err != nil {
+		return store.Page{}, s.pool.storeError("scan", err)
+	}
+	return page, nil
+}
+
+// Forget removes the record of k.
+func (s *Store) Forget(ctx context.Context, k store.Key) error {
+	if err := k.Validate(); err != nil {
+		return fmt.Errorf("mysqlstore: forget: %w", err)
+	}
+	return s.inspector.forget(ctx, k)
+}
+
+// Sweep reads the next limit rows in the order of the key, without locks, and deletes the expired ones, up to 500 in
+// one statement. If a transaction has locked one of them for longer than innodb_lock_wait_timeout, Sweep leaves the
+// expired rows that it has not yet deleted for the next pass.
+func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
+	if limit < 1 {
+		return store.SweepResult{},
+			fmt.Errorf("mysqlstore: sweep: %w: limit is %d, want 1 or more", store.ErrInvalid, limit)
+	}
+	at, _ := sqlrows.ParseCursor(after, len(s.table.layout.keyColumns)) // An unknown position means the start.
+	result, err := s.sweeper.sweep(ctx, at, limit)
+	if err != nil {
+		return store.SweepResult{Examined: result.Examined, Removed: result.Removed}, s.pool.storeError("sweep", err)
+	}
+	return result, nil
+}
+
+// Heartbeat returns one reply for the server, or for the whole Galera cluster. Heartbeats are committed like
+// records, so a failover that loses records also loses heartbeats. A restart alone is not reported, because it
+// loses no committed records. Heartbeat does not retry.
+//
+// It uses one transaction, so that proxies send all of it to the primary.
+func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if err := p.Validate(); err != nil {
+		return nil, fmt.Errorf("mysqlstore: heartbeat: %w", err)
+	}
+	b, err := s.heartbeats.send(ctx, p)
+	if err != nil {
+		if isBadSession(err) {
+			s.pool.resetSessions(ctx)
+		}
+		return nil, s.pool.storeError("heartbeat", err)
+	}
+	return []store.HeartbeatReply{b}, nil
+}
+
+// PutMetadata saves the items as rows of the table of records, 64 in one statement. It does not retry.
+func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
+	if err := rule.ValidateMetadata(items); err != nil {
+		return fmt.Errorf("mysqlstore: put metadata: %w", err)
+	}
+	if err := s.metadata.put(ctx, items); err != nil {
+		return s.pool.storeError("put metadata", err)
+	}
+	return nil
+}
+
+// GetMetadata reads the metadata of the groups with one statement.
+func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	items, err := s.metadata.get(ctx, groups)
+	if err != nil {
+		return nil, s.pool.storeError("get metadata", err)
+	}
+	return items, nil
+}
