@@ -1,6 +1,8 @@
 package mysqlstore_test
 
 import (
+	"context"
+	"database/sql"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -9,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -130,6 +133,16 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 	}
 	if granted != len(keys) {
 		t.Errorf("%d of %d forgotten keys were granted", granted, len(keys))
+	}
+
+	// After this handler, the store's check of the record runs outside a transaction.
+	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+	_, err := s.Transact(within(t, ample), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
+		_, err := tx.ExecContext(ctx, "COMMIT")
+		return err
+	})
+	if err != nil {
+		t.Errorf("a handler that sends COMMIT: got %v, want its record found on the primary", err)
 	}
 
 	java := openCompat(t, db, 0)

@@ -206,6 +206,12 @@ func TestACommitWhoseAnswerIsLostIsReadBack(t *testing.T) {
 // watched is a connector whose connections call sees before it sends a statement with this text.
 func watched(t testing.TB, address, text string, sees func()) driver.Connector {
 	t.Helper()
+	return wrappedNetwork(t, address, func(conn net.Conn) net.Conn { return watchedConn{conn, text, sees} })
+}
+
+// wrappedNetwork is a connector that passes each new network connection through wrap.
+func wrappedNetwork(t testing.TB, address string, wrap func(net.Conn) net.Conn) driver.Connector {
+	t.Helper()
 	config := mysql.NewConfig()
 	config.User = "root"
 	config.Net = "tcp"
@@ -214,7 +220,7 @@ func watched(t testing.TB, address, text string, sees func()) driver.Connector {
 	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return watchedConn{conn, text, sees}, err
+		return wrap(conn), err
 	}
 	connector, err := mysql.NewConnector(config)
 	if err != nil {

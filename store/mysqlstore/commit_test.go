@@ -1,0 +1,120 @@
+package mysqlstore_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// slowCommit is a network on which the client's connection breaks while its COMMIT is still on the way to the server.
+// The transaction stays open there until the server has answered the client's first read of the record.
+type slowCommit struct {
+	arrives bool                   // whether the server then gets the COMMIT, or only the end of the connection
+	finish  atomic.Pointer[func()] // ends the open transaction; nil before the COMMIT
+}
+
+type slowCommitConn struct {
+	net.Conn
+	network *slowCommit
+	broken  atomic.Bool
+}
+
+func (c *slowCommitConn) Write(b []byte) (int, error) {
+	if bytes.HasSuffix(b, []byte("COMMIT")) {
+		commit := bytes.Clone(b)
+		finish := sync.OnceFunc(func() {
+			defer c.Conn.Close()
+			if c.network.arrives { // After an error here, the test misses the sale.
+				_, _ = c.Conn.Write(commit)
+				_, _ = c.Conn.Read(make([]byte, 64))
+			}
+		})
+		c.broken.Store(true)
+		c.network.finish.Store(&finish)
+		return len(b), nil
+	}
+	if bytes.Contains(b, []byte("ROLLBACK AND NO CHAIN")) { // The store sends this after every read.
+		c.network.endTransaction()
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *slowCommitConn) Read(b []byte) (int, error) {
+	if c.broken.Load() {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return c.Conn.Read(b)
+}
+
+func (c *slowCommitConn) Close() error {
+	if c.broken.Load() {
+		return nil
+	}
+	return c.Conn.Close()
+}
+
+func (n *slowCommit) endTransaction() {
+	if finish := n.finish.Load(); finish != nil {
+		(*finish)()
+	}
+}
+
+// A read without a lock would not see the record yet, and the store would report a sale as undone that is then saved.
+func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
+	transact := func(b *shop, s store.Transactor, k store.Key) error {
+		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
+		_, err := s.Transact(within(b.t, ample), r, b.sell(k))
+		return err
+	}
+	handler := func(b *shop, k store.Key) error { return transact(b, b.s, k) }
+	sharded := func(b *shop, k store.Key) error { return transact(b, newSharded(b.t, byID(1), b.s), k) }
+	step := func(b *shop, k store.Key) error {
+		owner := store.NewOwner()
+		claims(b.t, b.s, request(k, owner), 1)
+		return b.s.TransactStep(within(b.t, ample), k, owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+			return store.NewSteps(1, "sold"), b.sell(k)(ctx, tx, 1)
+		})
+	}
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		for name, c := range map[string]struct {
+			sell    func(*shop, store.Key) error
+			arrives bool
+		}{
+			"the commit of a handler arrives": {handler, true},
+			"the commit of a handler is lost": {handler, false},
+			"the commit of a step arrives":    {step, true},
+			"the commit at a shard arrives":   {sharded, true},
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				network := &slowCommit{arrives: c.arrives}
+				defer network.endTransaction()
+				b := newShop(t, address, withConnector(tell, wrappedNetwork(t, address, func(conn net.Conn) net.Conn {
+					return &slowCommitConn{Conn: conn, network: network}
+				})))
+				k := newKey()
+				err := c.sell(b, k)
+				if network.finish.Load() == nil {
+					t.Fatalf("no COMMIT was sent: %v", err)
+				}
+				if !c.arrives {
+					fails(t, "transact", err, store.NotApplied)
+					b.sold(k, 0)
+					return
+				}
+				if err != nil {
+					t.Errorf("got %v, want it committed", err)
+				}
+				b.sold(k, 1)
+			})
+		}
+	})
+}
