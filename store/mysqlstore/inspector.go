@@ -133,7 +133,8 @@ func (in *inspector) applicationCondition(application string, scopes map[string]
 	for _, value := range in.table.format.firstColumnValues(application, scopes) {
 		q.add(",?", []byte(value))
 	}
-	return q.String() + ")"
+	q.add(")")
+	return q.String()
 }
 
 // entry is a row that Get or Scan has read, including an expired one.

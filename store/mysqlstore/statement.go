@@ -1,6 +1,7 @@
 package mysqlstore
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"encoding/hex"
@@ -60,9 +61,9 @@ func (q *statement) separate(i int, separator string) {
 // character set and driver option, and cannot inject SQL.
 func (q *statement) String() string {
 	text := make([]byte, 0, len(q.text)+24*len(q.args))
-	rest := string(q.text)
+	rest := q.text
 	for _, arg := range q.args {
-		before, after, _ := strings.Cut(rest, "?")
+		before, after, _ := bytes.Cut(rest, []byte("?"))
 		text = append(text, before...)
 		rest = after
 		switch arg := arg.(type) {
@@ -108,8 +109,7 @@ type preparedStatements struct {
 	unsupported atomic.Bool // the server or a proxy refuses to prepare statements
 }
 
-// get returns the prepared form of q, or nil if the caller must send SQL text. It prepares q on first use, unless db
-// is nil.
+// get returns the prepared form of q, or nil if the caller must send SQL text. It prepares q on first use.
 func (p *preparedStatements) get(ctx context.Context, db *sql.DB, q *statement) *sql.Stmt {
 	if !q.prepare || p.unsupported.Load() {
 		return nil
@@ -118,7 +118,7 @@ func (p *preparedStatements) get(ctx context.Context, db *sql.DB, q *statement) 
 	if stmt, found := p.byText.Load(text); found {
 		return stmt.(*sql.Stmt)
 	}
-	if db == nil || !p.preparing.TryLock() {
+	if !p.preparing.TryLock() {
 		return nil
 	}
 	defer p.preparing.Unlock()

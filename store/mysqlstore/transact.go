@@ -72,8 +72,8 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 			return c.claim.Result, c.err
 		}
 		q := tr.table.writeStatement([]*call{c})
-		tr.pool.prepared.get(ctx, tr.pool.db, q) // Preparing needs a connection, and the pool may have only one.
-		err := x.begin(ctx, func(ctx context.Context) error { return x.write(ctx, q) })
+		stmt := tr.pool.prepared.get(ctx, tr.pool.db, q) // Preparing needs a connection, and the pool may have only one.
+		err := x.begin(ctx, func(ctx context.Context) error { return x.write(ctx, q, stmt) })
 		if err == nil {
 			return c.claim.Result, nil
 		}
@@ -147,7 +147,7 @@ func (tr *transactor) saveSteps(ctx context.Context, x *transaction) error {
 		return err
 	}
 	calls := []*call{&x.record}
-	if err := x.write(ctx, tr.steps.saveStatement(calls)); err != errContention {
+	if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
 		return err
 	}
 	if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {

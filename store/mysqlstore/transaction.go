@@ -81,10 +81,10 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 	}
 }
 
-// write executes a statement in the transaction. It returns errContention if the statement changes no row.
-func (x *transaction) write(ctx context.Context, q *statement) (err error) {
+// write executes a statement in the transaction; stmt is its prepared form, or nil. It returns errContention
+// if the statement changes no row.
+func (x *transaction) write(ctx context.Context, q *statement, stmt *sql.Stmt) (err error) {
 	var changed int64
-	stmt := x.pool.prepared.get(ctx, nil, q)
 	if stmt != nil {
 		changed, err = rowsAffected(x.tx.SQL.StmtContext(ctx, stmt).ExecContext(ctx, q.args...))
 	}
