@@ -61,18 +61,13 @@ func wantProblem(t *testing.T, text, want string) {
 	}
 }
 
-func TestTheThreeFormatsSayTheSame(t *testing.T) {
-	want, err := config.Load("testdata/consumer.yaml")
+func TestTheExampleHasNoWarnings(t *testing.T) {
+	c, err := config.Load("testdata/consumer.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"testdata/consumer.toml", "testdata/consumer.json"} {
-		if got, err := config.Load(file); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %v\n%v\nwant %v", file, err, got, want)
-		}
-	}
-	if len(want.Warnings()) > 0 {
-		t.Errorf("got warnings %v, want none for the example", want.Warnings())
+	if len(c.Warnings()) > 0 {
+		t.Errorf("got the warnings %v, want none", c.Warnings())
 	}
 }
 

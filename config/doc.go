@@ -3,7 +3,7 @@
 // should not be code. Package config/open builds the store and the listener from it;
 // dedupctl uses both.
 //
-// Start with [Load]. It reads YAML, TOML or JSON, connects to nothing, and
+// Start with [Load]. It reads a YAML file, connects to nothing, and
 // returns either a valid [Config] or [Problems]:
 //
 //	consumer.yaml: defaults.lease: 10: needs a unit, e.g. 10s

@@ -110,7 +110,7 @@ func around(key, value string) map[string]any {
 	return s
 }
 
-// nested returns dotted settings as a JSON file.
+// nested returns dotted settings as JSON, which is also YAML.
 func nested(t *testing.T, settings map[string]any) string {
 	topic := map[string]any{}
 	top := map[string]any{"topics[]": topic}
@@ -151,11 +151,7 @@ func TestEveryKeyTakesTheValuesThatTheTableNames(t *testing.T) {
 				if json.Valid([]byte(value)) {
 					settings[row.key] = json.RawMessage(value) // numbers, true and false have no quotes
 				}
-				for _, name := range []string{"c.json", "c.yaml"} {
-					if _, err := config.Load(write(t, name, nested(t, settings))); err != nil {
-						t.Error(err)
-					}
-				}
+				load(t, nested(t, settings))
 				if !strings.HasPrefix(row.key, "topics") {
 					t.Setenv("DEDUP_"+strings.ToUpper(strings.ReplaceAll(row.key, ".", "_")), value)
 					load(t, nested(t, around(row.key, value)))

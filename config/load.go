@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// Load reads file (.yaml, .yml, .toml or .json), the environment and the files with
+// Load reads a YAML file (.yaml or .yml), the environment and the files with
 // secrets, and validates the result. It connects to nothing. The error is [Problems] and
 // lists everything that is wrong.
 //

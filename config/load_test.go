@@ -126,37 +126,26 @@ func TestSecretsFromFiles(t *testing.T) {
 
 func TestSyntaxErrorsShowNoContent(t *testing.T) {
 	for name, text := range map[string]string{
-		"anchor.yaml":   "store: {redis: {password: *hunter2}}",
-		"tag.yaml":      "store: {redis: {password: !!int hunter2}}",
-		"blank.yaml":    "store: {redis: {password:hunter2}}",
-		"equals.yaml":   "store: {redis: {password=hunter2}}",
-		"space.yaml":    "store: {redis: {password hunter2}}",
-		"comma.yaml":    "store: {redis: {password: a,hunter2}}",
-		"name.json":     `{"password:hunter2": 1}`,
-		"tab.yaml":      "store:\n\tpassword: hunter2",
-		"quote.yaml":    `password: "hunter2`,
-		"percent.yaml":  "password: %hunter2",
-		"bare.toml":     "password = hunter2",
-		"number.toml":   "password = 99999999999999999999",
-		"again.toml":    "password = 'hunter2'\npassword = 'hunter2'",
-		"bare.json":     `{"password": hunter2}`,
-		"open.json":     `{"password": "hunter2`,
-		"trailing.json": `{} {"password": "hunter2"}`,
-		"twice.yaml":    "store: {redis: {password:hunter2, password:hunter2}}",
-		"twice.json":    `{"password:hunter2": 1, "password:hunter2": 1}`,
-		"twice.toml":    "'password:hunter2' = 1\n'password:hunter2' = 1",
-		"table.toml":    "['password:hunter2']\n['password:hunter2']",
-		"quotes.toml":   `password = 1_"hunter2"`,
-		"date.toml":     "password = 9999-99-99hunter2",
-		"query.yaml":    "store: {redis: {addrs: ['redis://a:1?auth=hunter2']}}",
-		"at.yaml":       "store: {redis: {addrs: ['redis://a:1?password=a@hunter2']}}",
-		"option.yaml":   "store: {redis: {addrs: 'a:1,password=hunter2'}}",
-		"line.yaml":     "store:\n  redis:\n    db: 1\n      password:hunter2",
-		"block.yaml":    "store:\n  type: |\n    redis\n    password: hunter2",
-		"user.yaml":     with("store:\n  redis:\n    addrs: [a:1]\n    username: ann\n      password:hunter2"),
+		"anchor.yaml":  "store: {redis: {password: *hunter2}}",
+		"tag.yaml":     "store: {redis: {password: !!int hunter2}}",
+		"blank.yaml":   "store: {redis: {password:hunter2}}",
+		"equals.yaml":  "store: {redis: {password=hunter2}}",
+		"space.yaml":   "store: {redis: {password hunter2}}",
+		"comma.yaml":   "store: {redis: {password: a,hunter2}}",
+		"name.yaml":    `{"password:hunter2": 1}`,
+		"tab.yaml":     "store:\n\tpassword: hunter2",
+		"quote.yaml":   `password: "hunter2`,
+		"percent.yaml": "password: %hunter2",
+		"twice.yaml":   "store: {redis: {password:hunter2, password:hunter2}}",
+		"query.yaml":   "store: {redis: {addrs: ['redis://a:1?auth=hunter2']}}",
+		"at.yaml":      "store: {redis: {addrs: ['redis://a:1?password=a@hunter2']}}",
+		"option.yaml":  "store: {redis: {addrs: 'a:1,password=hunter2'}}",
+		"line.yaml":    "store:\n  redis:\n    db: 1\n      password:hunter2",
+		"block.yaml":   "store:\n  type: |\n    redis\n    password: hunter2",
+		"user.yaml":    with("store:\n  redis:\n    addrs: [a:1]\n    username: ann\n      password:hunter2"),
 	} {
 		_, err := config.Load(write(t, name, text))
-		if err == nil || strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "9999") {
+		if err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want an error without the secret", name, err)
 		}
 	}
@@ -170,24 +159,17 @@ func TestFilesThatAreRefused(t *testing.T) {
 		bomb += fmt.Sprintf("%c: &%c %s\n", c, c, list("*"+string(c-1), 10))
 	}
 	for _, c := range []struct{ name, text, want string }{
-		{"ending.ini", "", `ending ".ini", want .yaml, .yml, .toml or .json`},
+		{"c.json", "{}", `ending ".json": write the configuration in YAML, in a file that ends in .yaml or .yml`},
+		{"c.toml", "[log]", `ending ".toml": write the configuration in YAML`},
 		{"large.yaml", strings.Repeat("# comment\n", 1<<20/10+1), "over 1048576 bytes long"},
 		{"two.yaml", minimal + "---\n" + minimal, "more than one document"},
 		{"list.yaml", "- a\n", "want sections such as rocketmq: at the top"},
-		{"text.json", `"a"`, "want sections such as rocketmq: at the top"},
-		{"two.json", `{}{}`, "line 1: more than one value"},
-		{"twice.json", `{"log":{"level":"info","level":"warn"}}`, "log.level: the key is set twice"},
-		{"cut.json", "{\n\"a\":", "line 2: unexpected EOF"},
+		{"text.yaml", `"a"`, "want sections such as rocketmq: at the top"},
 		{"bomb.yaml", bomb, "nested more than 16 deep|more than 20000 values"},
 		{"wide.yaml", "a: &a " + list("x", 200) + "\nb: " + list("*a", 200), "more than 20000 values"},
 		{"self.yaml", "a: &a [*a]\n", "nested more than 16 deep"},
 		{"deep.yaml", "a: " + deep("[", "]", 5000), "nested more than 16 deep"},
 		{"deeper.yaml", "a: " + deep("[", "]", 200_000), "yaml: "},
-		{"deep.json", deep("[", "]", 500_000), "nested more than 16 deep"},
-		{"deep.toml", "a = " + deep("[", "]", 500_000), "nested more than 16 deep"},
-		{"open.toml", "a = " + strings.Repeat("[", 1_000_000), "nested more than 16 deep"},
-		{"dots.toml", strings.Repeat("a.", 300_000) + "a = 1", "nested more than 16 deep"},
-		{"twice.toml", "[log]\nlevel = 'info'\nlevel = 'warn'\n", "toml: key level is already defined"},
 		{"merge.yaml", "log: {<<: info}\n", "yaml: line 1: << merges sections only"},
 	} {
 		file := write(t, c.name, c.text)
@@ -236,22 +218,19 @@ topics:
 // FuzzLoad shows that no file panics, and that whatever loads is valid and can
 // be printed and loaded again.
 func FuzzLoad(f *testing.F) {
-	names := []string{"c.yaml", "c.toml", "c.json"}
-	for i, ext := range []string{"yaml", "toml", "json"} {
-		text, err := os.ReadFile("testdata/consumer." + ext)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(uint8(i), string(text))
+	example, err := os.ReadFile("testdata/consumer.yaml")
+	if err != nil {
+		f.Fatal(err)
 	}
+	f.Add(string(example))
 	for _, text := range []string{minimal, onMySQL, "a: &a [*a]", "<<: {a: b}", "? {}\n: x", "topics: [~]", "{", "\x00"} {
-		f.Add(uint8(0), text)
+		f.Add(text)
 	}
-	f.Add(uint8(1), "[[topics]]\nname = 1979-05-27\n")
-	f.Add(uint8(2), `{"topics":[null],"store":7}`)
+	f.Add("topics: [{name: 1979-05-27}]")
+	f.Add(`{"topics":[null],"store":7}`)
 	folder := f.TempDir()
-	f.Fuzz(func(t *testing.T, format uint8, text string) {
-		file := filepath.Join(folder, names[int(format)%len(names)])
+	f.Fuzz(func(t *testing.T, text string) {
+		file := filepath.Join(folder, "c.yaml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

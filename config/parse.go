@@ -1,13 +1,15 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"regexp"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
+	"go.yaml.in/yaml/v3"
 )
 
 // Limits of a configuration file, far above what a real one needs.
@@ -22,25 +24,101 @@ var (
 	errLarge = fmt.Errorf("more than %d values", maxValues)
 )
 
-// parse reads YAML, TOML or JSON, depending on the file's extension. It reports a key that is set twice, and keeps
-// that key's first value.
+// parse reads a YAML file. It reports a key that is set twice, and keeps that key's first value.
 func parse(file string, data []byte, r *report) (map[string]any, error) {
-	p := parser{report: r}
-	switch ext := strings.ToLower(filepath.Ext(file)); ext {
-	case ".yaml", ".yml":
-		return p.yaml(data)
-	case ".toml":
-		return p.toml(data)
-	case ".json":
-		return p.json(data)
-	default:
-		return nil, fmt.Errorf("ending %q, want .yaml, .yml, .toml or .json", ext)
+	if ext := strings.ToLower(filepath.Ext(file)); ext != ".yaml" && ext != ".yml" {
+		return nil, fmt.Errorf("ending %q: write the configuration in YAML, in a file that ends in .yaml or .yml", ext)
 	}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	var document yaml.Node
+	switch err := decoder.Decode(&document); {
+	case errors.Is(err, io.EOF):
+		return nil, nil
+	case err != nil:
+		return nil, withoutQuotes(err)
+	}
+	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return nil, errors.New("more than one document")
+	}
+	p := parser{report: r}
+	tree, err := p.value(document.Content[0], "", 0)
+	if err != nil {
+		return nil, err
+	}
+	top, isSection := tree.(map[string]any)
+	if !isSection && tree != nil {
+		return nil, errors.New("want sections such as rocketmq: at the top")
+	}
+	return top, nil
 }
 
+// parser turns YAML nodes into maps, lists and values, within the limits of a configuration file.
 type parser struct {
 	report *report
 	values int
+}
+
+func (p *parser) value(n *yaml.Node, path string, depth int) (any, error) {
+	if err := p.count(depth); err != nil {
+		return nil, err
+	}
+	switch n.Kind {
+	case yaml.AliasNode:
+		return p.value(n.Alias, path, depth+1)
+	case yaml.MappingNode:
+		return p.section(n, path, depth)
+	case yaml.SequenceNode:
+		list := make([]any, 0, len(n.Content))
+		for i, item := range n.Content {
+			v, err := p.value(item, fmt.Sprintf("%s[%d]", path, i), depth+1)
+			if err != nil {
+				return nil, err
+			}
+			list = append(list, v)
+		}
+		return list, nil
+	}
+	if leadingZero.MatchString(n.Value) {
+		return n.Value, nil
+	}
+	var v any
+	if n.Decode(&v) != nil {
+		return nil, fmt.Errorf("yaml: line %d: the value does not fit its tag", n.Line)
+	}
+	return v, nil
+}
+
+// leadingZero matches a number such as 010, which YAML would read as 8. It is kept as text instead, so that it means
+// the same as in an environment variable.
+var leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
+
+func (p *parser) section(n *yaml.Node, path string, depth int) (any, error) {
+	section := map[string]any{}
+	merged := map[string]any{}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key := n.Content[i]
+		value := n.Content[i+1]
+		if key.Kind != yaml.ScalarNode {
+			return nil, fmt.Errorf("yaml: line %d: the key is not a name", key.Line)
+		}
+		v, err := p.value(value, join(path, key.Value), depth+1)
+		if err != nil {
+			return nil, err
+		}
+		if key.ShortTag() == "!!merge" {
+			if !merge(merged, v) {
+				return nil, fmt.Errorf("yaml: line %d: << merges sections only", key.Line)
+			}
+			continue
+		}
+		if _, taken := section[key.Value]; taken {
+			p.reportDuplicate(join(path, key.Value), key.Line)
+			continue
+		}
+		section[key.Value] = v
+	}
+	merge(section, merged)
+	return section, nil
 }
 
 func (p *parser) count(depth int) error {
@@ -56,7 +134,7 @@ func (p *parser) count(depth int) error {
 
 // reportDuplicate reports a known key that is set twice. It skips unknown keys: they are reported elsewhere, and
 // their names may contain a secret.
-func (p *parser) reportDuplicate(path, where string) {
+func (p *parser) reportDuplicate(path string, line int) {
 	n := schema()
 	for name := range strings.SplitSeq(path, ".") {
 		name, _, inList := strings.Cut(name, "[")
@@ -68,69 +146,39 @@ func (p *parser) reportDuplicate(path, where string) {
 			return
 		}
 	}
-	p.report.wrong(path, "", "the key is set twice%s", where)
+	p.report.wrong(path, "", "the key is set twice, again in line %d", line)
 }
 
-func topSection(tree any, err error) (map[string]any, error) {
-	top, ok := tree.(map[string]any)
-	if err == nil && !ok && tree != nil {
-		err = errors.New("want sections such as rocketmq: at the top")
+// merge implements YAML's << key: it copies the keys that the section lacks from another section, or from a list of
+// sections. It returns false for any other value.
+func merge(section map[string]any, v any) bool {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, value := range v {
+			if _, taken := section[name]; !taken {
+				section[name] = value
+			}
+		}
+		return true
+	case []any:
+		for _, one := range v {
+			if _, isSection := one.(map[string]any); !isSection || !merge(section, one) {
+				return false
+			}
+		}
+		return true
 	}
-	return top, err
+	return false
 }
 
 var quoted = regexp.MustCompile("`[^`]*`|\"[^\"]*\"|'[^']*'")
-
-// oddName matches a key name containing :, = or @ in a TOML error. Such a name may hold a secret and is hidden.
-var oddName = regexp.MustCompile(`(?s)\b(key|table) .*[:=@].* (is already|already|should)`)
 
 // withoutQuotes removes quoted parts of the file from a parser's error, because they may be secrets. For example,
 // YAML reads a password that begins with * as an alias and prints its name.
 func withoutQuotes(err error) error {
 	text := quoted.ReplaceAllString(err.Error(), "…")
-	text = oddName.ReplaceAllString(text, "$1 … $2")
 	if strings.Contains(text, "anchor") {
 		text += "; a value that begins with * or & needs quotes"
 	}
 	return errors.New(text)
-}
-
-func (p *parser) toml(data []byte) (map[string]any, error) {
-	if tooDeep(data) {
-		return nil, errDeep // the TOML parser recurses and could overflow the stack
-	}
-	tree := map[string]any{}
-	err := toml.Unmarshal(data, &tree)
-	if where := (*toml.DecodeError)(nil); errors.As(err, &where) {
-		line, column := where.Position()
-		return nil, fmt.Errorf("line %d, column %d: %w", line, column, withoutQuotes(err))
-	}
-	if err != nil {
-		return nil, withoutQuotes(err)
-	}
-	return tree, nil
-}
-
-// tooDeep estimates whether a TOML file is nested too deeply to parse. It counts open brackets and the dots of each
-// line, including those in strings and comments.
-func tooDeep(data []byte) bool {
-	const most = 100 * maxDepth
-	open := 0
-	dots := 0
-	for _, c := range data {
-		switch c {
-		case '[', '{':
-			open++
-		case ']', '}':
-			open = max(open-1, 0)
-		case '.':
-			dots++
-		case '\n':
-			dots = 0
-		}
-		if open > most || dots > most {
-			return true
-		}
-	}
-	return false
 }
