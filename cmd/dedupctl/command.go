@@ -7,22 +7,38 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 )
 
-// Exit codes with a special meaning for the --exec command. 0 means done, and any other code means retry.
-const (
-	exitPermanent     = 65  // dead-letter the message; EX_DATAERR in sysexits.h
-	exitDoneAfterStop = 199 // done, even after SIGTERM; no common program uses this code
-)
+// exitPermanent is the exit code by which a command makes its message a dead letter; EX_DATAERR in sysexits.h.
+const exitPermanent = 65
 
 // message is the part of a RocketMQ or Kafka message that the --exec command gets.
 type message struct {
 	id    string
 	times int // how often the broker has delivered it before
 	body  []byte
+}
+
+// command is the handler of "dedupctl consume". It is safe for concurrent use.
+type command struct {
+	runner *runner.Runner
+	line   string
+	steps  []step        // the values of --step; if there are any, line is not used
+	grace  time.Duration // the time between SIGTERM and SIGKILL
+	env    []string
+}
+
+func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
+	r, err := runner.New(grace, t.stdout, t.stderr)
+	if err != nil {
+		return nil, fmt.Errorf("consume: %w", err)
+	}
+	return &command{runner: r, line: line, grace: grace, env: inheritedEnv(t.env)}, nil
 }
 
 // handle runs the command of --exec, or those of --step, for one message.
@@ -36,19 +52,19 @@ func (c *command) handle(ctx context.Context, m message) error {
 // execute runs a command line with additional variables, and turns its exit code into a handler's result.
 func (c *command) execute(ctx context.Context, line string, m message, env ...string) error {
 	claim, _ := dedup.FromContext(ctx)
-	state, stopCause, err := c.run(ctx, line, slices.Concat(c.env, messageEnv(claim, m), env), m.body)
+	result, err := c.runner.Run(ctx, line, slices.Concat(c.env, messageEnv(claim, m), env), m.body)
 	if err != nil {
-		return fmt.Errorf("command: %w", err)
+		return fmt.Errorf("command: %w", dedup.NotStarted(err))
 	}
-	if stopCause != nil {
-		return errorAfterStop(state, stopCause)
+	if result.StopCause != nil {
+		return errorAfterStop(result.State, result.StopCause)
 	}
-	return dedup.WithClass(state.String(), exitError(state))
+	return dedup.WithClass(result.State.String(), exitError(result.State))
 }
 
 func exitError(state *os.ProcessState) error {
 	switch state.ExitCode() {
-	case 0, exitDoneAfterStop:
+	case 0, runner.ExitDoneAfterStop:
 		return nil
 	case exitPermanent:
 		return dedup.Permanent(fmt.Errorf("command: %s", state))
@@ -60,11 +76,11 @@ func exitError(state *os.ProcessState) error {
 // The usual 0 (done) may come from a shell trap and 65 (dead letter) from a killed child, so both are retried.
 func errorAfterStop(state *os.ProcessState, stopCause error) error {
 	switch state.ExitCode() {
-	case exitDoneAfterStop:
+	case runner.ExitDoneAfterStop:
 		return nil
 	case 0, exitPermanent:
 		return fmt.Errorf("command: %s after SIGTERM, want %d if the work is done: %w",
-			state, exitDoneAfterStop, stopCause)
+			state, runner.ExitDoneAfterStop, stopCause)
 	}
 	return fmt.Errorf("command: %s: %w", state, stopCause)
 }

@@ -85,18 +85,3 @@ func TestTheBodyIsCompleteWhenTheCommandStarts(t *testing.T) {
 		}
 	}
 }
-
-func TestAWatchdogForgetsSignalsFromWhileItWasIdle(t *testing.T) {
-	c := commandOf(t, "true")
-	for _, sig := range []syscall.Signal{0, syscall.SIGTERM, syscall.SIGKILL} {
-		for _, g := range c.idle {
-			if err := g.process.Signal(sig); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		if _, told, err := c.run(t.Context(), c.line, nil, nil); told != nil || err != nil {
-			t.Errorf("after %v to the guard: got %v, %v, want a command that was left alone", sig, told, err)
-		}
-	}
-}

@@ -111,6 +111,8 @@ import (
 	"syscall"
 	_ "time/tzdata" // lets TZ choose the zone of all times in a container without zone files
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
+
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
@@ -118,7 +120,7 @@ import (
 func main() {
 	primitive.DefaultPanicHandler = logClientPanic
 	if os.Getpid() == 1 && len(os.Args) > 1 && os.Args[1] == "consume" {
-		code, err := runAsInit()
+		code, err := runner.RunAsInit()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "dedupctl: as the first process of a container:", err)
 			code = exitFailed

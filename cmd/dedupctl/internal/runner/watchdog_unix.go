@@ -1,10 +1,11 @@
 //go:build unix
 
-package main
+package runner
 
 import (
 	"io"
 	"os"
+	"sync"
 	"syscall"
 )
 
@@ -87,4 +88,36 @@ func (w *watchdog) end() (signalled bool, err error) {
 		return false, err
 	}
 	return answer[0] != '0', nil
+}
+
+// watchdogPool keeps idle watchdogs, so that a command does not have to start one. The zero value is an empty pool.
+type watchdogPool struct {
+	mu   sync.Mutex // guards idle
+	idle []*watchdog
+}
+
+func (p *watchdogPool) acquire() (*watchdog, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for last := len(p.idle) - 1; last >= 0; last-- {
+		w := p.idle[last]
+		p.idle = p.idle[:last]
+		if _, err := w.end(); err == nil { // clears any signal that the idle watchdog has seen
+			return w, nil
+		}
+	}
+	return newWatchdog()
+}
+
+// release keeps a finished command's watchdog process for reuse. It reports whether the watchdog got a stop
+// signal or died, in which case the command was probably signalled too.
+func (p *watchdogPool) release(w *watchdog) bool {
+	signalled, err := w.end()
+	if err != nil {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle = append(p.idle, w)
+	return signalled
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package runner
 
 import (
 	"os"
@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// runAsInit is used when dedupctl is process 1 of a container. It starts dedupctl again as a child, forwards
+// RunAsInit is used when dedupctl is process 1 of a container. It starts dedupctl again as a child, forwards
 // signals, reaps orphaned processes, and returns the child's exit code. The consumer cannot reap orphans itself,
 // because that would take its commands' exit codes away from package os/exec.
-func runAsInit() (int, error) {
+func RunAsInit() (int, error) {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals)
 	self, err := os.Executable()
