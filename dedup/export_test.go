@@ -23,3 +23,9 @@ const RunSize = unsafe.Sizeof(run{})
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
 	return g.reporter.reportUnclaimed(ctx, &d, r)
 }
+
+// WithMaxPendingWrites returns options with which the write-back queue is full at n entries.
+func (o Options) WithMaxPendingWrites(n int) Options {
+	o.maxPendingWrites = n
+	return o
+}

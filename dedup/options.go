@@ -18,26 +18,22 @@ type Options struct {
 	Logger   *slog.Logger   // nil means slog.Default()
 	Gaugers  []store.Gauger // optional: your sweeper and reconciler, for their numbers in metrics and tools
 
-	CallTimeout   time.Duration // time limit of one store call; default 1 s
-	ClaimTimeout  time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s
-	SettleTimeout time.Duration // how long to retry recording a failure, or a success with RunUnprotected; default 30 s
+	CallTimeout  time.Duration // time limit of one store call; default 1 s
+	ClaimTimeout time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s
 
 	// Linger is how long a claim may wait for other claims to share its store call, while handlers are
 	// running. It saves calls at a few thousand messages a second. At most 100 ms; 0 and -1: no wait.
 	Linger time.Duration
 
-	// MaxPendingWrites is how many successes may wait to be recorded: by default 10,000, at most a million.
-	// At that number no more handlers start; those that are already running may still add theirs.
-	MaxPendingWrites int
+	maxPendingWrites int // the length of the write-back queue at which no more handlers start; only tests set it
 }
 
 func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.CallTimeout = cmp.Or(o.CallTimeout, settings.CallTimeout)
 	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, settings.ClaimTimeout)
-	o.SettleTimeout = cmp.Or(o.SettleTimeout, settings.SettleTimeout)
 	o.Linger = max(o.Linger, 0)
-	o.MaxPendingWrites = cmp.Or(o.MaxPendingWrites, settings.MaxPendingWrites)
+	o.maxPendingWrites = cmp.Or(o.maxPendingWrites, settings.MaxPendingWrites)
 	return o
 }
 
@@ -52,7 +48,7 @@ func (o Options) Validate() error {
 		name string
 		got  time.Duration
 	}{
-		{"CallTimeout", o.CallTimeout}, {"ClaimTimeout", o.ClaimTimeout}, {"SettleTimeout", o.SettleTimeout},
+		{"CallTimeout", o.CallTimeout}, {"ClaimTimeout", o.ClaimTimeout},
 	} {
 		if f.got < time.Millisecond || f.got > store.MaxDuration {
 			bad(f.name, f.got, "want 1ms to %v (0 takes the default)", store.MaxDuration)
@@ -63,10 +59,6 @@ func (o Options) Validate() error {
 	}
 	if o.Linger > settings.MaxLinger {
 		bad("Linger", o.Linger, "want up to %v", settings.MaxLinger)
-	}
-	if o.MaxPendingWrites < 1 || o.MaxPendingWrites > settings.MaxPendingWritesLimit {
-		bad("MaxPendingWrites", o.MaxPendingWrites, "want 1 to %d (0 takes the default)",
-			settings.MaxPendingWritesLimit)
 	}
 	return errors.Join(errs...)
 }

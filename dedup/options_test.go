@@ -28,8 +28,8 @@ func TestNewReportsEveryBadOption(t *testing.T) {
 			t.Errorf("%#v was accepted as a store", none)
 		}
 	}
-	_, err = dedup.New(mem, dedup.Options{CallTimeout: -1, ClaimTimeout: time.Microsecond, SettleTimeout: -1})
-	for _, field := range []string{"CallTimeout", "ClaimTimeout", "SettleTimeout"} {
+	_, err = dedup.New(mem, dedup.Options{CallTimeout: -1, ClaimTimeout: time.Microsecond})
+	for _, field := range []string{"CallTimeout", "ClaimTimeout"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
@@ -42,15 +42,14 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = dedup.New(mem, dedup.Options{CallTimeout: forever, ClaimTimeout: forever, SettleTimeout: forever,
-		MaxPendingWrites: 1_000_001})
-	for _, field := range []string{"CallTimeout", "ClaimTimeout", "SettleTimeout", "MaxPendingWrites"} {
+	_, err = dedup.New(mem, dedup.Options{CallTimeout: forever, ClaimTimeout: forever})
+	for _, field := range []string{"CallTimeout", "ClaimTimeout"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}
 	}
 	const least = time.Millisecond
-	if _, err = dedup.New(mem, dedup.Options{CallTimeout: least, ClaimTimeout: least, SettleTimeout: least}); err != nil {
+	if _, err = dedup.New(mem, dedup.Options{CallTimeout: least, ClaimTimeout: least}); err != nil {
 		t.Errorf("timeouts of a millisecond: got %v", err)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -58,7 +57,7 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 		f := &storetest.Faults{}
 		b := newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 		g, err := dedup.New(f.Wrap(b.store), dedup.Options{
-			CallTimeout: most, ClaimTimeout: most, SettleTimeout: most,
+			CallTimeout: most, ClaimTimeout: most,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -222,7 +222,7 @@ func TestAFullWriteBackQueueStopsClaiming(t *testing.T) {
 					t.Fatal(err)
 				}
 				s := &noCompletes{Store: mem}
-				g, err := dedup.New(s, dedup.Options{MaxPendingWrites: 2, Logger: slog.New(slog.DiscardHandler)})
+				g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)}.WithMaxPendingWrites(2))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -265,7 +265,7 @@ func TestAFullWriteBackQueueStopsClaiming(t *testing.T) {
 func TestUnprotectedSuccessesFindNoRoomInAFullWriteBackQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
-		g, err := dedup.New(struct{ store.Store }{l}, dedup.Options{MaxPendingWrites: 2, Logger: slog.New(slog.DiscardHandler)})
+		g, err := dedup.New(struct{ store.Store }{l}, dedup.Options{Logger: slog.New(slog.DiscardHandler)}.WithMaxPendingWrites(2))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,7 +27,7 @@ func openBroker(s Settings) (*broker, error) {
 	if s.NameServer != "" {
 		return &broker{nameServer: s.NameServer, idleTimeout: 2 * time.Minute}, nil
 	}
-	local, err := rmqtest.New(rmqtest.Options{DelayLevels: shortDelays(), Seed: s.Seed})
+	local, err := rmqtest.New(rmqtest.Options{DelayLevels: shortDelays()})
 	if err != nil {
 		return nil, err
 	}

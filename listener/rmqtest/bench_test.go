@@ -14,7 +14,7 @@ import (
 // BenchmarkConsume is what the client and the broker take together for a message
 // of 100 bytes whose callback does nothing.
 func BenchmarkConsume(b *testing.B) {
-	broker := rmqtest.Start(b, rmqtest.Options{Queues: 8, MaxBytes: 1 << 30})
+	broker := rmqtest.Start(b, rmqtest.Options{Queues: 8}.WithMaxBytes(1<<30))
 	body := make([]byte, 100)
 	for range b.N {
 		if err := broker.Produce("orders", primitive.NewMessage("orders", body)); err != nil {
@@ -34,7 +34,7 @@ func BenchmarkConsume(b *testing.B) {
 
 // BenchmarkProduce is a message that is stored without a producer.
 func BenchmarkProduce(b *testing.B) {
-	broker := rmqtest.Start(b, rmqtest.Options{MaxBytes: 1 << 20})
+	broker := rmqtest.Start(b, rmqtest.Options{}.WithMaxBytes(1<<20))
 	m := message("orders", "A-1", "two apples")
 	b.ReportAllocs()
 	for range b.N {
@@ -46,7 +46,7 @@ func BenchmarkProduce(b *testing.B) {
 
 // BenchmarkSend is a message that a producer sends and waits for.
 func BenchmarkSend(b *testing.B) {
-	broker := rmqtest.Start(b, rmqtest.Options{MaxBytes: 1 << 20})
+	broker := rmqtest.Start(b, rmqtest.Options{}.WithMaxBytes(1<<20))
 	p := produceWith(b, broker)
 	send(b, p, message("orders", "warm-up", ""))
 	b.ResetTimer()

@@ -62,9 +62,9 @@ func TestClosedBrokerIsGoneForItsClients(t *testing.T) {
 func TestBadOptionsAreRefusedTogether(t *testing.T) {
 	t.Parallel()
 	_, err := rmqtest.New(rmqtest.Options{
-		DelayLevels: []time.Duration{1, 0}, Queues: 1025, CheckAfter: -1, LockExpiry: -1, MaxBytes: -1,
+		DelayLevels: []time.Duration{1, 0}, Queues: 1025, CheckAfter: -1,
 	})
-	for _, field := range []string{"DelayLevels[1]", "Queues", "CheckAfter", "LockExpiry", "MaxBytes"} {
+	for _, field := range []string{"DelayLevels[1]", "Queues", "CheckAfter"} {
 		if err == nil || !strings.Contains(err.Error(), field+" is ") {
 			t.Errorf("got %v, want it to name %s", err, field)
 		}

@@ -49,7 +49,7 @@
 //
 // # Memory
 //
-// The broker stores up to [Options.MaxBytes]; then it drops the oldest messages, consumed
+// The broker stores up to 256 MiB; then it drops the oldest messages, consumed
 // or not. Messages that wait for a delay or for the end of their transaction are kept in
 // addition. The last 65,536 deliveries are remembered.
 package rmqtest

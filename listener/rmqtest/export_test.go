@@ -43,3 +43,15 @@ func DecodeBatch(body []byte) (bodies [][]byte, props []string, err error) {
 func Property(all, set, value, name string) string {
 	return properties(all).with(set, value).get(name)
 }
+
+// WithLockExpiry returns options with which the lock of a queue expires after d.
+func (o Options) WithLockExpiry(d time.Duration) Options {
+	o.lockExpiry = d
+	return o
+}
+
+// WithMaxBytes returns options with which the broker stores up to n bytes.
+func (o Options) WithMaxBytes(n int64) Options {
+	o.maxBytes = n
+	return o
+}

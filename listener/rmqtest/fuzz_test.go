@@ -26,7 +26,7 @@ func FuzzRequest(f *testing.F) {
 		[]byte(`{"consumerGroup":"billing","clientId":"c","mqSet":[{"topic":"orders","queueId":0}]}`))
 	f.Add(uint16(rmqtest.Heartbeat), "", "", int64(0), int64(0), int64(0), "",
 		[]byte(`{"clientID":"c","consumerDataSet":[{"groupName":"billing","subscriptionDataSet":[{"topic":"orders"}]}]}`))
-	b := rmqtest.Start(f, rmqtest.Options{MaxBytes: 1 << 20, CheckAfter: time.Millisecond})
+	b := rmqtest.Start(f, rmqtest.Options{CheckAfter: time.Millisecond}.WithMaxBytes(1<<20))
 	if err := b.CreateTopic("orders", 2); err != nil {
 		f.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func (b *Broker) onLock(r *request) *remoting.Command {
 		if l.client != body.Client && now.Before(l.until) {
 			continue
 		}
-		b.locks[key] = lock{client: body.Client, until: now.Add(b.o.LockExpiry)}
+		b.locks[key] = lock{client: body.Client, until: now.Add(b.o.lockExpiry)}
 		held = append(held, q)
 	}
 	return asJSON(map[string]any{"lockOKMQSet": held})

@@ -26,15 +26,9 @@ type Options struct {
 	// up after asking 15 times.
 	CheckAfter time.Duration
 
-	// LockExpiry is how long an orderly consumer holds a queue without asking
-	// again. The default is RocketMQ's, one minute; the client asks every 20s.
-	LockExpiry time.Duration
-
-	// MaxBytes bounds the stored messages. The default is 256 MiB.
-	MaxBytes int64
-
-	// Seed chooses the queues of messages that name none.
-	Seed uint64
+	// Only the tests of this package set the following fields.
+	lockExpiry time.Duration // how long an orderly consumer holds a queue without asking again
+	maxBytes   int64         // the limit for all stored messages
 }
 
 const maxQueues = 1024
@@ -48,8 +42,8 @@ func (o Options) withDefaults() Options {
 	}
 	o.Queues = cmp.Or(o.Queues, 4)
 	o.CheckAfter = cmp.Or(o.CheckAfter, 200*time.Millisecond)
-	o.LockExpiry = cmp.Or(o.LockExpiry, time.Minute)
-	o.MaxBytes = cmp.Or(o.MaxBytes, 256<<20)
+	o.lockExpiry = cmp.Or(o.lockExpiry, time.Minute)
+	o.maxBytes = cmp.Or(o.maxBytes, 256<<20)
 	return o
 }
 
@@ -66,12 +60,6 @@ func (o Options) validate() error {
 	}
 	if o.CheckAfter < 0 {
 		refuse("CheckAfter is %v, want more than 0, or 0 for 200ms", o.CheckAfter)
-	}
-	if o.LockExpiry < 0 {
-		refuse("LockExpiry is %v, want more than 0, or 0 for 1m", o.LockExpiry)
-	}
-	if o.MaxBytes < 0 {
-		refuse("MaxBytes is %d, want more than 0, or 0 for 256 MiB", o.MaxBytes)
 	}
 	return errors.Join(errs...)
 }

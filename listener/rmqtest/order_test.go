@@ -78,7 +78,7 @@ func TestOrderedMessagesThatAreSentToTheRetryTopicAreDeadLetters(t *testing.T) {
 
 func TestOneMemberAtATimeHoldsTheLockOfAQueue(t *testing.T) {
 	t.Parallel()
-	b := rmqtest.Start(t, rmqtest.Options{LockExpiry: 200 * time.Millisecond})
+	b := rmqtest.Start(t, rmqtest.Options{}.WithLockExpiry(200*time.Millisecond))
 	lock := func(r rmqtest.Request, client string, queues ...int) string {
 		body := map[string]any{"consumerGroup": "billing", "clientId": client}
 		var set []any

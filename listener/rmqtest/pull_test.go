@@ -53,7 +53,7 @@ func TestPullEndsWithoutAMessageWhenItsTimeIsOver(t *testing.T) {
 
 func TestPullOutsideTheQueueIsSentToItsEnds(t *testing.T) {
 	t.Parallel()
-	b := oneQueue(t, rmqtest.Options{MaxBytes: 1000})
+	b := oneQueue(t, rmqtest.Options{}.WithMaxBytes(1000))
 	produce(t, b, 20)
 	first := offset(t, b, remoting.MinOffset)
 	if first == 0 {

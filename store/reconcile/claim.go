@@ -56,7 +56,7 @@ func (c *claim) sendClaim(ctx context.Context, attemptRetention time.Duration) (
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
 	return c.store.Claim(ctx, store.Claim{
-		Key: c.seen.Key, Owner: c.owner, Lease: c.options.Lease, AttemptRetention: attemptRetention,
+		Key: c.seen.Key, Owner: c.owner, Lease: c.options.lease(), AttemptRetention: attemptRetention,
 	})
 }
 
@@ -123,7 +123,7 @@ func (c *claim) releaseAndRetry(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return nil
 	}
-	n := c.known.historyOf(c.seen, c.options.Lease)
+	n := c.known.historyOf(c.seen, c.options.lease())
 	if n.retries >= c.options.RetryAgain {
 		c.reportUnresolved(ctx, c.seen, &c.stats.GivenUp, fmt.Errorf("the work is not done after %d retries", n.retries))
 		return nil

@@ -9,8 +9,13 @@ func (r *Reconciler) Remembered() int { return len(r.known.young) + len(r.known.
 // The bounds of Options.
 const (
 	MaxEvery      = maxEvery
-	MaxPerPass    = maxPerPass
-	MinLease      = minLease
-	MaxLease      = maxLease
+	MaxTimeout    = maxTimeout
 	MaxRetryAgain = maxRetryAgain
 )
+
+// WithPages returns options with this number of records in a page and in a pass. 0 takes the default.
+func (o Options) WithPages(pageSize, perPass int) Options {
+	o.pageSize = pageSize
+	o.perPass = perPass
+	return o
+}

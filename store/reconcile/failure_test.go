@@ -144,7 +144,7 @@ func TestOneKeyThatFailsDoesNotBlockTheOthers(t *testing.T) {
 					w.answer(id, store.Happened)
 				}
 				time.Sleep(time.Hour)
-				got, err := reconciler(t, f, w, reconcile.Options{Batch: 3}).Pass(t.Context())
+				got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(3, 0)).Pass(t.Context())
 				if !errors.Is(err, broken) || got.Completed != 19 || got.Failed != 1 {
 					t.Errorf("got %+v, %v, want one failure and 19 ends", got, err)
 				}
@@ -192,7 +192,7 @@ func TestFailuresThatAreNotInARowDoNotEndThePass(t *testing.T) {
 			w.answer(id, store.Happened)
 		}
 		time.Sleep(time.Hour)
-		got, err := reconciler(t, f, w, reconcile.Options{Batch: 1}).Pass(t.Context()) // in the order of their claims
+		got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(1, 0)).Pass(t.Context()) // in the order of their claims
 		if !errors.Is(err, broken) || got.Failed != 5 || got.Completed != 5 {
 			t.Errorf("got %+v, %v, want 5 failures and 5 ends", got, err)
 		}
@@ -224,7 +224,7 @@ func TestARejectedCursorRestartsTheScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faulty{Store: memory(t), op: "scan"}
 		w := newWorld()
-		r := reconciler(t, f, w, reconcile.Options{Batch: 2, PerPass: 2})
+		r := reconciler(t, f, w, reconcile.Options{}.WithPages(2, 2))
 		for _, id := range ids(4) {
 			abandon(t, f.Store, id)
 		}

@@ -36,7 +36,7 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 				time.Sleep(lease + defaultOverdue)
 				var fleet sync.WaitGroup
 				for range 6 {
-					r := reconciler(t, s, w, reconcile.Options{Batch: 500})
+					r := reconciler(t, s, w, reconcile.Options{}.WithPages(500, 0))
 					fleet.Go(func() {
 						if _, err := r.Pass(t.Context()); err != nil {
 							t.Error(err)

@@ -11,7 +11,7 @@ import (
 // reportUnresolved counts and logs a key that the reconciler could neither complete nor retry.
 func (p *pass) reportUnresolved(ctx context.Context, rec *store.Record, counter *int64, reason error) {
 	*counter++
-	n := p.known.historyOf(rec, p.options.Lease)
+	n := p.known.historyOf(rec, p.options.lease())
 	age := time.Since(n.since)
 	p.stats.Oldest = max(p.stats.Oldest, age)
 	level := slog.LevelWarn

@@ -19,7 +19,7 @@ func TestOnlyTheLatestKeysAreRemembered(t *testing.T) {
 			abandon(t, s, id)
 			w.answer(id, store.NotHappened)
 		}
-		r := reconciler(t, s, w, reconcile.Options{Batch: 1, PerPass: 100, RetryAgain: 1})
+		r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1}.WithPages(1, 100))
 		r.Remember(10)
 		for range 2 {
 			time.Sleep(time.Hour)

@@ -15,13 +15,11 @@ import (
 // The bounds of [Options].
 const (
 	maxEvery      = 24 * time.Hour
-	maxPerPass    = 1_000_000
-	minLease      = 10 * time.Millisecond
-	maxLease      = time.Hour
+	maxTimeout    = 20 * time.Minute
 	maxRetryAgain = 1_000_000
 )
 
-// Options tell a [Reconciler] what to look for and how much at a time. Verifier and Retry are required; other fields
+// Options tell a [Reconciler] what to look for and how often. Verifier and Retry are required; other fields
 // that are zero take their defaults.
 type Options struct {
 	// Verifier looks up whether the work for a key is done. Use the same one as in the
@@ -45,16 +43,11 @@ type Options struct {
 	// Every is the average pause between passes, 1 ms to 24 h; default 1 minute. Each pause is random, from half to
 	// one and a half of Every. It is at least four times as long as the scan took: Redis reads all names of its
 	// database, and MySQL all records of the application, unless you add the index that package mysqlstore describes.
+	// A pass handles up to 1,000 overdue records.
 	Every time.Duration
 
-	// Batch is how many records one page of a scan reads, 1 to store.MaxScan; default 100. PerPass is how many
-	// overdue records one pass handles, Batch to 1,000,000; default 1,000. The next pass continues with the others.
-	Batch, PerPass int
-
-	// Lease is how long the reconciler may hold a claim, 10 ms to 1 h; default 1 minute. It is not renewed.
-	Lease time.Duration
-
-	// Timeout limits each call of the store, of Verifier and of Retry, 1 ms to a third of Lease; default 10 s.
+	// Timeout limits each call of the store, of Verifier and of Retry, 1 ms to 20 minutes; default 10 s. The
+	// reconciler's claim on a key has a lease of three times as long, and of at least a minute.
 	Timeout time.Duration
 
 	// Retention is how long a key that Verifier found done stays done, 1 ms to store.MaxDuration; default 24 h. Use
@@ -70,20 +63,26 @@ type Options struct {
 	// at debug level, for each pass that found overdue claims, and for each new failure.
 	// nil means slog.Default().
 	Logger *slog.Logger
+
+	// Only tests set the following fields.
+	pageSize int // how many records one page of a scan has
+	perPass  int // how many overdue records one pass handles; the next pass continues with the others
 }
 
 func (o Options) withDefaults() Options {
 	o.Overdue = cmp.Or(o.Overdue, 10*time.Minute)
 	o.Every = cmp.Or(o.Every, time.Minute)
-	o.PerPass = cmp.Or(o.PerPass, 1000)
-	o.Batch = cmp.Or(o.Batch, min(100, o.PerPass))
-	o.Lease = cmp.Or(o.Lease, time.Minute)
-	o.Timeout = cmp.Or(o.Timeout, min(10*time.Second, o.Lease/3))
+	o.perPass = cmp.Or(o.perPass, 1000)
+	o.pageSize = cmp.Or(o.pageSize, 100)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
 	o.RetryAgain = cmp.Or(o.RetryAgain, 3)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
+
+// lease returns how long the reconciler may hold a claim. The lease is not renewed, so it must last for three calls.
+func (o Options) lease() time.Duration { return max(time.Minute, 3*o.Timeout) }
 
 func (o Options) validate() error {
 	var errs []error
@@ -101,23 +100,15 @@ func (o Options) validate() error {
 		got, low, high time.Duration
 	}{
 		{"Overdue", o.Overdue, limits.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, maxEvery},
-		{"Lease", o.Lease, minLease, maxLease}, {"Timeout", o.Timeout, time.Millisecond, max(o.Lease, minLease) / 3},
+		{"Timeout", o.Timeout, time.Millisecond, maxTimeout},
 		{"Retention", o.Retention, limits.MinDuration, store.MaxDuration},
 	} {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %v, want %v to %v (0 takes the default)", f.name, f.got, f.low, f.high)
 		}
 	}
-	for _, f := range []struct {
-		name           string
-		got, low, high int
-	}{
-		{"Batch", o.Batch, 1, store.MaxScan}, {"PerPass", o.PerPass, max(o.Batch, 1), maxPerPass},
-		{"RetryAgain", o.RetryAgain, 1, maxRetryAgain},
-	} {
-		if f.got < f.low || f.got > f.high {
-			bad("%s is %d, want %d to %d (0 takes the default)", f.name, f.got, f.low, f.high)
-		}
+	if o.RetryAgain < 1 || o.RetryAgain > maxRetryAgain {
+		bad("RetryAgain is %d, want 1 to %d (0 takes the default)", o.RetryAgain, maxRetryAgain)
 	}
 	return errors.Join(errs...)
 }

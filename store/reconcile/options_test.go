@@ -13,7 +13,7 @@ import (
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
 	bad := reconcile.Options{
-		Overdue: -1, Every: -1, Batch: -1, PerPass: -1, Lease: -1, Timeout: -1, Retention: -1, RetryAgain: -1,
+		Overdue: -1, Every: -1, Timeout: -1, Retention: -1, RetryAgain: -1,
 	}
 	r, err := reconcile.New(nil, bad)
 	if err == nil || r != nil {
@@ -22,8 +22,7 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	for _, want := range []string{
 		"the store is nil, want", "Options.Verifier is nil, want", "Options.Retry is nil, want",
 		"Options.Overdue is -1ns, want 1ms to", "Options.Every is -1ns, want 1ms to 24h0m0s",
-		"Options.Batch is -1, want 1 to 10000", "Options.PerPass is -1, want 1 to 1000000",
-		"Options.Lease is -1ns, want 10ms to 1h0m0s", "Options.Timeout is -1ns, want 1ms to 3.333333ms",
+		"Options.Timeout is -1ns, want 1ms to 20m0s",
 		"Options.Retention is -1ns, want 1ms to", "Options.RetryAgain is -1, want 1 to 1000000",
 	} {
 		if strings.Count(err.Error(), want) != 1 {
@@ -58,12 +57,8 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 		complete(reconcile.Options{Overdue: time.Millisecond - 1}),
 		complete(reconcile.Options{Overdue: store.MaxDuration + 1}),
 		complete(reconcile.Options{Every: time.Millisecond - 1}), complete(reconcile.Options{Every: reconcile.MaxEvery + 1}),
-		complete(reconcile.Options{Batch: store.MaxScan + 1, PerPass: reconcile.MaxPerPass}),
-		complete(reconcile.Options{Batch: 11, PerPass: 10}), complete(reconcile.Options{PerPass: reconcile.MaxPerPass + 1}),
-		complete(reconcile.Options{Lease: reconcile.MinLease - 1}),
-		complete(reconcile.Options{Lease: reconcile.MaxLease + 1}),
 		complete(reconcile.Options{Timeout: time.Millisecond - 1}),
-		complete(reconcile.Options{Lease: 3 * time.Second, Timeout: time.Second + 1}),
+		complete(reconcile.Options{Timeout: reconcile.MaxTimeout + 1}),
 		complete(reconcile.Options{Retention: time.Millisecond - 1}), complete(reconcile.Options{Retention: store.MaxDuration + 1}),
 		complete(reconcile.Options{RetryAgain: reconcile.MaxRetryAgain + 1}),
 	} {
@@ -73,12 +68,10 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	}
 	for _, o := range []reconcile.Options{
 		{},
-		{PerPass: 1},                // with a smaller batch
-		{Lease: reconcile.MinLease}, // with a shorter timeout
-		{Overdue: time.Millisecond, Every: time.Millisecond, Batch: 1, PerPass: 1, Lease: 10 * time.Millisecond,
+		{Overdue: time.Millisecond, Every: time.Millisecond,
 			Timeout: time.Millisecond, Retention: time.Millisecond, RetryAgain: 1},
-		{Overdue: store.MaxDuration, Every: reconcile.MaxEvery, Batch: store.MaxScan, PerPass: reconcile.MaxPerPass,
-			Lease: reconcile.MaxLease, Timeout: reconcile.MaxLease / 3, Retention: store.MaxDuration,
+		{Overdue: store.MaxDuration, Every: reconcile.MaxEvery,
+			Timeout: reconcile.MaxTimeout, Retention: store.MaxDuration,
 			RetryAgain: reconcile.MaxRetryAgain},
 	} {
 		if _, err := reconcile.New(memory(t), complete(o)); err != nil {

@@ -24,7 +24,7 @@ type pass struct {
 func (r *Reconciler) pass(ctx context.Context) Stats {
 	p := &pass{Reconciler: r, stats: Stats{Passes: 1}}
 	r.scanTime = 0
-	for lastStart := int64(r.options.PerPass - r.options.Batch); p.stats.Found <= lastStart && ctx.Err() == nil; {
+	for lastStart := int64(r.options.perPass - r.options.pageSize); p.stats.Found <= lastStart && ctx.Err() == nil; {
 		page, err := r.nextPage(ctx)
 		if err != nil {
 			p.fail(ctx, fmt.Errorf("reconcile: scan: %w", err))
@@ -47,7 +47,7 @@ func (r *Reconciler) nextPage(ctx context.Context) (store.Page, error) {
 	began := time.Now()
 	page, err := r.inspector.Scan(ctx, store.Query{
 		Application: r.options.Application, Status: store.StatusRetrying, Overdue: r.options.Overdue,
-		After: r.cursor, Limit: r.options.Batch,
+		After: r.cursor, Limit: r.options.pageSize,
 	})
 	if err == nil {
 		r.scanTime += time.Since(began)

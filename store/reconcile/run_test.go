@@ -103,7 +103,7 @@ func TestAPassTakesNoMoreThanPerPassAndTheNextGoesOnThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memory(t)
 		w := newWorld()
-		r := reconciler(t, s, w, reconcile.Options{Batch: 3, PerPass: 10, Overdue: time.Minute})
+		r := reconciler(t, s, w, reconcile.Options{Overdue: time.Minute}.WithPages(3, 10))
 		all := ids(25)
 		for _, id := range all {
 			abandon(t, s, id)

@@ -12,6 +12,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// callTimeout is how long one batch, or another call of the store, may take.
+const callTimeout = 10 * time.Second
+
 // minPause is the shortest pause after a whole batch. It makes Options.Batch a limit for the speed.
 const minPause = 10 * time.Millisecond
 
@@ -111,7 +114,7 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 
 // step examines one batch of records.
 func (l *Loop) step(ctx context.Context) (store.SweepResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	result, err := l.sweeper.Sweep(ctx, l.pass.After, l.options.Batch)
 	l.mu.Lock()

@@ -17,10 +17,9 @@ const day = 24 * time.Hour
 
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
-	_, err := sweep.New(nil, sweep.Options{Batch: -1, Every: -1, Timeout: -1})
+	_, err := sweep.New(nil, sweep.Options{Batch: -1, Every: -1})
 	for _, want := range []string{
 		"the store is nil", "Options.Batch is -1, want 1 to 10000", "Options.Every is -1ns, want 1ms to 24h0m0s",
-		"Options.Timeout is -1ns, want 1ms to 1h0m0s",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to say %q", err, want)
@@ -32,15 +31,14 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	t.Parallel()
 	for _, o := range []sweep.Options{
 		{Batch: settings.MaxSweepBatch + 1}, {Every: time.Millisecond - 1}, {Every: settings.MaxSweepEvery + 1},
-		{Timeout: time.Millisecond - 1}, {Timeout: time.Hour + 1},
 	} {
 		if l, err := sweep.New(&table{}, o); err == nil || l != nil || strings.Count(err.Error(), "Options.") != 1 {
 			t.Errorf("%+v: got %v, want one complaint", o, err)
 		}
 	}
 	for _, o := range []sweep.Options{
-		{}, {Batch: 1, Every: time.Millisecond, Timeout: time.Millisecond},
-		{Batch: settings.MaxSweepBatch, Every: settings.MaxSweepEvery, Timeout: time.Hour},
+		{}, {Batch: 1, Every: time.Millisecond},
+		{Batch: settings.MaxSweepBatch, Every: settings.MaxSweepEvery},
 	} {
 		if _, err := sweep.New(&table{}, o); err != nil {
 			t.Errorf("%+v: got %v, want it accepted", o, err)

@@ -10,12 +10,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// The default and the upper bound of Options.Timeout.
-const (
-	defaultTimeout = 10 * time.Second
-	maxTimeout     = time.Hour
-)
-
 // Options limit how much a [Loop] works. The zero value works.
 type Options struct {
 	// Batch is how many records of each database are examined at a time, 1 to 10,000; default 5,000. Lower it if
@@ -26,9 +20,6 @@ type Options struct {
 	// large store, the loop plans longer passes by itself.
 	Every time.Duration
 
-	// Timeout is how long one batch may take, 1 ms to 1 h; default 10 s.
-	Timeout time.Duration
-
 	// Logger gets a line when sweeping fails with a new error, when it works again, and when it falls 15 minutes
 	// behind. nil means slog.Default().
 	Logger *slog.Logger
@@ -37,7 +28,6 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	o.Batch = cmp.Or(o.Batch, settings.SweepBatch)
 	o.Every = cmp.Or(o.Every, settings.SweepEvery)
-	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
@@ -52,9 +42,6 @@ func (o Options) validate() error {
 	}
 	if o.Every < time.Millisecond || o.Every > settings.MaxSweepEvery {
 		bad("Every is %v, want 1ms to %v", o.Every, settings.MaxSweepEvery)
-	}
-	if o.Timeout < time.Millisecond || o.Timeout > maxTimeout {
-		bad("Timeout is %v, want 1ms to %v", o.Timeout, maxTimeout)
 	}
 	return errors.Join(errs...)
 }

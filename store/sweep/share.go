@@ -31,7 +31,7 @@ type progress struct {
 // sync finds out whether another loop is sweeping, and otherwise saves the progress of this one. If the store does not
 // answer, this loop sweeps, because a full database may refuse to save the progress until records are removed.
 func (l *Loop) sync(ctx context.Context) {
-	call, cancel := context.WithTimeout(ctx, l.options.Timeout)
+	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	l.standby = false
 	err := l.load(call)

@@ -45,11 +45,10 @@ const (
 	StoreWait        = 100 * time.Second
 	CallTimeout      = time.Second
 	ClaimTimeout     = 3 * time.Second
-	SettleTimeout    = 30 * time.Second
+	SettleTimeout    = 30 * time.Second // how long to retry recording a failure, or a success with RunUnprotected
 
-	MinLease              = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
-	MaxLinger             = 100 * time.Millisecond
-	MaxPendingWritesLimit = 1_000_000
+	MinLease  = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
+	MaxLinger = 100 * time.Millisecond
 )
 
 // Defaults of the stores.
