@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 	"path/filepath"
 )
 
 // addRevision builds dedupbench at the git revision given with -against, and adds that build's "ours" consumer as
 // a candidate named after the revision. The binary is written to the folder temp.
-func (s *settings) addRevision(ctx context.Context, dir, temp string, log io.Writer) (err error) {
+func (s *settings) addRevision(ctx context.Context, dir, temp string) (err error) {
 	tree := filepath.Join(temp, "tree")
 	program := filepath.Join(temp, "against")
 	if err := command(ctx, dir, "git", "worktree", "add", "--detach", tree, s.Against); err != nil {
@@ -23,11 +22,6 @@ func (s *settings) addRevision(ctx context.Context, dir, temp string, log io.Wri
 	}()
 	if err := command(ctx, tree, "go", "build", "-o", program, "./cmd/dedupbench"); err != nil {
 		return err
-	}
-	searchErr := command(ctx, tree, "git", "grep", "-q", "WARMUP", "--", "cmd/dedupbench")
-	if searchErr != nil {
-		fmt.Fprintf(log, "dedupbench: %s does not warm up, so the warm-up is turned off\n", s.Against)
-		s.Warmup = ""
 	}
 	s.Candidates = append(s.Candidates, &candidate{
 		Name: s.Against, Command: fmt.Sprintf("DEDUPBENCH_CONTENDER=%s exec '%s' %s", oursName, program, workerCommand),

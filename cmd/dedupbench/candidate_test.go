@@ -77,13 +77,9 @@ func TestAnotherRevisionTakesPart(t *testing.T) {
 	if err := command(t.Context(), repository, "sh", "-c", create); err != nil {
 		t.Fatal(err)
 	}
-	var log strings.Builder
-	s := settings{Against: "HEAD", workload: workload{Warmup: "topic"}}
-	if err := s.addRevision(t.Context(), repository, temp, &log); err != nil {
+	s := settings{Against: "HEAD"}
+	if err := s.addRevision(t.Context(), repository, temp); err != nil {
 		t.Fatal(err)
-	}
-	if s.Warmup != "" || !strings.Contains(log.String(), "HEAD does not warm up") {
-		t.Errorf("got the warm-up %q and %q, want none, as the revision has none", s.Warmup, log.String())
 	}
 	_, _, err := s.Candidates[0].start(t.Context(), nil)
 	if err == nil || !strings.HasSuffix(err.Error(), "ours contend") || s.Candidates[0].Name != "HEAD" {

@@ -32,7 +32,7 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	s.Warmup = s.Topic + "-warmup"
 	if s.Against != "" {
 		fmt.Fprintln(log, "dedupbench: build", s.Against)
-		if err := s.addRevision(ctx, ".", temp, log); err != nil {
+		if err := s.addRevision(ctx, ".", temp); err != nil {
 			return fmt.Errorf("-against: %w", err)
 		}
 	}

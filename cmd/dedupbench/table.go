@@ -57,12 +57,8 @@ func (s *settings) table(out io.Writer) {
 		row(slices.Concat(load, []string{c.Name}, c.row(s.ratesOf(plainName))))
 	}
 	printTable(out, rows)
-	warmup := ""
-	if s.Warmup != "" {
-		warmup = ", each after a warm-up"
-	}
-	fmt.Fprintf(out, "\nMedian of %d runs of %s messages of %d bytes%s.\n",
-		s.Reps, formatNumber(float64(s.Messages)), s.Size, warmup)
+	fmt.Fprintf(out, "\nMedian of %d runs of %s messages of %d bytes, each after a warm-up.\n",
+		s.Reps, formatNumber(float64(s.Messages)), s.Size)
 }
 
 // printTable prints rows, of which the first is the header, as aligned Markdown.

@@ -33,7 +33,7 @@ type workload struct {
 func (s workload) retryDelay() time.Duration { return s.Retention / 120 }
 
 // variables maps each DEDUPBENCH_ environment variable to a field, using a FlagSet only to parse and format the
-// values. Never rename a variable: older builds and users' own benchmark programs read them too.
+// values. Users' own benchmark programs read these variables, too.
 func (s *workload) variables() *flag.FlagSet {
 	f := flag.NewFlagSet("", flag.ContinueOnError)
 	for name, field := range map[string]*string{
@@ -50,7 +50,7 @@ func (s *workload) variables() *flag.FlagSet {
 		f.IntVar(field, "DEDUPBENCH_"+name, *field, "")
 	}
 	f.DurationVar(&s.Work, "DEDUPBENCH_WORK", s.Work, "")
-	f.DurationVar(&s.Linger, "DEDUPBENCH_CLAIM_DELAY", s.Linger, "")
+	f.DurationVar(&s.Linger, "DEDUPBENCH_LINGER", s.Linger, "")
 	f.BoolVar(&s.Transact, "DEDUPBENCH_TX", s.Transact, "")
 	return f
 }

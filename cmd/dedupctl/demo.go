@@ -26,10 +26,8 @@ func (t *tool) demo() *cobra.Command {
 	var s demo.Settings
 	f := flag.NewFlagSet("demo", flag.ContinueOnError)
 	s.Flags(f)
-	where := f.String("store", "memory", "`STORE` of the records: "+demoStores)
-	f.StringVar(&s.Ledger, "ledger", "",
-		"also count the runs in `FILE`: kill the demo and start it again, and it goes on without\n"+
-			"running a recorded order again (default with sqlite:FILE and without --namesrv: FILE.ledger)")
+	where := f.String("store", "memory", "`STORE` of the records: "+demoStores+";\n"+
+		"with sqlite:FILE and without --namesrv, the runs are counted in FILE.ledger, so a killed demo can go on")
 	c := newVerb("demo", "Play the quickstart with a store of your choice",
 		func(ctx context.Context, _ []string) error { return t.runDemo(ctx, s, *where) })
 	c.Flags().AddGoFlagSet(f)
@@ -38,7 +36,7 @@ func (t *tool) demo() *cobra.Command {
 
 func (t *tool) runDemo(ctx context.Context, s demo.Settings, where string) (err error) {
 	file, isFile := strings.CutPrefix(where, "sqlite:")
-	if isFile && s.Ledger == "" && s.NameServer == "" {
+	if isFile && s.NameServer == "" {
 		s.Ledger = file + ".ledger"
 	}
 	if err := s.Validate(); err != nil {

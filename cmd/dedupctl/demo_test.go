@@ -115,11 +115,11 @@ func TestALedgerTellsWhenRecordsWereLost(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "ledger")
-	if err := os.WriteFile(file, []byte("charged A-000001\nrecorded A-000001\n"), 0o600); err != nil {
+	file := filepath.Join(t.TempDir(), "empty.db")
+	if err := os.WriteFile(file+".ledger", []byte("charged A-000001\nrecorded A-000001\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, stderr := once(t, 1, "demo", "-messages", "20", "-store", "memory", "-ledger", file)
+	_, stderr := once(t, 1, "demo", "-messages", "20", "-store", "sqlite:"+file)
 	wantSays(t, stderr, "extra=1 lost=0")
 }
 

@@ -84,7 +84,7 @@ func TestWrongUsage(t *testing.T) {
 		{"produce -config " + f + " -topic orders -key A -body a -file b -resend 101 -count -1",
 			[]string{"--body and --file", "-resend", "-count"}},
 		{"produce -config " + f, []string{"--topic is missing, --key is missing"}},
-		{"demo -messages 0 -consumers 1 -resend 101", []string{"-messages", "-consumers", "-resend"}},
+		{"demo -messages 0 -resend 101", []string{"-messages", "-resend"}},
 		{"ls -c " + f + " --status parked", []string{`"parked"`, "dead"}},
 		{"ls -c " + f + " -o yaml", []string{"table or json"}},
 		{"forget -c " + f + " g:t::1", []string{"--reason is missing"}},

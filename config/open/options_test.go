@@ -150,7 +150,7 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 	}
 }
 
-func TestTheClaimDelayIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
+func TestTheLingerIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
 	t.Parallel()
 	for configured, want := range map[time.Duration]time.Duration{7 * time.Millisecond: 7 * time.Millisecond, 0: -1} {
 		c := unusual()

@@ -11,22 +11,20 @@ import (
 type Settings struct {
 	Messages   int    // distinct orders
 	Resend     int    // how many messages are sent again, in percent of the orders
-	Consumers  int    // consumers at the start; at least 2, because two leave
 	Seed       uint64 // the random seed that selects the duplicates
 	JSON       bool   // one JSON object instead of the table
 	NameServer string // host:port of a real name server; "": a RocketMQ in this process
 
 	// Ledger is the path of a file that saves the charges of the run with deduplication, or "". With it, a killed
-	// demo can be resumed without charging recorded orders again. It needs a persistent store, so Flags defines no
-	// flag for it.
+	// demo can be resumed without charging recorded orders again. It needs a persistent store and no NameServer,
+	// because a real topic keeps the messages of the killed demo.
 	Ledger string
 }
 
-// Flags defines a flag for each setting.
+// Flags defines a flag for each setting except Ledger.
 func (s *Settings) Flags(f *flag.FlagSet) {
 	f.IntVar(&s.Messages, "messages", 1000, "how many orders there are")
 	f.IntVar(&s.Resend, "resend", 30, "how many messages the producer sends again, in `percent` of the orders")
-	f.IntVar(&s.Consumers, "consumers", 2, "how many consumers there are at the start, 2 to 20")
 	f.Uint64Var(&s.Seed, "seed", 1, "random seed that selects the orders to send again")
 	f.BoolVar(&s.JSON, "json", false, "write one JSON object instead of the table")
 	f.StringVar(&s.NameServer, "namesrv", "", "`host:port` of a real RocketMQ name server instead of one in this\n"+
@@ -51,9 +49,5 @@ func (s Settings) Validate() error {
 	}
 	check(s.Messages >= 1 && s.Messages <= 1_000_000, "-messages is %d, want 1 to 1000000", s.Messages)
 	check(s.Resend >= 0 && s.Resend <= 100, "-resend is %d, want 0 to 100", s.Resend)
-	check(s.Consumers >= 2 && s.Consumers <= 20, "-consumers is %d, want 2 to 20", s.Consumers)
-	check(s.Ledger == "" || s.NameServer == "",
-		"-ledger and -namesrv do not go together: a real topic keeps the messages\n"+
-			"of the demo that was killed")
 	return errors.Join(errs...)
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// firstConsumers is how many consumers there are at the start. Two leave during the demo.
+const firstConsumers = 2
+
 // simulation is one run of the demo, with or without deduplication.
 type simulation struct {
 	settings Settings
@@ -41,7 +44,7 @@ func newSimulation(
 // run sends and consumes all messages, stops the consumers, and returns the counts.
 func (s *simulation) run(ctx context.Context) (Result, error) {
 	s.began = time.Now()
-	if err := s.broker.createTopic(ctx, s.name, 2*(s.settings.Consumers+2)); err != nil {
+	if err := s.broker.createTopic(ctx, s.name, 2*(firstConsumers+2)); err != nil {
 		return Result{}, err
 	}
 	running, cancel := context.WithCancelCause(ctx)
@@ -64,7 +67,7 @@ func (s *simulation) run(ctx context.Context) (Result, error) {
 // runEvents starts the consumers. As the messages are acknowledged, it adds one consumer, stops one and crashes
 // one.
 func (s *simulation) runEvents(ctx context.Context) error {
-	for range s.settings.Consumers {
+	for range firstConsumers {
 		if err := s.join(); err != nil {
 			return err
 		}

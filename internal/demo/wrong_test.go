@@ -65,7 +65,7 @@ func TestAWrongStoreIsFoundOut(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			var out bytes.Buffer
-			s := demo.Settings{Messages: 40, Resend: 50, Consumers: 2}
+			s := demo.Settings{Messages: 40, Resend: 50}
 			err := demo.Run(t.Context(), s, row.records, &out, io.Discard)
 			if !errors.Is(err, demo.ErrWrong) || !strings.Contains(err.Error(), row.want) {
 				t.Errorf("got error %v, want ErrWrong with %s", err, row.want)
@@ -94,7 +94,7 @@ func TestARunEndsWithItsContext(t *testing.T) {
 			cancel()
 		}
 	})
-	s := demo.Settings{Messages: 1000, Resend: 50, Consumers: 2}
+	s := demo.Settings{Messages: 1000, Resend: 50}
 	err = demo.Run(ctx, s, records, io.Discard, progress)
 	if !errors.Is(err, context.Canceled) || errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("got %v, want context.Canceled and consumers that were stopped in order", err)

@@ -110,7 +110,7 @@ func runSeed(t *testing.T, seed int) (r demo.Report) {
 
 func TestTheTableHasARowForEachRun(t *testing.T) {
 	t.Parallel()
-	code, stdout, _ := call(t, "-messages", "40", "-resend", "100", "-consumers", "3")
+	code, stdout, _ := call(t, "-messages", "40", "-resend", "100")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if code != 0 || len(lines) != 3 {
 		t.Fatalf("got exit code %d and %q, want 0 and three lines", code, stdout)
@@ -126,9 +126,8 @@ func TestTheTableHasARowForEachRun(t *testing.T) {
 func TestWrongUsage(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string][]string{
-		"-messages 0 -resend 101 -consumers 1": {"-messages", "-resend", "-consumers"},
-		"-consumers 21":                        {"-consumers is 21, want 2 to 20"},
-		"now":                                  {`"now" is not a flag`},
+		"-messages 0 -resend 101": {"-messages", "-resend"},
+		"now":                     {`"now" is not a flag`},
 	} {
 		code, stdout, stderr := call(t, strings.Fields(args)...)
 		if code != 2 || stdout != "" {
