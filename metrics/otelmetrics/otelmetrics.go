@@ -40,8 +40,8 @@ func New(p metric.MeterProvider, group string, topics ...string) (*Observer, err
 		return []metric.RecordOption{metric.WithAttributes(o.group, attribute.String("topic", topic))}
 	}, topics...)
 	var errClaims, errRuns error
-	o.claims, errClaims = o.histogram(metrics.ClaimTime, metrics.ClaimTimeHelp)
-	o.runs, errRuns = o.histogram(metrics.RunTime, metrics.RunTimeHelp)
+	o.claims, errClaims = o.histogram(metrics.ClaimTime.Name, metrics.ClaimTime.Help)
+	o.runs, errRuns = o.histogram(metrics.RunTime.Name, metrics.RunTime.Help)
 	if err := errors.Join(errClaims, errRuns, o.counters()); err != nil {
 		return nil, fmt.Errorf("otelmetrics: %w", err)
 	}

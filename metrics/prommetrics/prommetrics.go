@@ -32,8 +32,8 @@ func New(r prometheus.Registerer, group string, topics ...string) (*Observer, er
 	if r == nil || group == "" {
 		return nil, errors.New("prommetrics: want a registry and a consumer group")
 	}
-	claims := histogram(metrics.ClaimTime, metrics.ClaimTimeHelp)
-	runs := histogram(metrics.RunTime, metrics.RunTimeHelp)
+	claims := histogram(metrics.ClaimTime.Name, metrics.ClaimTime.Help)
+	runs := histogram(metrics.RunTime.Name, metrics.RunTime.Help)
 	o := &Observer{
 		registry: prometheus.WrapRegistererWith(prometheus.Labels{"consumer_group": group}, r),
 		table: metrics.NewTable(func(topic string) times {

@@ -25,13 +25,9 @@ func checkAPI(dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	listed, err := os.ReadFile(filepath.Join(dir, apiFile))
+	findings, err := checkGenerated(dir, apiFile, formatAPI(api))
 	if err != nil {
 		return nil, err
-	}
-	var findings []string
-	if string(listed) != formatAPI(api) {
-		findings = append(findings, apiFile+" is not up to date: go run ./scripts/gate -write")
 	}
 	if len(api) > maxPackages {
 		findings = append(findings, fmt.Sprintf("%d importable packages, want %d at most", len(api), maxPackages))
@@ -40,6 +36,15 @@ func checkAPI(dir string) ([]string, error) {
 		findings = append(findings, fmt.Sprintf("%d exported top-level names, want %d at most", n, maxNames))
 	}
 	return findings, nil
+}
+
+// checkGenerated reports if a generated file does not have the text that -write would give it.
+func checkGenerated(dir, file, want string) ([]string, error) {
+	got, err := os.ReadFile(filepath.Join(dir, file))
+	if err != nil || string(got) == want {
+		return nil, err
+	}
+	return []string{file + " is not up to date: go run ./scripts/gate -write"}, nil
 }
 
 func writeAPI(dir string) error {

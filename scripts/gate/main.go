@@ -1,13 +1,14 @@
 // Command gate checks the rules of this repository that golangci-lint does not know. Run it in the root folder:
 //
 //   - api.txt lists the exported names, and there are not too many.
+//   - options.txt lists the option fields, configuration keys, flags and metrics, and a page names each.
 //   - The public API shows no internal or unexported type.
 //   - One statement does one thing.
 //   - The tests, files and headings that Markdown files cite exist.
 //   - The code in README.md and docs compiles, each page has a Chinese translation, and the table of settings
 //     matches package config.
 //
-// With -write it first regenerates api.txt and the tables of settings. It prints one finding per line,
+// With -write it first regenerates api.txt, options.txt and the tables of settings. It prints one finding per line,
 // and exits 1 if there are findings or a check could not run.
 package main
 
@@ -19,14 +20,14 @@ import (
 )
 
 func main() {
-	write := flag.Bool("write", false, "regenerate api.txt and the tables of settings first")
+	write := flag.Bool("write", false, "regenerate api.txt, options.txt and the tables of settings first")
 	flag.Parse()
 	var errs []error
 	if *write {
-		errs = append(errs, writeAPI("."), writeSettings("."))
+		errs = append(errs, writeAPI("."), writeOptions("."), writeSettings("."))
 	}
 	for _, check := range []func(dir string) ([]string, error){
-		checkAPI, checkHiddenTypes, checkLinks, checkPages, checkStatements,
+		checkAPI, checkHiddenTypes, checkLinks, checkOptions, checkPages, checkStatements,
 	} {
 		findings, err := check(".")
 		errs = append(errs, err)

@@ -40,35 +40,36 @@ const (
 	conflicts
 )
 
-const (
-	deliveries     = "deliveries_total"
-	deliveriesHelp = "Deliveries that have ended."
-)
+// deliveries returns the counter of the deliveries with one outcome.
+func deliveries(outcome string) Counter {
+	return Counter{Name: "deliveries_total", Help: "Deliveries that have ended.", Outcome: outcome}
+}
 
 var counters = [...]Counter{
-	ran:         {deliveries, deliveriesHelp, "ran"},
-	skipped:     {deliveries, deliveriesHelp, "skipped"},
-	deferred:    {deliveries, deliveriesHelp, "deferred"},
-	failed:      {deliveries, deliveriesHelp, "failed"},
-	prevented:   {"duplicates_prevented_total", "Deliveries skipped because their key was done.", ""},
-	dead:        {"dead_lettered_total", "Deliveries that became dead letters or used up their last retry.", ""},
-	storeErrors: {"store_errors_total", "Deliveries that ended with an error of the store.", ""},
-	unprotected: {"unprotected_total", "Runs without a claim, outside shadow mode.", ""},
-	unrecorded:  {"unrecorded_total", "Successes that the store did not record within the store wait.", ""},
-	cancelled:   {"cancelled_total", "Runs that lost their lease or took longer than the max consume time.", ""},
-	keyless:     {"keyless_total", "Deliveries without a business key.", ""},
-	conflicts:   {"conflicts_total", "Deliveries whose key was known with another fingerprint.", ""},
+	ran:         deliveries("ran"),
+	skipped:     deliveries("skipped"),
+	deferred:    deliveries("deferred"),
+	failed:      deliveries("failed"),
+	prevented:   {Name: "duplicates_prevented_total", Help: "Deliveries skipped because their key was done."},
+	dead:        {Name: "dead_lettered_total", Help: "Deliveries that became dead letters or used up their last retry."},
+	storeErrors: {Name: "store_errors_total", Help: "Deliveries that ended with an error of the store."},
+	unprotected: {Name: "unprotected_total", Help: "Runs without a claim, outside shadow mode."},
+	unrecorded:  {Name: "unrecorded_total", Help: "Successes that the store did not record within the store wait."},
+	cancelled:   {Name: "cancelled_total", Help: "Runs that lost their lease or took longer than the max consume time."},
+	keyless:     {Name: "keyless_total", Help: "Deliveries without a business key."},
+	conflicts:   {Name: "conflicts_total", Help: "Deliveries whose key was known with another fingerprint."},
 }
 
 // Counters returns the counters of a [Table]. Counters with the same name are adjacent.
 func Counters() []Counter { return slices.Clone(counters[:]) }
 
-// The two histograms that adapters keep for each topic.
-const (
-	ClaimTime     = "claim_duration"
-	ClaimTimeHelp = "Time to claim a key, retries and outages included."
-	RunTime       = "run_duration"
-	RunTimeHelp   = "Time in the handler and the Verifier."
+// Histogram describes a duration that adapters measure for each topic.
+type Histogram struct{ Name, Help string }
+
+// The two histograms.
+var (
+	ClaimTime = Histogram{Name: "claim_duration", Help: "Time to claim a key, retries and outages included."}
+	RunTime   = Histogram{Name: "run_duration", Help: "Time in the handler and the Verifier."}
 )
 
 // Buckets returns the upper bounds of both histograms, in seconds.
