@@ -175,7 +175,8 @@ type Subscriber interface {
 }
 
 // Subscribe subscribes c to topic with Each(h). It accepts tags that are not ASCII, and refuses a
-// broadcasting consumer, a consumer of another group and a second subscription to a topic.
+// broadcasting consumer, a consumer of another group and a second subscription to a topic. If you change the tags
+// after c.Unsubscribe, the broker may still filter by the old ones for up to a minute, and skips other messages.
 //
 // Prefer it to c.Subscribe when the batch size is above 1 and there are several topics. The client can put retries
 // of several topics into one batch, and gives it to the callback of the first message. The listener passes each
