@@ -3,19 +3,14 @@ package listener
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
-	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // ErrGroup is wrapped when the consumer has another group or namespace than the listener. Give both the same.
@@ -103,56 +98,4 @@ func allFinished(items []*item) bool {
 func (l *DedupConcurrentListener) draining(items []*item) bool {
 	return l.core.HandlerContext().Err() != nil ||
 		slices.ContainsFunc(items, func(it *item) bool { return errors.Is(it.Result.Err, dedup.ErrDraining) })
-}
-
-// decode converts a RocketMQ message to the broker-independent core.Message. It decompresses m in place.
-func (l *base) decode(m *primitive.MessageExt, to *core.Message) {
-	to.Topic = rmq.OriginalTopic(m, l.options.Namespace)
-	to.Err = l.restore(m)
-	to.Origin = rmq.DeadLetterSource(m)
-	seen := l.copies.AfterInterceptors(m)
-	if seen != m {
-		to.Err = l.restore(seen)
-	}
-	to.Fields = key.Message{
-		Topic: seen.Topic, Tag: seen.GetTags(), Keys: seen.GetKeys(), ID: seen.MsgId, Body: seen.Body, Source: seen,
-	}
-	to.Number = messageNumber(m)
-	to.Properties = seen
-	to.Redelivered = m.ReconsumeTimes > 0
-	to.Last = !l.options.orderly && m.ReconsumeTimes >= l.options.MaxReconsumeTimes
-}
-
-// route has the topic and the handler that the RocketMQ client has chosen for a batch.
-type route struct {
-	core.Route[*primitive.MessageExt]
-	err error // wraps ErrGroup if the caller is a consumer of another group
-}
-
-// routeOf returns the route of a call whose batch begins with first. The client chooses the callback by that message,
-// so routeOf also notes that its topic belongs to h.
-func (l *base) routeOf(ctx context.Context, first *primitive.MessageExt, h *handler) (r route) {
-	r.Topic = rmq.OriginalTopic(first, l.options.Namespace)
-	r.Handler = h
-	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
-		r.err = l.checkGroup(c.ConsumerGroup)
-	}
-	if r.err == nil {
-		l.core.SetHandler(r.Topic, h)
-	}
-	return r
-}
-
-// checkGroup returns ErrGroup if a consumer's group is known and is not the listener's.
-func (l *base) checkGroup(group string) error {
-	if group == "" || group == rmq.InNamespace(l.options.Namespace, l.group) {
-		return nil
-	}
-	if namespace, ok := strings.CutSuffix("%"+group, "%"+l.group); ok {
-		return fmt.Errorf("%w: %q is in the namespace %q, and Options.Namespace is %q: set Options.Namespace to "+
-			"the consumer's WithNamespace", ErrGroup, group, strings.TrimPrefix(namespace, "%"),
-			l.options.Namespace)
-	}
-	return fmt.Errorf("%w: %q, not %q: give the listener the group of its push consumer, and each group its own listener",
-		ErrGroup, group, l.group)
 }

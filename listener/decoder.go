@@ -11,6 +11,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -32,9 +35,33 @@ const codecProperty = "DEDUP_CODEC"
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
 
+// decoder converts the client's messages for the shared consumer.
+type decoder struct {
+	options *Options
+	copies  *push.Copies
+}
+
+// decode converts a RocketMQ message to the broker-independent core.Message. It decompresses m in place.
+func (d decoder) decode(m *primitive.MessageExt, to *core.Message) {
+	to.Topic = rmq.OriginalTopic(m, d.options.Namespace)
+	to.Err = d.restore(m)
+	to.Origin = rmq.DeadLetterSource(m)
+	seen := d.copies.AfterInterceptors(m)
+	if seen != m {
+		to.Err = d.restore(seen)
+	}
+	to.Fields = key.Message{
+		Topic: seen.Topic, Tag: seen.GetTags(), Keys: seen.GetKeys(), ID: seen.MsgId, Body: seen.Body, Source: seen,
+	}
+	to.Number = messageNumber(m)
+	to.Properties = seen
+	to.Redelivered = m.ReconsumeTimes > 0
+	to.Last = !d.options.orderly && m.ReconsumeTimes >= d.options.MaxReconsumeTimes
+}
+
 // restore decompresses a message's body in place. If a retry carries oversized properties in its body, restore turns
 // them back into properties. Calling it twice does no harm.
-func (l *base) restore(m *primitive.MessageExt) error {
+func (d decoder) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	if rmq.IsSentBack(m) {
 		rmq.RestoreProperties(m)
@@ -43,7 +70,7 @@ func (l *base) restore(m *primitive.MessageExt) error {
 	if codec == "" {
 		return nil
 	}
-	body, err := l.decompress(codec, m.Body)
+	body, err := d.decompress(codec, m.Body)
 	if err != nil {
 		m.WithProperty(codecProperty, codec)
 		return fmt.Errorf("%w with %s: message %s: %w", errCompressed, codec, m.MsgId, err)
@@ -76,11 +103,11 @@ func codecOf(m *primitive.MessageExt) string {
 	}
 }
 
-func (l *base) decompress(codec string, body []byte) (_ []byte, err error) {
+func (d decoder) decompress(codec string, body []byte) (_ []byte, err error) {
 	if codec == "zlib" {
 		return nil, errors.New("it is damaged: have the producer send the message again")
 	}
-	if l.options.Decompress == nil {
+	if d.options.Decompress == nil {
 		return nil, errors.New("set Options.Decompress, or have the producer use rocketmq.message.compressType=ZLIB")
 	}
 	defer func() {
@@ -88,5 +115,13 @@ func (l *base) decompress(codec string, body []byte) (_ []byte, err error) {
 			err = &dedup.PanicError{Value: v}
 		}
 	}()
-	return l.options.Decompress(codec, bytes.Clone(body))
+	return d.options.Decompress(codec, bytes.Clone(body))
+}
+
+// cloneFields returns a deep copy of what a key function gets.
+func cloneFields(fields key.Message) *key.Message {
+	m := push.Clone(fields.Source.(*primitive.MessageExt))
+	fields.Source = m
+	fields.Body = m.Body
+	return &fields
 }
