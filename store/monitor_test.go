@@ -20,6 +20,6 @@ func TestAHeartbeatNamesEveryFieldThatIsMissing(t *testing.T) {
 		}
 	}
 	if err := (store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}).Validate(); err != nil {
-		t.Errorf("got %v for a pulse that is complete", err)
+		t.Errorf("got %v for a heartbeat that is complete", err)
 	}
 }

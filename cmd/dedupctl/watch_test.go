@@ -14,7 +14,7 @@ func TestTheLogTellsOfLostRecords(t *testing.T) {
 	c := client(t)
 	var names []string
 	eventually(t, "a heartbeat is saved", func() bool {
-		names = c.Keys(t.Context(), s.prefix+"{pulse}*").Val()
+		names = c.Keys(t.Context(), s.prefix+"{heartbeat}*").Val()
 		return len(names) == 1
 	})
 	if err := c.Del(t.Context(), names[0]).Err(); err != nil {
@@ -33,7 +33,7 @@ func TestTheWatchCanBeTurnedOff(t *testing.T) {
 	eventually(t, "the command has run", func() bool { return s.read("done") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
-	if names := client(t).Keys(t.Context(), s.prefix+"{pulse}*").Val(); len(names) != 0 {
+	if names := client(t).Keys(t.Context(), s.prefix+"{heartbeat}*").Val(); len(names) != 0 {
 		t.Errorf("got the heartbeats %q, want none", names)
 	}
 }

@@ -298,12 +298,12 @@ func TestTransactionsBypassTheCacheAfterASuspectedLoss(t *testing.T) {
 		transacts(t, s, k, store.Claimed)
 		x.Store = memory(t) // the index is restored from an old backup
 		transacts(t, s, k, store.Done)
-		pulser, ok := store.As[store.Monitor](s)
+		monitor, ok := store.As[store.Monitor](s)
 		if !ok {
-			t.Fatal("the index is a Pulser, which store.As does not find")
+			t.Fatal("the index is a Monitor, which store.As does not find")
 		}
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true}
-		if _, err := pulser.Heartbeat(t.Context(), p); err != nil {
+		if _, err := monitor.Heartbeat(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
 		transacts(t, s, k, store.Claimed)

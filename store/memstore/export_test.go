@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// HeartbeatCount is how many nodes have a pulse that is remembered.
+// HeartbeatCount is how many nodes have a heartbeat that is remembered.
 func (s *Store) HeartbeatCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -111,7 +111,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	_, claimErr := one.Claim(ctx, r)
 	_, completeErr := one.Complete(ctx, r.Key, r.Owner, keepTime)
 	_, fenceErr := s.FencingToken(ctx, r.Key, r.Owner)
-	_, pulseErr := s.Heartbeat(ctx, store.Heartbeat{Application: "billing", Node: r.Owner, Number: 1})
+	_, heartbeatErr := s.Heartbeat(ctx, store.Heartbeat{Application: "billing", Node: r.Owner, Number: 1})
 	_, getErr := s.Get(ctx, r.Key)
 	_, scanErr := s.Scan(ctx, store.Query{Limit: 1})
 	_, sweepErr := s.Sweep(ctx, "", 1)
@@ -121,7 +121,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 		"release":     one.Release(ctx, r.Key, r.Owner, true),
 		"dead letter": one.DeadLetter(ctx, r.Key, r.Owner, keepTime),
 		"renew":       one.Renew(ctx, r.Key, r.Owner),
-		"heartbeat":   pulseErr,
+		"heartbeat":   heartbeatErr,
 	} {
 		want := "memstore: " + op + ": context canceled (not applied)"
 		if err == nil || err.Error() != want || !errors.Is(err, context.Canceled) {
@@ -146,7 +146,7 @@ func TestHeartbeatsOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 			time.Sleep(limits.HeartbeatRetention / 2)
 		}
 		if got := s.HeartbeatCount(); got != 20 {
-			t.Errorf("got the pulses of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)
+			t.Errorf("got the heartbeats of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)
 		}
 	})
 }

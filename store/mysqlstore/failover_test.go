@@ -75,9 +75,9 @@ func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[strin
 			page, err := s.Scan(ctx, store.Query{Limit: 10})
 			return want(len(page.Records) > 0, err)
 		},
-		"post":  func(ctx context.Context) error { return s.PutMetadata(ctx, []store.Metadata{note}) },
-		"notes": func(ctx context.Context) error { _, err := s.GetMetadata(ctx, []string{note.Group}); return err },
-		"pulse": func(ctx context.Context) error {
+		"post":     func(ctx context.Context) error { return s.PutMetadata(ctx, []store.Metadata{note}) },
+		"metadata": func(ctx context.Context) error { _, err := s.GetMetadata(ctx, []string{note.Group}); return err },
+		"heartbeat": func(ctx context.Context) error {
 			_, err := s.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: token, Number: 1})
 			return err
 		},
@@ -208,7 +208,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 	t.Run("read_only, and the user may write anyway", func(t *testing.T) {
 		f.demote(t)
 		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, "root", f.oldAddr, true) },
-			"pulse", "get", "scan", "check", "load steps")
+			"heartbeat", "get", "scan", "check", "load steps")
 	})
 	t.Run("read_only, and there is no new primary", func(t *testing.T) {
 		s := over(t, opened(t, f.user+"@tcp("+f.oldAddr+")/dedup?innodb_lock_wait_timeout=1"), f.table)
@@ -226,7 +226,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 				db := f.pool(t, f.user, f.nextAddr, true)
 				onEachConnection(t, db, statement)
 				return db
-			}, "claim", "transact", "pulse")
+			}, "claim", "transact", "heartbeat")
 		})
 	}
 	t.Run("silent", func(t *testing.T) {
@@ -234,7 +234,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 			proxy := testserver.NewProxy(t, f.oldAddr)
 			defer proxy.BlackHole(true)
 			return f.pool(t, f.user, proxy.Addr(), false)
-		}, "claim", "claim of a batch", "transact", "get", "pulse")
+		}, "claim", "claim of a batch", "transact", "get", "heartbeat")
 	})
 	for _, tell := range []bool{false, true} {
 		for _, statement := range []string{"DELETE FROM " + f.table + " WHERE topic = 'none'", "DO 0"} {

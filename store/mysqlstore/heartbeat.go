@@ -31,7 +31,7 @@ func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (b store.Heart
 		return b, err
 	}
 	own := h.rowOf(p.Application, p.Node.String())
-	loss := h.rowOf(p.Application, "doubt")
+	loss := h.rowOf(p.Application, "loss")
 	if p.LossSuspected {
 		if err := h.write(ctx, tx, loss, p.Number, limits.SuspectedLossRetention); err != nil {
 			return b, err
@@ -52,7 +52,7 @@ func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (b store.Heart
 // message's record.
 func (h *heartbeats) rowOf(application, id string) *call {
 	c := &call{}
-	h.table.initCall(c, "", store.Key{Application: application, ID: "pulse " + id}, store.Owner{})
+	h.table.initCall(c, "", store.Key{Application: application, ID: "heartbeat " + id}, store.Owner{})
 	return c
 }
 

@@ -16,7 +16,7 @@ func sendHeartbeat(t *testing.T, s store.Monitor, p store.Heartbeat) store.Heart
 	t.Helper()
 	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil || len(beats) != 1 {
-		t.Fatalf("pulse: got %+v, %v, want one beat", beats, err)
+		t.Fatalf("heartbeat: got %+v, %v, want one beat", beats, err)
 	}
 	return beats[0]
 }
@@ -127,7 +127,7 @@ func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 			_, err := s.Heartbeat(ctx, p)
 			return err
 		})
-		fails(t, "pulse", err, store.MaybeApplied)
+		fails(t, "heartbeat", err, store.MaybeApplied)
 		if _, err := lock.ExecContext(within(t, ample), "UNLOCK TABLES"); err != nil {
 			t.Fatal(err)
 		}

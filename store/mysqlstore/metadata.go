@@ -68,6 +68,6 @@ func (m *metadataStore) get(ctx context.Context, groups []string) ([]store.Metad
 func (m *metadataStore) rowOf(group, name string) *call {
 	sum := sha256.Sum256([]byte(group))
 	c := &call{}
-	m.table.initCall(c, "", store.Key{Application: fmt.Sprintf("notes %x", sum[:16]), ID: name}, store.Owner{})
+	m.table.initCall(c, "", store.Key{Application: fmt.Sprintf("metadata %x", sum[:16]), ID: name}, store.Owner{})
 	return c
 }

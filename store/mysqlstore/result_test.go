@@ -88,7 +88,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 	})
 }
 
-// owns takes the steps that only the owner of a claim or of a pulse can take.
+// owns takes the steps that only the owner of a claim or of a heartbeat can take.
 func owns(t *testing.T, s *mysqlstore.Store) {
 	ctx := within(t, ample)
 	one := single.Of(s)
@@ -112,7 +112,7 @@ func owns(t *testing.T, s *mysqlstore.Store) {
 	for n := range int64(3) {
 		beats, err := s.Heartbeat(ctx, store.Heartbeat{Application: "app", Node: cs[0].Owner, Number: n + 1})
 		if err != nil || beats[0].Before != n {
-			t.Errorf("pulse: got %+v, %v, want %d before", beats, err, n)
+			t.Errorf("heartbeat: got %+v, %v, want %d before", beats, err, n)
 		}
 	}
 }

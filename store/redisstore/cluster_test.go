@@ -92,7 +92,7 @@ func TestCluster(t *testing.T) {
 			t.Errorf("check: %v", err)
 		}
 		if beats := sendLossHeartbeat(t, singleOf(s)); len(beats) != 2 {
-			t.Errorf("pulse: got %d beats of two masters", len(beats))
+			t.Errorf("heartbeat: got %d beats of two masters", len(beats))
 		}
 		needsRights(t, singleOf(s), func() error {
 			return client.ForEachMaster(t.Context(), func(ctx context.Context, node *redis.Client) error {

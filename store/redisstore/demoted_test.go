@@ -45,7 +45,7 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		questions := []store.DoneQuery{{Key: k}}
 		s.LookUp(within(t, ample), questions)
 		for what, err := range map[string]error{
-			"claim": claim, "get": get, "notes": notes, "know": questions[0].Err, "load steps": load,
+			"claim": claim, "get": get, "metadata": notes, "know": questions[0].Err, "load steps": load,
 			"save steps": s.Store.SaveSteps(within(t, ample), k, store.NewOwner(), store.NewSteps(1, "")),
 			"renew":      s.Renew(within(t, ample), k, store.NewOwner()),
 			"release":    s.Release(within(t, ample), k, store.NewOwner(), true),

@@ -97,9 +97,9 @@
 // If a done key has a [store.Fingerprint], a colon and its 16 hex digits follow the retention.
 //
 // [Store.Heartbeat] uses the names Options.Prefix{…}application:node for an hour and, after
-// a suspected loss, Options.Prefix{…}application:doubt for 31 days. Between the braces is the
-// word "pulse" or, in a cluster, a number; there is no colon, unlike in a record's name.
-// Each group of metadata is a hash whose name is Options.Prefix, "notes:" and a digest.
+// a suspected loss, Options.Prefix{…}application:loss for 31 days. Between the braces is the
+// word "heartbeat" or, in a cluster, a number; there is no colon, unlike in a record's name.
+// Each group of metadata is a hash whose name is Options.Prefix, "metadata:" and a digest.
 //
 // # Compact records
 //
@@ -217,7 +217,7 @@
 // not show where the tag ends and the ID begins. Scan returns a NotRetryable error that
 // wraps [errors.ErrUnsupported], so package reconcile does not work with them.
 //
-// The keys of heartbeats and metadata begin with "dedup-pulse:" instead of the prefix. While a
+// The keys of heartbeats and metadata begin with "dedup-monitor:" instead of the prefix. While a
 // cluster moves a slot, calls on its records may fail; repeat them.
 //
 // Between Go consumers the contract of package store holds, except for names, where
@@ -258,6 +258,6 @@
 //
 // The Redis user needs other rights:
 //
-//	ACL SETUSER dedup on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-pulse:* resetchannels \
+//	ACL SETUSER dedup on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-monitor:* resetchannels \
 //	-@all +eval +evalsha +get +set +del +pttl +pexpireat +time +info
 package redisstore

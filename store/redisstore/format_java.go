@@ -49,7 +49,7 @@ func (*javaFormat) appendName(text []byte, k store.Key) []byte {
 }
 
 // monitorPrefix differs from the prefix of the records, so that no name collides with one of the Java consumers.
-func (*javaFormat) monitorPrefix() string { return "dedup-pulse:" }
+func (*javaFormat) monitorPrefix() string { return "dedup-monitor:" }
 
 func (*javaFormat) recordLife(retention time.Duration) time.Duration { return retention }
 

@@ -67,7 +67,7 @@ const slotStride = 64
 // cluster.
 func (s *heartbeater) shards(ctx context.Context) ([]shard, error) {
 	if !s.client.FindsMasters() {
-		return []shard{{tag: "pulse", server: s.client.Addr()}}, nil
+		return []shard{{tag: "heartbeat", server: s.client.Addr()}}, nil
 	}
 	var shards []shard
 	seen := map[string]bool{}
@@ -127,7 +127,7 @@ type heartbeatCmds struct {
 
 func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
 	name := s.heartbeatPrefix(tag, p.Application)
-	lossKey := name + "doubt"
+	lossKey := name + "loss"
 	q := heartbeatCmds{
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
 			"px", limits.HeartbeatRetention.Milliseconds(), "get"),

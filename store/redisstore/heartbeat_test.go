@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sendLossHeartbeat sends a pulse that makes use of everything.
+// sendLossHeartbeat sends a heartbeat that makes use of everything.
 func sendLossHeartbeat(t *testing.T, s opened) []store.HeartbeatReply {
 	t.Helper()
 	p := store.Heartbeat{Application: "a:b{c}", Node: store.NewOwner(), Number: 1, LossSuspected: true}
 	beats, err := s.Heartbeat(within(t, ample), p)
 	if err != nil {
-		t.Errorf("pulse: %v", err)
+		t.Errorf("heartbeat: %v", err)
 	}
 	return beats
 }
@@ -30,7 +30,7 @@ func TestHeartbeatsEndByThemselvesAndAreNoRecords(t *testing.T) {
 		prefix string
 	}{
 		"native": {open, prefix},
-		"shared": {func(t testing.TB, c redis.UniversalClient) opened { return openCompat(t, c) }, "dedup-pulse:"},
+		"shared": {func(t testing.TB, c redis.UniversalClient) opened { return openCompat(t, c) }, "dedup-monitor:"},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -78,7 +78,7 @@ func TestAHeartbeatFollowsASlotThatIsMoving(t *testing.T) {
 	client := connectCluster(t, c.Addrs()[0], nil)
 	s := open(t, client)
 	p := store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 1}
-	pulse := func() {
+	heartbeat := func() {
 		t.Helper()
 		beats, err := s.Heartbeat(within(t, ample), p)
 		if err != nil || len(beats) != 2 || beats[0].Before != p.Number-1 || beats[0].Server != c.Masters[0].Addr() {
@@ -86,12 +86,12 @@ func TestAHeartbeatFollowsASlotThatIsMoving(t *testing.T) {
 		}
 		p.Number++
 	}
-	pulse()
-	const slot = 0 // the first master's pulses are there
+	heartbeat()
+	const slot = 0 // the first master's heartbeats are there
 	m.set(1, slot, "importing", m.ids[0])
 	m.set(0, slot, "migrating", m.ids[1])
 	for m.moveKeys(0, 1, slot) {
 	}
-	pulse()
-	pulse()
+	heartbeat()
+	heartbeat()
 }

@@ -129,7 +129,7 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 }
 
 // compatRights are those of the package comment.
-const compatRights = "on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-pulse:* resetchannels" +
+const compatRights = "on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-monitor:* resetchannels" +
 	" -@all +eval +evalsha +get +set +del +pttl +pexpireat +time +info"
 
 func TestTheRightsForSharedRecordsAreEnough(t *testing.T) {

@@ -84,5 +84,5 @@ func (s *metadataKeeper) sendAll(ctx context.Context, cmds []*redis.Cmd) error {
 
 func (s *metadataKeeper) metadataKey(group string) string {
 	sum := sha256.Sum256([]byte(group))
-	return fmt.Sprintf("%snotes:%x", s.prefix, sum[:16])
+	return fmt.Sprintf("%smetadata:%x", s.prefix, sum[:16])
 }

@@ -92,7 +92,7 @@ func TestAScanPassesOverNamesThatAreNoRecords(t *testing.T) {
 		"", "{", "}", "{}", "{:::}", "{a:t::}", "{a::g:1}", "{:t:g:1}", "{a:t:g}", "{a:t:g:1", "a:t:g:1}", "{a:t:g:1:2}",
 		"{a:t:g:%}", "{a:t:g:%zz}", "{a:t:g:%41}", "{a:t:g:%3a}", "{a:t:g:\x00}", "{a:t:g: }", "{a:t:g:{}", "{a:t:g:1}}",
 		"{a:t:g:~}", "{a:t:g:~a}", "{a:t:g:~" + strings.Repeat("A", 64) + "}", "{a:t:g:" + strings.Repeat("x", 256) + "}",
-		"{a:t:g:~~" + strings.Repeat("x", 255) + "}", "{pulse}a:n", "{check:1}", "{a:t:g:\xff%FF%}",
+		"{a:t:g:~~" + strings.Repeat("x", 255) + "}", "{heartbeat}a:n", "{check:1}", "{a:t:g:\xff%FF%}",
 		"{a:t:g:" + strings.Repeat("%", 1<<16) + "}",
 	}
 	for _, name := range names {

@@ -29,7 +29,7 @@ type reference struct {
 	settleAll func([]store.Settlement, func(*store.Settlement))
 	renewAll  func([]store.Renewal, func(*store.Renewal))
 	knowAll   func([]store.DoneQuery, func(*store.DoneQuery))
-	pulse     func(*reference, store.Heartbeat) store.HeartbeatReply
+	heartbeat func(*reference, store.Heartbeat) store.HeartbeatReply
 	show      func(*record) store.Record
 	know      func(*record) time.Duration
 	forget    func(*record) error
@@ -56,7 +56,7 @@ func newReference() *reference {
 		park: park, renew: renew, fence: fence, save: save, load: load, saveTx: saveTx,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
 		keepFingerprint: keepFingerprint, knowAll: each[store.DoneQuery], know: know,
-		pulse: pulse, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
+		heartbeat: heartbeat, show: show, forget: forget, transact: transact, scan: scan, sweep: sweep, post: post,
 		records: make(map[string]*record), monitors: make(map[string]int64), doubts: make(map[string]time.Time),
 	}
 }

@@ -13,10 +13,10 @@ func (s *reference) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.H
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return []store.HeartbeatReply{s.pulse(s, p)}, nil
+	return []store.HeartbeatReply{s.heartbeat(s, p)}, nil
 }
 
-func pulse(s *reference, p store.Heartbeat) store.HeartbeatReply {
+func heartbeat(s *reference, p store.Heartbeat) store.HeartbeatReply {
 	b := s.swap(p.Application+" "+p.Node.String(), p.Number)
 	b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 	return b
@@ -39,18 +39,18 @@ func (s *reference) swap(name string, number int64) store.HeartbeatReply {
 	return b
 }
 
-// beating changes what a right pulse answers.
+// beating changes what a right heartbeat answers.
 func beating(change func(*store.HeartbeatReply, store.Heartbeat)) func(*reference) {
 	return func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
-			b := pulse(s, p)
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+			b := heartbeat(s, p)
 			change(&b, p)
 			return b
 		}
 	}
 }
 
-var wrongPulses = []wrong{{
+var wrongHeartbeats = []wrong{{
 	mistake: "answers a heartbeat with its own number",
 	change:  beating(func(b *store.HeartbeatReply, p store.Heartbeat) { b.Before = p.Number }),
 	caught: []string{
@@ -62,9 +62,9 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "counts the heartbeats instead of remembering their numbers",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			p.Number = s.monitors[p.Application+" "+p.Node.String()] + 1
-			return pulse(s, p)
+			return heartbeat(s, p)
 		}
 	},
 	caught: []string{
@@ -73,7 +73,7 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "has the nodes of an application count together",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := s.swap(p.Application, p.Number)
 			b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 			return b
@@ -85,7 +85,7 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "has the applications of a node count together",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			b := s.swap(p.Node.String(), p.Number)
 			b.SinceLossSuspected = s.doubt(p.Application, p.LossSuspected)
 			return b
@@ -98,12 +98,12 @@ var wrongPulses = []wrong{{
 	mistake: "forgets a heartbeat after a minute",
 	change: func(s *reference) {
 		var last time.Time
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			if time.Since(last) > time.Minute {
 				clear(s.monitors)
 			}
 			last = time.Now()
-			return pulse(s, p)
+			return heartbeat(s, p)
 		}
 	},
 	caught: []string{
@@ -130,8 +130,8 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "tells of a suspected loss only who had it",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
-			b := pulse(s, p)
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+			b := heartbeat(s, p)
 			b.SinceLossSuspected = s.doubt(p.Application+" "+p.Node.String(), p.LossSuspected)
 			return b
 		}
@@ -142,8 +142,8 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "tells of a suspected loss whoever asks",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
-			b := pulse(s, p)
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+			b := heartbeat(s, p)
 			b.SinceLossSuspected = s.doubt("", p.LossSuspected)
 			return b
 		}
@@ -160,10 +160,10 @@ var wrongPulses = []wrong{{
 }, {
 	mistake: "remembers the first suspected loss only",
 	change: func(s *reference) {
-		s.pulse = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
+		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {
 			_, known := s.doubts[p.Application]
 			p.LossSuspected = p.LossSuspected && !known
-			return pulse(s, p)
+			return heartbeat(s, p)
 		}
 	},
 	caught: []string{

@@ -69,7 +69,7 @@ func (p *primary) records(t *testing.T) *mysqlstore.Store {
 
 // watchedIn starts the watch of a store, and returns the losses that it sees and
 // a number of heartbeats that have been answered.
-func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lossObserver, pulses func() int) {
+func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lossObserver, heartbeats func() int) {
 	t.Helper()
 	l = &lossObserver{records: countHeartbeats(records), losses: make(chan seenLoss, 100)}
 	var err error
@@ -118,13 +118,13 @@ func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *
 	records := p.records(t)
 	p.move(old)
 	must(t, records.Migrate(t.Context()))
-	l, pulses := watchedIn(t, records)
-	eventually(t, "heartbeats", func() bool { return pulses() >= 2 })
+	l, heartbeats := watchedIn(t, records)
+	eventually(t, "heartbeats", func() bool { return heartbeats() >= 2 })
 
 	old.Kill()
 	old.Restart()
-	before := pulses()
-	eventually(t, "heartbeats after the restart", func() bool { return pulses() >= before+2 })
+	before := heartbeats()
+	eventually(t, "heartbeats after the restart", func() bool { return heartbeats() >= before+2 })
 	select {
 	case loss := <-l.losses:
 		t.Errorf("after a restart: got %v, want no loss", loss)

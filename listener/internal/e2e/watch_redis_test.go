@@ -107,8 +107,8 @@ func (l *lossObserver) flagged(t *testing.T, since moment) dedup.Loss {
 	select {
 	case loss := <-l.losses:
 		t.Logf("after %v: %v", time.Since(since.at).Round(time.Millisecond), loss.Loss)
-		if pulses := loss.answered - since.answered; pulses > 2 {
-			t.Errorf("flagged by heartbeat %d that was answered, want the second at the latest", pulses)
+		if heartbeats := loss.answered - since.answered; heartbeats > 2 {
+			t.Errorf("flagged by heartbeat %d that was answered, want the second at the latest", heartbeats)
 		}
 		if l.Healthy() == nil {
 			t.Error("healthy, want the loss")
@@ -121,9 +121,9 @@ func (l *lossObserver) flagged(t *testing.T, since moment) dedup.Loss {
 }
 
 // quiet wants no loss while so many heartbeats more are answered.
-func (l *lossObserver) quiet(t *testing.T, pulses int64) {
+func (l *lossObserver) quiet(t *testing.T, heartbeats int64) {
 	t.Helper()
-	l.awaitHeartbeats(t, pulses)
+	l.awaitHeartbeats(t, heartbeats)
 	select {
 	case loss := <-l.losses:
 		t.Errorf("got %v, want no loss", loss)
