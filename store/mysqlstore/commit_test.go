@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -11,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // slowCommit is a network on which the client's connection breaks while its COMMIT is still on the way to the server.
@@ -116,5 +120,28 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 				b.sold(k, 1)
 			})
 		}
+	})
+}
+
+// This test does not use the store, which usually closes idle connections after such an error and would hide a fault.
+func TestAConnectionWhoseCommitWasNotSentIsNotReused(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "")))
+		b.through.SetMaxOpenConns(1)
+		ctx := within(t, ample)
+		tx, err := txwatch.Begin(ctx, b.through)
+		if err != nil {
+			t.Fatal(err)
+		}
+		k := newKey()
+		if err := b.sell(k)(ctx, tx.SQL, 1); err != nil {
+			t.Fatal(err)
+		}
+		if err := tx.Commit(within(t, 0)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("commit: got %v, want %v", err, context.DeadlineExceeded)
+		}
+		b.answersTx(newKey(), store.Claimed) // On the same connection, this would commit the first sale too.
+		b.sold(k, 0)
 	})
 }

@@ -74,6 +74,10 @@ func (p *splitter) serve(client net.Conn, primaryAddr, replicaAddr string) {
 				to = replica
 				p.reads.Add(1)
 			}
+		case "\x16SELECT": // This prepares a statement, which stays on the primary here but not with a real proxy.
+			if !strings.HasSuffix(string(command), " FOR UPDATE") {
+				p.reads.Add(1)
+			}
 		}
 		to.Write(command)
 	}
@@ -133,6 +137,11 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 	}
 	if granted != len(keys) {
 		t.Errorf("%d of %d forgotten keys were granted", granted, len(keys))
+	}
+
+	answers(t, s, keys[0], store.Busy) // A single duplicate is read with a prepared statement.
+	if reads := proxy.reads.Load(); reads > 0 {
+		t.Errorf("claims: got %d reads of the replica, want none", reads)
 	}
 
 	// After this handler, the store's check of the record runs outside a transaction.

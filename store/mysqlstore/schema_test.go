@@ -138,6 +138,41 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 	})
 }
 
+func TestMigrateRepairsOurTableBesideAProblemThatItLeavesToTheUser(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		s := migrated(t, db, mysqlstore.Options{})
+		executes(t, db, "ALTER TABLE %s DROP COLUMN runs, ADD UNIQUE KEY by_id (id)", s.Table())
+		if err := s.Migrate(within(t, ample)); err != nil {
+			t.Fatal(err)
+		}
+		if found := problems(s.Check(within(t, ample))); len(found) != 1 || !strings.Contains(found[0].Text, "by_id") {
+			t.Errorf("got %v, want only the problem of by_id", found)
+		}
+	})
+}
+
+func TestMigrateKeepsThePrimaryKeyOfAJavaTable(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		s, err := mysqlstore.NewJavaCompatible(db, mysqlstore.Options{Table: table(t, db)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Migrate(within(t, ample)); err != nil {
+			t.Fatal(err)
+		}
+		executes(t, db, "ALTER TABLE %s DROP INDEX uniq_key, ADD n INT AUTO_INCREMENT PRIMARY KEY", s.Table())
+		plan, err := s.Plan(within(t, ample))
+		if err != nil || len(plan) != 1 || strings.Contains(plan[0], "PRIMARY") {
+			t.Errorf("got %q, %v, want one statement that leaves the primary key alone", plan, err)
+		}
+		wantRepairable(t, db, s, "it has no unique key")
+	})
+}
+
 func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
