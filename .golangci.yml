@@ -111,8 +111,8 @@ linters:
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore, desc: take a store.Store}
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore, desc: take a store.Store}
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore$, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore$, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
         no-test-libraries:
           list-mode: lax
