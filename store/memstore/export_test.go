@@ -23,7 +23,7 @@ func (s *Store) CheckQueues() error {
 	for _, q := range []*expiryHeap{&s.records.open, &s.records.ended} {
 		for i, r := range *q {
 			queued++
-			switch ended := r.Status == rule.Consumed || r.Status == rule.Parked; {
+			switch ended := r.Status == rule.Consumed || r.Status == rule.Dead; {
 			case s.records.byKey[r.key] != r:
 				return fmt.Errorf("queued record %v is not the one of its key", r.key)
 			case r.heap != q || r.heapIndex != i || ended != (q == &s.records.ended):

@@ -34,7 +34,7 @@ func (rs *records) find(k store.Key) *record {
 // put stores a new record, or moves a changed one to its new position in the expiry heaps.
 func (rs *records) put(r *record) {
 	to := &rs.open
-	if r.Status == rule.Consumed || r.Status == rule.Parked {
+	if r.Status == rule.Consumed || r.Status == rule.Dead {
 		to = &rs.ended
 	}
 	switch r.heap {

@@ -244,7 +244,7 @@ func (a *agreement) compare(ctx context.Context, during span) error {
 		case rule.Released:
 			r.Retention = 0
 			r.Lease = 0
-		case rule.Consumed, rule.Parked:
+		case rule.Consumed, rule.Dead:
 			r.Lease = 0
 			r.AttemptRetention = 0
 			r.Runs = 0

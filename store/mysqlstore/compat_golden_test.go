@@ -270,7 +270,7 @@ var meetings = []struct {
 		wantRow(t, m.o.db, m.k, "CONSUMED", 24*time.Hour)
 	}},
 	{"G11 a foreign status", func(t *testing.T, m meeting) {
-		for _, status := range []string{"GARBAGE", "", "consumed", "Consuming", "CONSUMED ", "PARKED", "RELEASED"} {
+		for _, status := range []string{"GARBAGE", "", "consumed", "Consuming", "CONSUMED ", "DEAD", "RELEASED"} {
 			m.o.wantMeets(t, m.k, runs)
 			must(t, m.o.db, "UPDATE t_rocketmq_dedup SET status = ?", status)
 			m.o.wantMeets(t, m.k, runsUnprotected)

@@ -81,7 +81,7 @@ func (javaFormat) firstColumnValues(application string, _ map[string]scopeNames)
 func (f javaFormat) valuesOf(r *rule.Record) columnValues {
 	v := commonValues(r)
 	var mark any = sqlText("X''")
-	if r.Status == rule.Released || r.Status == rule.Parked {
+	if r.Status == rule.Released || r.Status == rule.Dead {
 		mark = v.status
 		v.status = "'CONSUMING'"
 	}

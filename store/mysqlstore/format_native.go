@@ -24,7 +24,7 @@ func (nativeFormat) layout() *layout {
 			store.StatusRunning:  {rule.Consuming},
 			store.StatusRetrying: {rule.Consuming, rule.Released},
 			store.StatusDone:     {rule.Consumed},
-			store.StatusDead:     {rule.Parked},
+			store.StatusDead:     {rule.Dead},
 		},
 	}
 }

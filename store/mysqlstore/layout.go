@@ -23,7 +23,7 @@ type layout struct {
 	expiryMargin string   // SQL for the time from the end of a lease to expire_time
 	leaseEnd     string   // SQL for the end of a claim's lease
 	hasDurations string   // SQL that is false for a claim that is corrupt because it lacks a duration
-	state        string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or PARKED
+	state        string   // SQL for the state: CONSUMING, RELEASED, CONSUMED or DEAD
 	expiry       string   // SQL for the time from which the record counts as absent
 	fingerprint  string   // SQL for the fingerprint, or 0
 

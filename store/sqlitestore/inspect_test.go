@@ -34,7 +34,7 @@ func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 			t.Fatal(a)
 		}
 	}
-	statusCount := []string{"CONSUMING", "RELEASED", "CONSUMED", "PARKED", "?", ""}
+	statusCount := []string{"CONSUMING", "RELEASED", "CONSUMED", "DEAD", "?", ""}
 	for i, status := range statusCount {
 		execute(t, db, `UPDATE dedup_record SET expire_time = 1, status = ? WHERE CAST(id AS INTEGER) % 6 = ?`, status, i)
 	}

@@ -67,7 +67,7 @@ func FuzzRow(f *testing.F) {
 		before := row
 		c := request("1")
 		row.Claim(&c, now)
-		if c.Result.State == store.Claimed && !before.Absent(now) && !strings.Contains("CONSUMING RELEASED PARKED", before.Status) {
+		if c.Result.State == store.Claimed && !before.Absent(now) && !strings.Contains("CONSUMING RELEASED DEAD", before.Status) {
 			t.Errorf("%+v was granted: %v, %v", before, c.Result, c.Err)
 		}
 		if row.Status != "" && row.Expires-now > 2*most {

@@ -5,7 +5,7 @@ CREATE TABLE IF NOT EXISTS "dedup_record" (
   topic       BLOB    NOT NULL,
   tag         BLOB    NOT NULL,
   id          BLOB    NOT NULL,
-  status      TEXT    NOT NULL, -- CONSUMING, RELEASED, CONSUMED or PARKED
+  status      TEXT    NOT NULL, -- CONSUMING, RELEASED, CONSUMED or DEAD
   owner       BLOB    NOT NULL, -- owner ID of the latest claim, release, complete or dead letter
   attempts    INTEGER NOT NULL, -- claims, not counting those that were released without a run
   runs        INTEGER NOT NULL, -- claims that were released after a run

@@ -20,11 +20,11 @@ func (r *Record) claim(q *store.Claim, now int64) (changed bool, v store.ClaimRe
 		return r.grant(q, 1, now)
 	case !r.hasKnownStatus():
 		return false, store.ClaimResult{State: store.Corrupt}, nil
-	case r.Status == Parked && !r.Owner.Blocks(q.Owner):
+	case r.Status == Dead && !r.Owner.Blocks(q.Owner):
 		return r.takeOver(q, now)
-	case r.Status == Consumed, r.Status == Parked:
+	case r.Status == Consumed, r.Status == Dead:
 		v = store.ClaimResult{State: store.Done, Fingerprint: r.Fingerprint}
-		if r.Status == Parked {
+		if r.Status == Dead {
 			v = store.ClaimResult{State: store.DeadLettered}
 		}
 		v.ExpiryRestored = r.restoreExpiry(now)
@@ -54,7 +54,7 @@ func (r *Record) takeOver(q *store.Claim, now int64) (bool, store.ClaimResult, e
 	if q.SameMessageOnly && !sameMessage {
 		return false, store.ClaimResult{State: store.Busy, OtherMessage: true}, nil
 	}
-	if r.Status == Parked {
+	if r.Status == Dead {
 		r.Runs = 0
 	}
 	return r.grant(q, r.Attempts+1, now)
@@ -62,7 +62,7 @@ func (r *Record) takeOver(q *store.Claim, now int64) (bool, store.ClaimResult, e
 
 // retentionLeft returns how much longer an unfinished record lives, not counting a running lease.
 func (r *Record) retentionLeft(now int64) int64 {
-	if r.Status == Parked {
+	if r.Status == Dead {
 		return min(r.Expires-now, r.Retention)
 	}
 	return min(r.Expires-now, r.AttemptRetention)

@@ -10,12 +10,12 @@ import (
 )
 
 // The stored values of Record.Status. CONSUMING and CONSUMED are those of the Java original. A released claim is
-// RELEASED until its attempt retention ends, and a dead letter is PARKED.
+// RELEASED until its attempt retention ends, and a dead letter is DEAD.
 const (
 	Consuming = "CONSUMING"
 	Released  = "RELEASED"
 	Consumed  = "CONSUMED"
-	Parked    = "PARKED"
+	Dead      = "DEAD"
 )
 
 // Hash returns the SHA-256 of the parts of a bounded key. Bloom filters and the column scope in MySQL store a part of

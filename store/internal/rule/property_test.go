@@ -67,7 +67,7 @@ func (w *walk) wellFormed() bool {
 	}
 	life := map[string]int64{
 		rule.Consuming: r.Lease + r.AttemptRetention, rule.Released: r.AttemptRetention,
-		rule.Consumed: r.Retention, rule.Parked: r.Retention,
+		rule.Consumed: r.Retention, rule.Dead: r.Retention,
 	}[r.Status]
 	return r.Expires <= w.now+life && life > 0 && r.Attempts >= 0 && r.Runs <= r.Attempts && r.FencingToken == w.drawn
 }

@@ -27,7 +27,7 @@ func (r *Record) Absent(now int64) bool { return r.Expires <= now }
 // hasKnownStatus reports whether Status is one of the four values that this library writes.
 func (r *Record) hasKnownStatus() bool {
 	switch r.Status {
-	case Consuming, Released, Consumed, Parked:
+	case Consuming, Released, Consumed, Dead:
 		return true
 	}
 	return false
@@ -41,7 +41,7 @@ func (r *Record) Valid() bool {
 		return r.Lease > 0 && r.AttemptRetention > 0
 	case Released:
 		return r.AttemptRetention > 0
-	case Consumed, Parked:
+	case Consumed, Dead:
 		return r.Retention > 0
 	}
 	return false

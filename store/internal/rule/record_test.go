@@ -44,7 +44,7 @@ func TestAClaimIsAnsweredByTheRecordsState(t *testing.T) {
 		return store.ClaimResult{State: store.Claimed, Attempt: attempt, Runs: runs}
 	}
 	sent := func(message uint64) store.Owner { return store.NewOwner().For(message) }
-	poison := row(rule.Parked, now+1)
+	poison := row(rule.Dead, now+1)
 	poison.Owner = sent(1)
 	for name, c := range map[string]struct {
 		row     rule.Record
@@ -59,11 +59,11 @@ func TestAClaimIsAnsweredByTheRecordsState(t *testing.T) {
 		"a word of nobody's":              {row("?", never), owner, store.ClaimResult{State: store.Corrupt}, nil, never},
 		"done":                            {row(rule.Consumed, now+1), owner, store.ClaimResult{State: store.Done}, nil, now + 1},
 		"done for ever":                   {row(rule.Consumed, never), owner, store.ClaimResult{State: store.Done, ExpiryRestored: true}, nil, now + retention},
-		"parked":                          {row(rule.Parked, now+1), owner, store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
-		"parked for ever":                 {row(rule.Parked, never), owner, store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, nil, now + retention},
+		"dead":                            {row(rule.Dead, now+1), owner, store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
+		"dead for ever":                   {row(rule.Dead, never), owner, store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, nil, now + retention},
 		"a release of its own":            {row(rule.Released, now+1), owner, store.ClaimResult{}, store.ErrNotOwner, now + 1},
-		"parked for this message":         {poison, sent(1), store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
-		"parked for another message":      {poison, sent(2), claimed(3, 0), nil, now + lease + horizon},
+		"dead for this message":           {poison, sent(1), store.ClaimResult{State: store.DeadLettered}, nil, now + 1},
+		"dead for another message":        {poison, sent(2), claimed(3, 0), nil, now + lease + horizon},
 		"a release":                       {row(rule.Released, never), other, claimed(3, 1), nil, now + lease + horizon},
 		"its own claim":                   {row(rule.Consuming, now+1), owner, claimed(2, 1), nil, now + lease + horizon},
 		"a claim in its last millisecond": {row(rule.Consuming, now+horizon+1), other, store.ClaimResult{State: store.Busy, LeaseLeft: ms(1)}, nil, now + horizon + 1},
@@ -102,7 +102,7 @@ func TestACompleteTellsWhatItFound(t *testing.T) {
 		"its own claim":            {row(rule.Consuming, now+1), owner, 5, store.Completed, owner, now + 5},
 		"another's claim":          {row(rule.Consuming, now+1), other, 5, store.Late, other, now + 5},
 		"its own release":          {row(rule.Released, now+1), owner, 5, store.Late, owner, now + 5},
-		"parked":                   {row(rule.Parked, now+9), owner, 5, store.Late, owner, now + 5},
+		"dead":                     {row(rule.Dead, now+9), owner, 5, store.Late, owner, now + 5},
 		"its own complete":         {row(rule.Consumed, now+9), owner, 5, store.Completed, owner, now + 9},
 		"another's complete":       {row(rule.Consumed, now+9), other, 15, store.CompletedByOther, owner, now + 15},
 		"a complete for ever":      {row(rule.Consumed, never), other, 5, store.CompletedByOther, owner, now + retention},
@@ -138,7 +138,7 @@ func TestARepeatedStepGivesALostExpiryBack(t *testing.T) {
 		rule.Released: {func(r *rule.Record) (bool, error) {
 			return settle(r, store.Settlement{Owner: owner, End: store.Release, Ran: true})
 		}, now + horizon},
-		rule.Parked: {func(r *rule.Record) (bool, error) {
+		rule.Dead: {func(r *rule.Record) (bool, error) {
 			return settle(r, store.Settlement{Owner: owner, End: store.DeadLetter, Retention: ms(9)})
 		}, now + retention},
 		rule.Consuming: {func(r *rule.Record) (bool, error) { return r.Renew(owner, now) }, now + lease + horizon},
@@ -168,8 +168,8 @@ func TestARecordShowsWhatAClaimWouldMeet(t *testing.T) {
 			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
 		"a released claim": {row(rule.Released, now+1), store.Record{
 			Status: store.StatusRetrying, Lease: ms(lease), AttemptRetention: ms(horizon), LeaseLeft: ms(1 - horizon), ExpiresIn: ms(1)}},
-		"done":   {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(retention), ExpiresIn: ms(1)}},
-		"parked": {row(rule.Parked, never), store.Record{Status: store.StatusDead, Retention: ms(retention), ExpiresIn: ms(retention)}},
+		"done": {row(rule.Consumed, now+1), store.Record{Status: store.StatusDone, Retention: ms(retention), ExpiresIn: ms(1)}},
+		"dead": {row(rule.Dead, never), store.Record{Status: store.StatusDead, Retention: ms(retention), ExpiresIn: ms(retention)}},
 	} {
 		c.want.Owner = owner
 		c.want.Attempt = 2

@@ -72,10 +72,10 @@ func (r *Record) release(t store.Owner, ran bool, now int64) (changed bool, err 
 // deadLetter marks the key as dead, so that claims for the same message are refused.
 func (r *Record) deadLetter(t store.Owner, retention time.Duration, now int64) (changed bool, err error) {
 	if !r.ownedBy(t, now) {
-		return r.acceptRepeat(t, Parked, now)
+		return r.acceptRepeat(t, Dead, now)
 	}
 	r.Retention = retention.Milliseconds()
-	r.transition(Parked, t, now)
+	r.transition(Dead, t, now)
 	return true, nil
 }
 

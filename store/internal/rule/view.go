@@ -54,7 +54,7 @@ func (r *Record) status(now int64) store.Status {
 	switch {
 	case r.Status == Consumed:
 		return store.StatusDone
-	case r.Status == Parked:
+	case r.Status == Dead:
 		return store.StatusDead
 	case r.InFlight(now):
 		return store.StatusRunning

@@ -4,7 +4,7 @@ CREATE TABLE IF NOT EXISTS {table} (
   scope         BINARY(8)        NOT NULL COMMENT 'hash of application and topic; zeros for heartbeats and metadata',
   tag           VARBINARY(256)   NOT NULL COMMENT 'a tag or id over 255 bytes is stored as ~ and its SHA-256',
   id            VARBINARY(256)   NOT NULL COMMENT 'the business key',
-  status        ENUM('CONSUMING','RELEASED','CONSUMED','PARKED','HEARTBEAT','METADATA') NOT NULL,
+  status        ENUM('CONSUMING','RELEASED','CONSUMED','DEAD','HEARTBEAT','METADATA') NOT NULL,
   owner         BINARY(16)       NOT NULL COMMENT 'owner ID of the delivery that wrote status',
   expire_time   BIGINT           NOT NULL COMMENT 'when the record counts as absent; a lease ends retention_ms before',
   retention_ms  BIGINT           NOT NULL COMMENT 'retention; for CONSUMING and RELEASED the attempt retention',
