@@ -28,8 +28,7 @@ type message struct {
 type command struct {
 	runner *runner.Runner
 	line   string
-	steps  []step        // the values of --step; if there are any, line is not used
-	grace  time.Duration // the time between SIGTERM and SIGKILL
+	steps  []step // the values of --step; if there are any, line is not used
 	env    []string
 }
 
@@ -38,7 +37,7 @@ func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consume: %w", err)
 	}
-	return &command{runner: r, line: line, grace: grace, env: inheritedEnv(t.env)}, nil
+	return &command{runner: r, line: line, env: inheritedEnv(t.env)}, nil
 }
 
 // handle runs the command of --exec, or those of --step, for one message.

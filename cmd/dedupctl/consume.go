@@ -137,7 +137,7 @@ func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err er
 	if err != nil {
 		return err
 	}
-	return t.runListener(ctx, c, l, counts, cmd.grace, func() error {
+	return t.runListener(ctx, c, l, counts, cmd.runner.Grace, func() error {
 		return open.Run(ctx, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
 			counts.begin()
 			return cmd.handle(ctx, message{m.MsgId, int(m.ReconsumeTimes), m.Body})

@@ -26,7 +26,7 @@ func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.St
 	if err != nil {
 		return err
 	}
-	return t.runListener(ctx, c, l, counts, cmd.grace, func() error { return l.Run(ctx, kafka...) })
+	return t.runListener(ctx, c, l, counts, cmd.runner.Grace, func() error { return l.Run(ctx, kafka...) })
 }
 
 // kafkaConsumer returns a listener that is subscribed to the configured topics, and the client options for its Run.

@@ -111,10 +111,10 @@ import (
 	"syscall"
 	_ "time/tzdata" // lets TZ choose the zone of all times in a container without zone files
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
-
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
 )
 
 func main() {

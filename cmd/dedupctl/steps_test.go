@@ -110,7 +110,7 @@ func TestAnExitCodeAfterSIGTERMIsAboutOneStep(t *testing.T) {
 		s := newStepConsumer(t,
 			`pay=trap "exit `+code+`" TERM; echo pay >>$LOG; test $DEDUP_ATTEMPT = 2 || while :; do sleep 0.1; done`,
 			"ship=echo ship >>$LOG")
-		s.grace = time.Minute
+		s.runner.Grace = time.Minute
 		ctx, stop := context.WithCancel(t.Context())
 		go func() {
 			for s.logged() == "" && t.Context().Err() == nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // Runner is a stub: running commands needs Unix sessions.
-type Runner struct{}
+type Runner struct{ Grace time.Duration }
 
 var errUnix = errors.New("commands run only on Unix systems")
 

@@ -25,7 +25,8 @@ var errAllStopped = errors.New("the command was told to stop together with dedup
 
 // Runner runs command lines with sh -c. It is safe for concurrent use.
 type Runner struct {
-	grace          time.Duration
+	Grace time.Duration // the time between SIGTERM and SIGKILL
+
 	stdout, stderr io.Writer
 	watchdogs      watchdogPool
 }
@@ -36,7 +37,7 @@ func New(grace time.Duration, stdout, stderr io.Writer) (*Runner, error) {
 	if _, err := exec.LookPath(shell); err != nil {
 		return nil, err
 	}
-	return &Runner{grace: grace, stdout: stdout, stderr: stderr}, nil
+	return &Runner{Grace: grace, stdout: stdout, stderr: stderr}, nil
 }
 
 // Run runs a command line once, with body as its standard input, and kills any processes that it leaves behind. The
@@ -79,7 +80,7 @@ func (r *Runner) Run(ctx context.Context, line string, env []string, body []byte
 		// Check that the command is still alive: it may have exited while Wait still reads its output.
 		if cmd.Process.Signal(syscall.Signal(0)) == nil {
 			stopCause = context.Cause(ctx)
-			s.terminate(r.grace, ended)
+			s.terminate(r.Grace, ended)
 		}
 	}
 	s.signal(syscall.SIGKILL)
