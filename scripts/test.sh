@@ -5,7 +5,7 @@
 #
 #   scripts/test.sh                     needs Debian with Go, or Ubuntu with Go and chromedriver
 #   scripts/test.sh install             only install gcc, git, spin and certificates; every run begins with this
-#   scripts/test.sh -run TestResend     arguments go to "go test"
+#   scripts/test.sh -run TestContract   arguments go to "go test"
 #   DEDUP_TEST_SEEDS=1000000 scripts/test.sh -run TestRandomSchedules    more seeds of the simulations than 50,000
 #   DEDUP_TEST_KVROCKS=127.0.0.1:6666 scripts/test.sh -run Kvrocks   the contract suite on a Kvrocks of your own
 #   DEDUP_TEST_FULL=1 scripts/test.sh -timeout 60m   stores and listener on every combination of servers
