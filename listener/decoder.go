@@ -76,7 +76,7 @@ func (d decoder) restore(m *primitive.MessageExt) error {
 		return fmt.Errorf("%w with %s: message %s: %w", errCompressed, codec, m.MsgId, err)
 	}
 	m.Body = body
-	m.SysFlag = m.SysFlag &^ (codecMask | primitive.FlagCompressed)
+	m.SysFlag &^= codecMask | primitive.FlagCompressed
 	m.RemoveProperty(codecProperty)
 	return nil
 }

@@ -206,7 +206,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
 	h.action = action
 	h.due = time.Now().Add(pause)
-	h.failures = h.failures + failed
+	h.failures += failed
 }
 
 // deadLetter publishes a message to the dead-letter queue, and then records that, so that a rewind does not publish it

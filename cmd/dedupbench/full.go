@@ -161,7 +161,7 @@ func (f measurements) since(before measurements, keys, messages int, took time.D
 		f[n] /= float64(max(1, messages))
 	}
 	f[rate] = float64(messages) / took.Seconds()
-	f[pages] = f[pages] / float64(max(1, keys))
+	f[pages] /= float64(max(1, keys))
 	return f
 }
 

@@ -132,7 +132,7 @@ func (f *fullStore) sweep(ctx context.Context, t *traffic, skip int, stop <-chan
 				return 0, fmt.Errorf("sweep: %w", err)
 			}
 			f.after = result.Next
-			removed = removed + result.Removed
+			removed += result.Removed
 			continue
 		}
 		if stopped {

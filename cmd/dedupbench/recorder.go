@@ -122,8 +122,8 @@ func (t *recorder) report() report {
 	}
 	for i := range t.runs {
 		n := int(t.runs[i].Load())
-		r.Lost = r.Lost + max(0, 1-n)
-		r.Extra = r.Extra + max(0, n-1)
+		r.Lost += max(0, 1-n)
+		r.Extra += max(0, n-1)
 	}
 	slices.Sort(t.added)
 	r.P50 = micros(t.added[len(t.added)/2])

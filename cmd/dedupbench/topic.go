@@ -105,8 +105,8 @@ func (s *settings) fill(ctx context.Context, topic string, messages, percent int
 				break
 			}
 		}
-		sent = sent + len(keys)
-		distinct = distinct + fresh
+		sent += len(keys)
+		distinct += fresh
 	}
 	return distinct, errors.Join(err, p.Shutdown())
 }

@@ -59,8 +59,8 @@ func (s *workload) variables() *flag.FlagSet {
 // prefix.
 func (s workload) warmup() workload {
 	s.Topic = s.Warmup
-	s.Group = s.Group + "-warmup"
-	s.Prefix = s.Prefix + "warmup:"
+	s.Group += "-warmup"
+	s.Prefix += "warmup:"
 	s.Messages /= 5
 	s.Distinct = s.Messages
 	return s

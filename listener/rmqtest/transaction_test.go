@@ -95,7 +95,7 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 			sent = frame
 			continue
 		}
-		asked = asked + 1
+		asked++
 		last = frame
 		m := primitive.DecodeMessage(frame.Body)[0]
 		if frame.Code != 39 || m.Topic != "orders" || m.MsgId != "U-1" || frame.ExtFields["transactionId"] != "U-1" {

@@ -93,8 +93,8 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 					if protected > 1 || (protected == 0 && g.unprotected == 0) {
 						t.Errorf("round %d: granted to %d of theirs and %d of ours, want one of all", i, g.theirs, g.ours)
 					}
-					total.theirs = total.theirs + g.theirs
-					total.ours = total.ours + g.ours
+					total.theirs += g.theirs
+					total.ours += g.ours
 					total.unprotected += g.unprotected
 				}
 				t.Logf("granted to theirs %d, to ours %d; run without a claim by theirs: %d",

@@ -142,7 +142,7 @@ func sweepAll(t *testing.T, s store.Sweeper, limit int) (removed int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		removed = removed + r.Removed
+		removed += r.Removed
 		after = r.Next
 		if after == "" {
 			return removed

@@ -106,7 +106,7 @@ func (m modelState) complete(owner int, owned bool) (modelState, func(answer) bo
 	before := m
 	bit := uint64(1) << owner
 	m.state = "done"
-	m.done = m.done | bit
+	m.done |= bit
 	return m, func(got answer) bool {
 		mine := before.done&bit != 0
 		others := before.done&^bit != 0

@@ -138,8 +138,8 @@ func (x *tester) wantRemaining(what string, got, term time.Duration, want wantRe
 	least := term - time.Since(want.from) - x.tolerance()
 	most := term - sent.Sub(want.to) + x.tolerance()
 	if want.Status == store.StatusDone {
-		least = least - x.doneTolerance()
-		most = most + x.doneTolerance()
+		least -= x.doneTolerance()
+		most += x.doneTolerance()
 	}
 	if got < least || got > most {
 		x.failf("%s: got %v, want %v to %v", what, got, least, most)

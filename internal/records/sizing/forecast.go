@@ -123,7 +123,7 @@ func (t *traffic) sum(minutes float64) (records float64) {
 	length := t.elapsed
 	for i := 0; i < len(t.minutes) && minutes > 0; i++ {
 		records += t.minutes[i] * minutes / max(minutes, length)
-		minutes = minutes - length
+		minutes -= length
 		length = 1
 	}
 	return records

@@ -135,7 +135,7 @@ func allocated(n int) float64 {
 func Format(bytes float64) string {
 	units := []string{"B", "kB", "MB", "GB", "TB", "PB"}
 	for math.Round(bytes) >= 1000 && len(units) > 1 {
-		bytes = bytes / 1000
+		bytes /= 1000
 		units = units[1:]
 	}
 	if bytes < 9.95 {

@@ -89,8 +89,8 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 		for until := time.Now().Add(time.Minute); completed+retried < 40 && time.Now().Before(until); {
 			s, err := r.Pass(t.Context())
 			m.ok(err)
-			completed = completed + s.Completed
-			retried = retried + s.Retried
+			completed += s.Completed
+			retried += s.Retried
 		}
 		if completed != 20 || retried != 20 {
 			t.Errorf("got %d keys completed and %d retried, want 20 each", completed, retried)

@@ -116,7 +116,7 @@ func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 			last = max(last, id+1+emptyQueues)
 		}
 		if n := p.End - max(p.Offset, p.Oldest); n > 0 && (found || id < s.Write || retries) {
-			unread = unread + n
+			unread += n
 			queues = append(queues, p.Queue)
 		}
 	}

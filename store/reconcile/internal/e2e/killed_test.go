@@ -185,7 +185,7 @@ func (b *business) judge(t *testing.T, n int) {
 				t.Errorf("%s is left %v", r.Key.ID, r.Status)
 			}
 		}
-		found = found + len(page.Records)
+		found += len(page.Records)
 		after = page.Next
 	}
 	if found != n {
