@@ -86,9 +86,8 @@ func TestASingleMessageAllocatesAFewTimes(t *testing.T) {
 		t.Skip("the race detector allocates by itself")
 	}
 	const (
-		// Four are for the handler's copy of the message.
 		runs = 1000
-		most = 13
+		most = 13 // Four are for the handler's copy of the message.
 	)
 	cb := benchListener(t)
 	msgs := make([]*primitive.MessageExt, runs+1)

@@ -77,8 +77,8 @@ func (f *front) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	}
 	if f.silent || (f.fails != nil && f.fails()) {
 		for i := range queries {
-			queries[i].ExpiresIn = time.Hour
-			queries[i].Err = errFront // an answer that must not count
+			queries[i].ExpiresIn = time.Hour // An answer that comes with an error must not count.
+			queries[i].Err = errFront
 		}
 		return
 	}

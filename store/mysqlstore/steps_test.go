@@ -65,10 +65,9 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 		var k store.Key
 		var cancel func()
 		const (
-			// lost: the step is not repeated, and has no result
 			saved  = "saved"
 			undone = "undone"
-			lost   = "lost"
+			lost   = "lost" // The step is not repeated, and has no result.
 		)
 		unlessTold := lost
 		soldUnlessTold := int64(1)

@@ -9,8 +9,8 @@ import (
 // HSETNX neither extends a bucket's expiry nor removes expired digests; only the script does.
 func TestOnlyADigestThatItsBucketOutlivesIsWrittenWithoutTheScript(t *testing.T) {
 	t.Parallel()
+	// These times are in seconds.
 	const (
-		// seconds
 		clock     = 1_800_000_000
 		retention = 3600
 		expiry    = clock + retention + 1 // rounded up

@@ -75,10 +75,9 @@ func (s *checker) checkScripts(ctx context.Context) ([]*store.Problem, error) {
 	a := store.NewOwner().String()
 	b := store.NewOwner().String()
 	const (
-		// milliseconds
-		lease            = 60_000
-		attemptRetention = 60_000
-		retention        = 1_000
+		lease            = 60_000 // milliseconds
+		attemptRetention = 60_000 // milliseconds
+		retention        = 1_000  // milliseconds
 	)
 	var retainedSince time.Time // when the short retention began
 	const positive = -1         // stands for any reply above 0

@@ -132,8 +132,8 @@ func TestASilentMasterHoldsUpItsOwnKeysOnly(t *testing.T) {
 	t.Parallel()
 	set := testserver.Cluster(t, 2, 0)
 	client := connectCluster(t, set.Addrs()[0], func(o *redis.ClusterOptions) {
-		o.ReadTimeout = 9 * time.Second
-		o.MaxRedirects = -1 // longer than the claims take that are answered
+		o.ReadTimeout = 9 * time.Second // longer than any answered claim takes
+		o.MaxRedirects = -1
 	})
 	s := open(t, client)
 	onMaster := func(k store.Key) int { return slotOf(recordName(k)) / 8192 }

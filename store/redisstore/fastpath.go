@@ -134,10 +134,9 @@ func (p *fastPath) selectPath(ctx context.Context, calls []*call) {
 // It returns an error if the test is inconclusive, for example while the server is loading its data.
 func (p *fastPath) probe(ctx context.Context) error {
 	const (
-		// milliseconds
-		lease            = 60_000
-		attemptRetention = 60_000
-		retention        = 1_000
+		lease            = 60_000 // milliseconds
+		attemptRetention = 60_000 // milliseconds
+		retention        = 1_000  // milliseconds
 	)
 	name := testKeyName(p.prefix)
 	t := store.NewOwner()

@@ -110,9 +110,8 @@ func TestAQuietNightDoesNotSlowDownTheMorning(t *testing.T) {
 	for _, random := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const (
-				// a short day and a short night
 				rate  = 1000
-				shift = time.Hour
+				shift = time.Hour // a short day and a short night
 			)
 			b := newTable(t, 0, 2*shift, random)
 			b.written = func(since time.Duration) float64 {

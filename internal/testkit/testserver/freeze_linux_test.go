@@ -23,8 +23,8 @@ func TestAFrozenProcessDoesNothingAnyMore(t *testing.T) {
 		}
 		defer func() {
 			_ = busy[i].Process.Kill()
-			_ = busy[i].Wait()
-		}() // killed is what it is to be
+			_ = busy[i].Wait() // The error only says that the process was killed.
+		}()
 	}
 	for _, c := range busy {
 		for range 2 { // a frozen process, too

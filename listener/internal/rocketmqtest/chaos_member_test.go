@@ -123,14 +123,16 @@ type event struct {
 }
 
 const (
-	// a handler
+	// These are the events of a handler.
 	started   = "started"
 	succeeded = "succeeded"
 	failed    = "failed"
-	// a process
+
+	// These are the events of a process.
 	ready  = "ready"
 	killed = "killed"
-	down   = "down" // the store
+
+	down = "down" // The store is down.
 )
 
 func (e event) print(w io.Writer) {
