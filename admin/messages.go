@@ -82,7 +82,7 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 	return found, nil
 }
 
-// messageFinder asks the broker for the messages of keys, and whether a consumer would get their replays.
+// messageFinder asks the broker for the messages of keys, and checks whether a replay would reach a consumer.
 type messageFinder struct {
 	broker Broker   // may be nil
 	topics []string // Options.Topics

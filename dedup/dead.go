@@ -60,7 +60,7 @@ func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
 	return g.deadLetters.contains(ctx, d.Key, d.Message)
 }
 
-// deadLetters reads and writes the records that mark dead letters. Its callers limit the time.
+// deadLetters reads and writes the records that mark dead letters. Its callers must set a timeout.
 type deadLetters struct{ store store.Store }
 
 // write marks the business key, and then gives an ordered message a dead-letter record of its own.

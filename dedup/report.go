@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// reporter tells the observer, the log and the counts for dedupctl what happens.
+// reporter passes events to the observer and the log, and counts them for dedupctl.
 type reporter struct {
 	observer    Observer    // may be nil
 	runObserver RunObserver // nil unless observer implements RunObserver

@@ -75,12 +75,12 @@ type DedupConcurrentListener struct {
 	warned sync.Once // makes sure that warnOfPlainConsumer is called only once
 }
 
-// configured lets the packages txmsg and rmqadmin read a listener's settings. Embedded under this name, it is not
-// exported.
+// configured lets the packages txmsg and rmqadmin read a listener's settings. The alias keeps the embedded field
+// unexported.
 type configured = rmq.Configured
 
-// keyed lets the packages open and rmqadmin compute the key of a message. Like a real delivery, that decompresses the
-// message in place.
+// keyed lets the packages open and rmqadmin compute the key of a message. Computing it decompresses the message in
+// place, as a real delivery does.
 type keyed = core.Keyed[*primitive.MessageExt]
 
 // base is the part that the concurrent and the orderly listener share.
@@ -163,7 +163,7 @@ func (l *base) sharedSettings() rmq.Settings {
 	return s
 }
 
-// initPush gives package push what it needs of the listener.
+// initPush passes the listener's settings and callbacks to package push.
 func (l *base) initPush(d decoder) {
 	o := &l.options
 	settings := rmq.SettingsOf(l)

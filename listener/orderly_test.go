@@ -521,7 +521,7 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 	}
 }
 
-// The client does not report that it has lost a queue. When the queue returns, another member has moved it on.
+// The client does not report that it has lost a queue. When the queue returns, another member has advanced its offset.
 func TestAQueueThatReturnsAtALaterOffsetSkipsNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newOrderedQueue(t)

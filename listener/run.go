@@ -38,8 +38,9 @@ import (
 // You may call the consumer's Start instead of Run, and stop it with [DedupConcurrentListener.Shutdown]. Refused
 // options then show only in the log, tags are not checked (see [Tags]), and you must not call Unsubscribe.
 //
-// If the client's built-in logger still logs at the level info and ROCKETMQ_GO_LOG_LEVEL is not set, it logs one line
-// and is then limited to errors, for the whole process. For more, call rlog.SetLogLevel afterwards, or use [LogTo].
+// If the client's built-in logger still logs at the level info and ROCKETMQ_GO_LOG_LEVEL is not set, ConsumerOptions
+// logs one line through it and then limits it to errors, for the whole process. For more, call rlog.SetLogLevel
+// afterwards, or use [LogTo].
 func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option {
 	return l.consumers.Options(nameServers, more)
 }

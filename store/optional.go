@@ -79,13 +79,13 @@ func (c Cache) Shared() bool { return c.Retention > 0 && c.Memory == "" }
 // Cacher is a store whose consumers have a cache in front of the database. The cache may be in the memory of other
 // processes; a store that can reach it is also [Layered].
 type Cacher interface {
-	// Wrapper returns the database without the cache.
+	// The method Unwrap returns the database without the cache.
 	Wrapper
 	// Cache describes the cache for tools, which must clear it when they let a done key run again.
 	Cache() Cache
 }
 
-// Layered is a store that can read and change its cache without the database.
+// Layered is a store that can read and change its cache without touching the database.
 type Layered interface {
 	// Cached reports whether the cache calls k done.
 	Cached(ctx context.Context, k Key) (bool, error)

@@ -132,7 +132,8 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ()))
 }
 
-// logClientPanic logs a panic that the RocketMQ client would swallow. The client's logger keeps message bodies out.
+// logClientPanic logs a panic that the RocketMQ client would swallow. It uses the client's logger, which omits message
+// bodies.
 func logClientPanic(cause any) {
 	rlog.Error("panic inside the RocketMQ client", map[string]any{"panic": cause, "stack": string(debug.Stack())})
 }

@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// optionsFile lists what users must learn besides the names in api.txt.
+// optionsFile lists all option fields, configuration keys, flags and metrics.
 const optionsFile = "options.txt"
 
 // The sections of options.txt.

@@ -36,7 +36,7 @@ func (c *slowCommitConn) Write(b []byte) (int, error) {
 		commit := bytes.Clone(b)
 		finish := sync.OnceFunc(func() {
 			defer c.Conn.Close()
-			if c.network.arrives { // After an error here, the test misses the sale.
+			if c.network.arrives { // An error here fails the test, because the sale is then missing.
 				_, _ = c.Conn.Write(commit)
 				_, _ = c.Conn.Read(make([]byte, 64))
 			}

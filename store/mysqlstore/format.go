@@ -22,7 +22,8 @@ type format interface {
 	// keyOf returns the bounded key of a row. Its topic is empty if the row is a heartbeat or metadata, or if the
 	// names of its scope are missing.
 	keyOf(columns []string, scopes map[string]scopeNames) store.Key
-	// firstColumnValues returns the values of the first key column in the records of a bounded application name.
+	// firstColumnValues returns the values of the first key column in an application's records. Pass the application's
+	// name as boundedKey returns it.
 	firstColumnValues(application string, scopes map[string]scopeNames) []string
 
 	// valuesOf converts a record to the values of its row.
@@ -33,9 +34,9 @@ type format interface {
 
 // schemaRules says how Migrate and Check treat an existing table that differs from the schema of its format.
 type schemaRules interface {
-	// replacesPrimaryKey reports whether the key columns become the primary key, or else an additional unique key.
+	// replacesPrimaryKey reports whether the key columns become the primary key rather than an additional unique key.
 	replacesPrimaryKey() bool
-	// obstacles returns the problems that only this format leaves to the user.
+	// obstacles returns the problems that are specific to this format and that only the user can fix.
 	obstacles(have *tableInfo, want *layout) []obstacle
 	// altersDespiteObstacles reports whether Migrate may alter a table that has a problem that only the user can fix.
 	altersDespiteObstacles() bool

@@ -97,7 +97,7 @@ func (f javaFormat) valuesOf(r *rule.Record) columnValues {
 	return v
 }
 
-// interpret gives a record the lease or retention that it has left, because Java consumers write neither.
+// interpret derives a record's lease or retention from its expiry, because Java consumers write neither.
 // Otherwise package rule would treat its expiry as lost. A done record needs this even if it has our owner ID, because
 // a Java consumer may have completed our claim.
 func (javaFormat) interpret(r rule.Record, now int64) rule.Record {

@@ -17,7 +17,7 @@ type heartbeats struct {
 	table *table
 }
 
-// send reads the reply and writes the heartbeat, in one transaction.
+// send queries the values for the [store.HeartbeatReply] and writes the heartbeat, in one transaction.
 func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
 	tx, err := h.pool.db.BeginTx(ctx, nil)
 	if err != nil {

@@ -105,7 +105,7 @@ func (p *pool) closeIdleConns(err error) {
 	}
 }
 
-// noConn marks the error of getting a connection, and adds a remedy if all connections are in use.
+// noConn marks err as a failure to get a connection, and adds a remedy if all connections are in use.
 func (p *pool) noConn(err error) error {
 	if stats := p.db.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise SetMaxOpenConns,"+

@@ -53,7 +53,7 @@ func (rr *rowReader) lookUp(ctx context.Context, queries []store.DoneQuery) {
 	}
 }
 
-// read sets the row of each call, from the primary. It holds no lock when it returns.
+// read fetches the row of each call from the primary. It holds no lock when it returns.
 //
 // One row is read with FOR UPDATE, which proxies send to the primary, in one round trip. Several rows are read in a
 // transaction instead: a locking read that waits for one row would meanwhile lock the gaps of its missing keys.
@@ -70,7 +70,7 @@ func (rr *rowReader) read(ctx context.Context, calls []*call) error {
 	return rr.pool.send(ctx, q, func(on sender) error { return rr.scanRows(ctx, on, calls) })
 }
 
-// readUnlocked sets the row of each call, from the primary and without waiting for locks. The suffix is appended
+// readUnlocked fetches the row of each call from the primary, without waiting for locks. The suffix is appended
 // to the query's condition.
 func (rr *rowReader) readUnlocked(ctx context.Context, calls []*call, suffix string) error {
 	q := newStatement(rr.table.statements.read[0])

@@ -88,7 +88,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 	})
 }
 
-// owns takes the steps that only the owner of a claim or of a heartbeat can take.
+// owns makes the calls that succeed only for the owner of a claim or of a heartbeat.
 func owns(t *testing.T, s *mysqlstore.Store) {
 	ctx := within(t, ample)
 	one := single.Of(s)

@@ -107,8 +107,8 @@ func (x *transaction) setSavepoint(ctx context.Context) error {
 	return err
 }
 
-// checkOpen verifies that the server has not rolled back the transaction, and with it the done record. The
-// read locks, so that proxies send it to the primary even if the transaction has ended.
+// checkOpen verifies that the server has not rolled back the transaction, and with it the done record. It uses a
+// locking read, so that proxies send it to the primary even if the transaction has ended.
 func (x *transaction) checkOpen(ctx context.Context) error {
 	if x.tx.Aborted() {
 		return errRolledBack

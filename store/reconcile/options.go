@@ -47,7 +47,7 @@ type Options struct {
 	Every time.Duration
 
 	// Timeout limits each call of the store, of Verifier and of Retry, 1 ms to 20 minutes; default 10 s. The
-	// reconciler's claim on a key has a lease of three times as long, and of at least a minute.
+	// reconciler's claim on a key has a lease of three times Timeout, but at least a minute.
 	Timeout time.Duration
 
 	// Retention is how long a key that Verifier found done stays done, 1 ms to store.MaxDuration; default 24 h. Use

@@ -270,7 +270,7 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 	}
 }
 
-// routeError panics when it is unwrapped, as an error does that reads a field through a nil pointer.
+// routeError panics when it is unwrapped, like an error that reads a field through a nil pointer.
 type routeError struct{}
 
 func (*routeError) Error() string { return "no route" }

@@ -33,7 +33,7 @@ func (*textCmd) NoRetry() bool { return true }
 type chain struct {
 	redis.Cmder
 	before []redis.Cmder
-	buffer [1]redis.Cmder // holds before in the usual case, to save an allocation
+	buffer [1]redis.Cmder // usually backs the slice above, to save an allocation
 }
 
 // AppendTo implements [conn.Compound].

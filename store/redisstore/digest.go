@@ -15,11 +15,11 @@ type digestReader struct {
 	exec    *executor
 	markers *markerCache
 	prefix  string
-	layout  layout       // in which the Store writes digests, or noLayout
+	layout  layout       // the layout in which the Store writes digests, or noLayout
 	headers *headerCache // receives the bucket headers that claims read in that layout; nil with noLayout
 }
 
-// startReads attaches reads of their digests to the claims and gets among calls, as far as their markers are cached.
+// startReads attaches digest reads to each claim or get call whose marker is cached.
 // Execute the calls next, and then pass them to finishReads.
 func (d *digestReader) startReads(ctx context.Context, calls []*call) {
 	for _, c := range calls {

@@ -35,7 +35,8 @@ type callBuffer struct {
 	text  [bufferSize]byte
 }
 
-// newExecutor reports all mistakes in client and in o, which must have its defaults.
+// newExecutor returns an executor, or an error that lists all invalid settings of client and o. The defaults must
+// already be set in o.
 func newExecutor(client redis.UniversalClient, o Options, variants map[*script]*script) (*executor, error) {
 	c, err := conn.New(client, o.MinLease)
 	if err := errors.Join(err, o.validate()); err != nil {
@@ -51,8 +52,8 @@ func newExecutor(client redis.UniversalClient, o Options, variants map[*script]*
 }
 
 // doEach executes one call for each element of list. The prepare function builds the call, or returns an error
-// to skip it; it may use the empty buffer text until it returns. The take function copies the result into the element.
-// Nothing writes to list after doEach has returned.
+// to skip it; its argument text is an empty buffer that it may use until it returns. The take function copies the
+// result into the element. Nothing writes to list after doEach has returned.
 func doEach[T any](
 	ctx context.Context, e *executor, f format, list []T,
 	prepare func(_ context.Context, _ *call, _ *T, text []byte) error, take func(*T, *call),

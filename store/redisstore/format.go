@@ -17,10 +17,10 @@ type format interface {
 	monitorPrefix() string
 
 	// recordLife returns how long a done key with that retention keeps its record. If that is less than the
-	// retention, do must remember the key in another way.
+	// retention, the method do must remember the key in another way.
 	recordLife(retention time.Duration) time.Duration
 
-	// do executes calls on records. Every call that asks whether a key is done, or marks it as done, passes here.
+	// do executes calls on records. Every call that asks whether a key is done, or marks it as done, goes through it.
 	do(ctx context.Context, calls []*call)
 
 	// scan returns a page of records for a valid query.
@@ -29,8 +29,8 @@ type format interface {
 	// hasDigests reports whether there may be done keys that have only a digest and no record.
 	hasDigests(ctx context.Context) (bool, error)
 
-	// forgetDigests removes the digests of the key whose record c has deleted, and reports whether there was or may
-	// have been one.
+	// forgetDigests removes the digests of a key after the call c has deleted its record. It reports whether a digest
+	// existed or may have existed.
 	forgetDigests(ctx context.Context, c *call) (found bool, _ error)
 
 	// inspect tests the commands that the format sends in place of scripts.

@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
-// compactFormat is plainFormat with small done records: a complete writes a digest, and its full record expires soon.
+// compactFormat is plainFormat with small done records: completing a key writes a digest, and the key's full record
+// expires soon afterwards.
 //
 // With compact records, a key has two places in Redis: its full record, and its digest in a bucket. The calls that read
 // or write the digest are attached to the call for the full record, and are sent just before it in the same pipeline.
@@ -16,7 +17,7 @@ import (
 type compactFormat struct {
 	*plainFormat
 
-	layout  layout        // in which digests are written
+	layout  layout        // the layout in which digests are written
 	recent  time.Duration // recentLife, except in tests
 	headers *headerCache
 }

@@ -55,7 +55,7 @@ func (*javaFormat) recordLife(retention time.Duration) time.Duration { return re
 
 func (f *javaFormat) do(ctx context.Context, calls []*call) {
 	for _, c := range calls {
-		c.fingerprint = 0 // Shared records keep none.
+		c.fingerprint = 0 // Records that are shared with Java have no fingerprint.
 		if c.lookUp {
 			c.interpret = interpretJavaLookUp
 		} else {

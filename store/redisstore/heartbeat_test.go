@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// sendLossHeartbeat sends a heartbeat that makes use of everything.
+// sendLossHeartbeat sends a heartbeat that reports a suspected loss, for an application with special characters in its
+// name.
 func sendLossHeartbeat(t *testing.T, s opened) []store.HeartbeatReply {
 	t.Helper()
 	p := store.Heartbeat{Application: "a:b{c}", Node: store.NewOwner(), Number: 1, LossSuspected: true}

@@ -72,7 +72,7 @@ func NewJavaCompatible(client redis.UniversalClient, o Options) (*Store, error) 
 	return newStore(exec, &javaFormat{exec}, o), nil
 }
 
-// newStore gives each job of a Store what it needs. The jobs are embedded, so their exported methods are the Store's.
+// newStore builds the parts of a Store. They are embedded, so their exported methods are the Store's.
 func newStore(exec *executor, f format, o Options) *Store {
 	client := exec.client
 	return &Store{

@@ -39,7 +39,7 @@ func (s *reference) swap(name string, number int64) store.HeartbeatReply {
 	return b
 }
 
-// beating changes what a right heartbeat answers.
+// beating makes the reference store apply change to its heartbeat replies.
 func beating(change func(*store.HeartbeatReply, store.Heartbeat)) func(*reference) {
 	return func(s *reference) {
 		s.heartbeat = func(s *reference, p store.Heartbeat) store.HeartbeatReply {

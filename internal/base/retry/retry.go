@@ -1,4 +1,4 @@
-// Package retry has what the engine, the listeners and the stores share about trying again.
+// Package retry has the back-off formula and other retry rules that the engine, the listeners and the stores share.
 package retry
 
 import (
@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// ErrStep is found by errors.Is in every error that a step returns.
+// ErrStep matches, with errors.Is, every error that a step returns.
 var ErrStep = errors.New("dedup: a step has failed")
 
 // FailurePause is the shortest pause before a handler or a Verifier is called again after a failure that uses no retry.
 const FailurePause = time.Second
 
-// Backoff returns a pause that doubles with each try: first after try 0, and never more than limit. It is 0 unless
-// both are positive. try must not be negative.
+// Backoff returns the pause after a failed try: first * 2^try, but at most limit. It returns 0 unless first and limit
+// are positive. try must not be negative.
 func Backoff(try int, first, limit time.Duration) time.Duration {
 	switch {
 	case first <= 0 || limit <= 0:
@@ -24,7 +24,7 @@ func Backoff(try int, first, limit time.Duration) time.Duration {
 	return first << try
 }
 
-// Jitter shortens a pause by up to half, so that callers do not retry in step. random is a number in [0,1).
+// Jitter shortens a pause by up to half, so that callers do not all retry at once. random is a number in [0,1).
 func Jitter(pause time.Duration, random float64) time.Duration {
 	return pause/2 + time.Duration(random*float64(pause/2))
 }

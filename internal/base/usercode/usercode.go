@@ -3,11 +3,11 @@ package usercode
 
 import "errors"
 
-// errUnused is in no chain of errors, so errors.Is unwraps the whole chain when it looks for it.
+// errUnused matches no error, so looking for it makes errors.Is unwrap the whole chain.
 var errUnused = errors.New("unused")
 
-// Call calls f and returns its error. It first calls the methods of that error, which can panic if it holds a nil
-// pointer. So a caller that recovers the panics of Call can use the error safely afterwards.
+// Call calls f and returns its error. The methods of an error that holds a nil pointer can panic, so Call tries them
+// before it returns. A caller that recovers from panics in Call can therefore use the error safely.
 func Call(f func() error) error {
 	err := f()
 	if err != nil {

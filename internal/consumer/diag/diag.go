@@ -17,7 +17,7 @@ const (
 	Problem = "problem" // somebody must act
 )
 
-// Passed returns a finding that is Fine.
+// Passed returns a finding with the level [Fine].
 func Passed(check, format string, args ...any) dedup.Finding {
 	return dedup.Finding{Level: Fine, Check: check, What: fmt.Sprintf(format, args...)}
 }
@@ -30,7 +30,7 @@ func Found(check, format string, args ...any) Observation {
 	return Observation{check, fmt.Sprintf(format, args...)}
 }
 
-// If returns a finding with this level, reason and fix if bad is true, and otherwise one that is Fine.
+// If returns a finding with this level, reason and fix if bad is true, and otherwise one with the level [Fine].
 func (o Observation) If(bad bool, level, why, fix string) dedup.Finding {
 	if !bad {
 		return Passed(o.check, "%s", o.what)

@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	}
 	parallel := 8
 	if os.Getenv("DEDUP_TEST_NAMESRV") != "" {
-		parallel = 4 // More tests at once make the real broker late.
+		parallel = 4 // With more tests at once, the real broker is too slow.
 	}
 	pushtest.Main(m, parallel)
 }

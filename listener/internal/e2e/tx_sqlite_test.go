@@ -40,7 +40,7 @@ func onSQLite(t *testing.T) (*fixture, *sql.DB) {
 
 func TestAnOrderIsSavedExactlyIfItsRecordIs(t *testing.T) {
 	r, db := onSQLite(t)
-	if _, err := db.Exec("CREATE TABLE orders (body BLOB NOT NULL)"); err != nil { // No index keeps duplicates out.
+	if _, err := db.Exec("CREATE TABLE orders (body BLOB NOT NULL)"); err != nil { // It has no unique index.
 		t.Fatal(err)
 	}
 	failOnce := failingFirst(1)

@@ -17,9 +17,9 @@ const releaseTime = 40 * time.Second
 
 // assignment has the queues that rebalances give to one member. It is safe for concurrent use.
 //
-// Client bug: it overwrites the broker's offset with its cached one (TestClientOverwritesAChangedOffset). So resetting
-// an offset takes three steps: hide the queue from the client in one rebalance, commit the new offset, and give the
-// queue back in a later rebalance.
+// Client bug: the client overwrites the broker's offset with its cached one (TestClientOverwritesAChangedOffset). So
+// resetting an offset takes three steps: hide the queue from the client in one rebalance, commit the new offset, and
+// give the queue back in a later rebalance.
 type assignment struct {
 	storeTimes sync.Map // store time of each queue's oldest message, by primitive.MessageQueue
 

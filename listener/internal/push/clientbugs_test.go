@@ -221,7 +221,7 @@ func TestClientSkipsTheMessagesOfANewQueue(t *testing.T) {
 	}))
 	f.wantCalls("a")
 	f.send("skipped", 1)
-	// A real broker answers so if the first message of the queue is no longer in its memory.
+	// A real broker gives this answer if the first message of the queue is no longer in its memory.
 	f.broker.RefuseReplies(remoting.QueryOffset, -1, remoting.OffsetNotFound)
 	added.Store(true)
 	c.Rebalance()
@@ -232,7 +232,7 @@ func TestClientSkipsTheMessagesOfANewQueue(t *testing.T) {
 	f.wantCalls("later")
 }
 
-// Package rmqtest always has a route for a retry topic, so a late subscription stands in for it.
+// Package rmqtest always has a route for a retry topic, so this test gets a missing route by subscribing late.
 func TestClientDoesNotLookUpAMissingRoute(t *testing.T) {
 	f := newFixture(t)
 	var found sync.Map
@@ -274,7 +274,7 @@ func TestClientOverwritesAChangedOffset(t *testing.T) {
 
 func TestClientPanicsInShutdownBeforeStart(t *testing.T) {
 	c := newFixture(t).newConsumer()
-	defer func() { _ = recover() }() // The panic skips the next error.
+	defer func() { _ = recover() }() // The expected panic skips t.Errorf.
 	t.Errorf("Shutdown has returned %v, want a panic", c.Shutdown())
 }
 

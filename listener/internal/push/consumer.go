@@ -37,7 +37,7 @@ func (c *Consumer) Err() error { return c.err }
 
 // SuspendTime returns the value of the client's option WithSuspendCurrentQueueTimeMillis, or 0.
 //
-// Client bug: it ignores that option when a callback suspends its queue (TestClientIgnoresItsSuspendTime).
+// Client bug: the client ignores that option when a callback suspends its queue (TestClientIgnoresItsSuspendTime).
 func (c *Consumer) SuspendTime() time.Duration { return c.settings.SuspendCurrentQueueTimeMillis }
 
 // Observe remembers the broker timestamp of a delivered message if it has offset 0. Comparing it later reveals a
@@ -99,7 +99,7 @@ func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector
 // Shutdown stops the push consumer, and then the offset monitor. The monitor goes last because the consumer's final
 // commit can overwrite an offset that the monitor has corrected. Afterwards Start fails.
 //
-// Client bug: it panics in Shutdown if it has not started (TestClientPanicsInShutdownBeforeStart).
+// Client bug: the client panics in Shutdown if it has not started (TestClientPanicsInShutdownBeforeStart).
 func (c *Consumer) Shutdown(push Stopper) error {
 	c.mu.Lock()
 	c.stopped = true
@@ -193,7 +193,7 @@ const prepareTimeout = 30 * time.Second
 // prepareRetries creates the group's retry topic on the brokers of the given topics, and commits its initial
 // offsets. A failed creation is only logged, because the first retry also creates the topic.
 //
-// Client bug: its first heartbeat creates the retry topic, but it looks for that topic only every 30 seconds
+// Client bug: the client's first heartbeat creates the retry topic, but it looks for that topic only every 30 seconds
 // (TestClientDoesNotLookUpAMissingRoute).
 func (c *Consumer) prepareRetries(ctx context.Context, topics []string) error {
 	creating, cancel := context.WithTimeout(ctx, prepareTimeout)

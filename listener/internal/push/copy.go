@@ -59,7 +59,7 @@ func (s *Copies) ForHandler(m *primitive.MessageExt) *primitive.MessageExt {
 // Clone returns a deep copy of a message. The user's code gets only copies, because the client and the listener need
 // the original to choose the callback, to commit the offset, and to make the retry or the dead letter.
 //
-// Client bug: it commits the offset that it reads from the message after the callback
+// Client bug: the client commits the offset that it reads from the message after the callback
 // (TestClientCommitsByTheCallbacksMessage).
 func Clone(m *primitive.MessageExt) *primitive.MessageExt {
 	c := &primitive.MessageExt{

@@ -1,4 +1,4 @@
-// Package push has all that the listener must know of the inside of rocketmq-client-go's push consumer: the
+// Package push has all the listener's code that depends on the internals of rocketmq-client-go's push consumer: the
 // work-arounds for its bugs, and the reflection that they need. It must compile with v2.1.2 of the client, too.
 //
 // Start with [Factory], which installs the work-arounds through the client's options. A [Consumer] starts and stops the

@@ -23,7 +23,7 @@ type Factory struct {
 
 	HandledTopics func() []string                   // returns the topics that have a handler, without the namespace
 	Decompress    func(*primitive.MessageExt) error // works in place
-	OnAttach      func()                            // is called when Current gets a new result
+	OnAttach      func()                            // is called when a new consumer becomes the current one
 	Stopped       <-chan struct{}                   // is closed when the push consumer has been shut down
 
 	current atomic.Pointer[Consumer]
@@ -37,15 +37,15 @@ type Limits struct {
 	DefaultMaxReconsumeTimes int32 // the meaning of WithMaxReconsumeTimes(-1)
 }
 
-// Current returns the consumer that the listener serves, or nil if none was made with Options. That is the latest
-// one, unless an earlier one was running when it was made.
+// Current returns the consumer that the listener serves, or nil if none was made with Options. A new consumer replaces
+// the current one unless that one is running.
 func (f *Factory) Current() *Consumer { return f.current.Load() }
 
 // Options returns the options for rocketmq.NewPushConsumer, including the user's own in more.
 //
 // Client bug: the default instance name is the process ID, so containers on a host network get the same client ID and
-// the same queues (TestClientNamesItselfByItsProcessID). It refuses a name server that is given by its host name
-// (TestClientRefusesHostNames).
+// the same queues (TestClientNamesItselfByItsProcessID). The client also refuses a name server that is given by its
+// host name (TestClientRefusesHostNames).
 func (f *Factory) Options(nameServers []string, more []consumer.Option) []consumer.Option {
 	quietBuiltInLogger()
 	options := []consumer.Option{
@@ -61,8 +61,8 @@ func (f *Factory) Options(nameServers []string, more []consumer.Option) []consum
 	return slices.Concat(options, more, []consumer.Option{afterAllOptions(f.attach)})
 }
 
-// attach runs while NewPushConsumer builds a consumer. It makes the Consumer for it, and returns the options that must
-// override the user's.
+// attach runs while NewPushConsumer builds a consumer. It creates the matching [Consumer], and returns the options that
+// must override the user's.
 func (f *Factory) attach(given *clientSettings) []consumer.Option {
 	log := f.Listener.Log.With("consumerGroup", f.Listener.Group)
 	brokers := rmq.NewGroupClient(given.client(), f.Listener)

@@ -15,7 +15,7 @@ import (
 
 // pullFilter sees the messages of each pull before the client forms batches of them.
 type pullFilter struct {
-	hooks     []hooks.FilterMessageHook // the user's
+	hooks     []hooks.FilterMessageHook // the user's filter hooks
 	namespace string
 	orderly   bool
 	batches   bool // the batch size is above 1
@@ -30,7 +30,8 @@ type pullFilter struct {
 
 // apply runs the user's filter hooks, and returns the messages to deliver. If a hook fails, it keeps the messages.
 //
-// Client bug: it ignores the error of a hook and skips all its messages (TestClientSkipsMessagesIfAFilterHookFails).
+// Client bug: the client ignores the error of a hook and skips all its messages
+// (TestClientSkipsMessagesIfAFilterHookFails).
 func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
 	msgs := pull.Msg
 	for _, hook := range f.hooks {
@@ -51,9 +52,10 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 
 // checkRetries logs the retries of topics for which the client has no callback, and returns the messages to deliver.
 //
-// Client bug: it answers ConsumeRetryLater for a whole batch that begins with such a retry
+// Client bug: the client answers ConsumeRetryLater for a whole batch that begins with such a retry
 // (TestClientFailsABatchThatBeginsWithAnUnknownTopic). An orderly consumer would skip the retry, so it becomes a dead
-// letter here. For a concurrent one, it is sent back alone here if a message that can run follows it.
+// letter here. With a concurrent consumer, checkRetries sends the retry back separately if a later message of the pull
+// has a callback.
 func (f *pullFilter) checkRetries(
 	q *primitive.MessageQueue, msgs []*primitive.MessageExt,
 ) (kept []*primitive.MessageExt) {

@@ -151,7 +151,7 @@ func (f *fixture) wantAcknowledged(c plainConsumer) {
 	}
 }
 
-// awaitOffset has c commit until the broker has this offset for the first queue.
+// awaitOffset makes c commit until the broker has this offset for the first queue.
 func (f *fixture) awaitOffset(c plainConsumer, want int) {
 	f.Helper()
 	pushtest.Eventually(f, fmt.Sprint("the offset is ", want), func() bool {

@@ -21,13 +21,13 @@ const retryPause = time.Second
 
 // interceptor runs the user's interceptors on copies of the messages, and corrects their result.
 //
-// Client bug: it acknowledges a batch whose interceptor returns an error (TestClientAcknowledgesAfterAnError).
+// Client bug: the client acknowledges a batch whose interceptor returns an error (TestClientAcknowledgesAfterAnError).
 type interceptor struct {
 	chain   primitive.Interceptor
 	orderly bool
 	sender  *Sender
 	log     *slog.Logger
-	warned  sync.Once // of messages that were not passed on
+	warned  sync.Once // for the warning that an interceptor has not passed messages on
 }
 
 // intercept is the only primitive.Interceptor that the client gets.
@@ -58,7 +58,7 @@ func (i *interceptor) intercept(ctx context.Context, request, reply any, callbac
 	return err
 }
 
-// retry logs the failure of an interceptor, and returns the result that has its batch delivered again.
+// retry logs the failure of an interceptor, and returns the result that makes the client redeliver the batch.
 func (i *interceptor) retry(ctx context.Context, msgs []*primitive.MessageExt, err error) consumer.ConsumeResult {
 	log := i.log.With("error", err)
 	if c, _ := primitive.GetOrderlyCtx(ctx); c != nil {

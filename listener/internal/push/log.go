@@ -30,7 +30,7 @@ const levelFatal = slog.LevelError + 4
 // the user's own logger alone, because setting the level of that one could silence the whole service.
 //
 // Client bug: the built-in logger prints message bodies in its warnings (TestClientLogsMessageBodies). Package rlog
-// does not tell which logger it has, so this function logs one line and sees who formats it.
+// does not tell which logger it has, so this function logs one line and checks whether the built-in logger formats it.
 func quietBuiltInLogger() {
 	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") != "" {
 		return
@@ -57,7 +57,7 @@ func (p *loggerProbe) String() string {
 
 // NewLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
 //
-// Client bug: it logs whole messages with their bodies (TestClientLogsMessageBodies).
+// Client bug: the client logs whole messages with their bodies (TestClientLogsMessageBodies).
 func NewLogger(l *slog.Logger) rlog.Logger {
 	if l == nil {
 		l = slog.Default()

@@ -20,7 +20,7 @@ var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuc
 
 // AsError turns the two results of a client callback into one error. Only ConsumeSuccess without an error is nil.
 //
-// Client bug: it acknowledges a batch whose callback returns an error with the zero result
+// Client bug: the client acknowledges a batch whose callback returns an error with the zero result
 // (TestClientAcknowledgesAfterAnError).
 func AsError(r consumer.ConsumeResult, err error) error {
 	if err == nil && r != consumer.ConsumeSuccess {

@@ -27,8 +27,8 @@ type SendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int
 // Sender publishes single messages to a group's retry topic and dead-letter queue. Each method that sends reports
 // whether the original may be acknowledged. It is safe for concurrent use.
 //
-// Client bug: it can only send a whole batch back, because it ignores AckIndex (TestClientIgnoresAckIndex). If the
-// broker refuses that, it publishes the retry without the delay level (TestClientDropsTheLevelOfARefusedRetry).
+// Client bug: the client can only send a whole batch back, because it ignores AckIndex (TestClientIgnoresAckIndex). If
+// the broker refuses that, it publishes the retry without the delay level (TestClientDropsTheLevelOfARefusedRetry).
 type Sender struct {
 	group             string // with its namespace
 	maxReconsumeTimes int32
@@ -53,7 +53,7 @@ func (s *Sender) Use(send SendFunc) { s.send.Store(&send) }
 // CanSend reports whether Use was called. That is the case if the consumer was made with [Factory.Options].
 func (s *Sender) CanSend() bool { return s.send.Load() != nil }
 
-// ReportBlocked makes the metrics show a queue as blocked for the next seconds.
+// ReportBlocked makes the metrics show a queue as blocked until blockedTime has passed.
 func (s *Sender) ReportBlocked(queue string) { time.AfterFunc(blockedTime, s.health.Block(queue)) }
 
 // SendBackAgain publishes the retries that the broker has refused to store; see [RefusedLevel].

@@ -93,7 +93,7 @@ func isShutDown(c any) bool {
 
 // leaveGroup tells the masters that a stopped push consumer has left its group. For other types it does nothing.
 //
-// Client bug: it only closes its connections, and not even that while another consumer or producer has the same
+// Client bug: the client only closes its connections, and not even that while another consumer or producer has the same
 // instance name (TestClientStaysInItsGroupAfterShutdown). A broker identifies a member by its connection, so the
 // request must go through the client's unexported API.
 func leaveGroup(c any) (err error) {

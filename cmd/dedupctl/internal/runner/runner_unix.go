@@ -31,8 +31,8 @@ type Runner struct {
 	watchdogs      watchdogPool
 }
 
-// New returns a Runner whose commands write to stdout and stderr, and have the time grace between SIGTERM and SIGKILL.
-// It fails if the system has no shell.
+// New returns a Runner whose commands write to stdout and stderr. grace is the time between SIGTERM and SIGKILL. New
+// fails if the system has no shell.
 func New(grace time.Duration, stdout, stderr io.Writer) (*Runner, error) {
 	if _, err := exec.LookPath(shell); err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 var ErrEnded = errors.New("the handler has ended the transaction itself: remove its Commit or Rollback," +
 	" and return nil or an error")
 
-// Tx is a transaction, with what its connection has seen of its statements.
+// Tx is a transaction that remembers whether any of its statements has failed.
 type Tx struct {
 	// SQL executes the statements. End the transaction with the methods of Tx, not with those of SQL.
 	SQL *sql.Tx

@@ -25,7 +25,8 @@ func (c *Client) Send(ctx context.Context, cmds ...redis.Cmder) error {
 	return c.SendTo(ctx, nil, cmds...)
 }
 
-// SendTo is [Client.Send] for one master of a cluster, and follows no redirections. If master is nil, it is Send.
+// SendTo is [Client.Send] for one master of a cluster, and follows no redirections. If master is nil, it behaves like
+// Send.
 func (c *Client) SendTo(ctx context.Context, master *redis.Client, cmds ...redis.Cmder) error {
 	var client processor = c.redis
 	if master != nil {
